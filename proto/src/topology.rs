@@ -83,9 +83,16 @@ impl Release {
     pub const LARGE_SORTS: Self = Self(0, 2, 7);
     /// Brought workers: nodes that hold no data.
     pub const WORKERS: Self = Self(0, 2, 8);
-
     /// Brought functions that answer the requests to a namespace's own host.
     pub const SITES: Self = Self(0, 2, 8);
+    /// Brought the zones and machines of members, over which replicas are spread.
+    pub const ZONES: Self = Self(0, 2, 9);
+    /// Brought static pages of functions, public files, and domains of namespaces.
+    pub const PAGES: Self = Self(0, 2, 9);
+    /// Brought API keys with scopes and an end, sign-in by wallet, and tokens of other issuers.
+    pub const PEOPLE: Self = Self(0, 2, 9);
+    /// Brought functions in JavaScript.
+    pub const SCRIPTS: Self = Self(0, 2, 9);
 
     /// The release of a version. An unknown version counts as the first release.
     pub fn of(version: &str) -> Self {
