@@ -6,7 +6,9 @@ pub mod cache;
 mod cluster;
 pub mod database;
 pub mod events;
+pub mod host_call;
 pub mod node;
+pub mod people;
 pub mod push;
 pub mod storage;
 

@@ -11,7 +11,8 @@ use crate::sealed::{SealedValue, WrappedKey};
 use crate::topology::{ClusterId, Member, NodeState, Placement, Release};
 use crate::trigger::{NewTrigger, TriggerRecord};
 use crate::{
-    ContentId, FunctionName, GroupId, Namespace, NodeId, RequestId, SecretName, Timestamp,
+    ContentId, FunctionName, GroupId, KeyLimits, Namespace, NodeId, RequestId, SecretName,
+    Timestamp,
 };
 
 /// The version of [`MetaEnvelope`] and everything in it, as stored in the log.
@@ -243,6 +244,7 @@ impl MetaCommand {
                 let options = FunctionOptions::read(options.clone()).since();
                 new.fold(least.max(options), Release::max)
             }
+            Self::CreateApiKey { key } if key.limits() != KeyLimits::NONE => Release::PEOPLE,
             Self::AddTrigger { trigger } => trigger.source.since(),
             Self::DeleteTrigger { .. } | Self::PutSetting { .. } | Self::DeleteSetting { .. } => {
                 Release::EVENTS
@@ -266,7 +268,7 @@ impl MetaCommand {
 /// An API key as it is stored, with a hash of the key instead of the key itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ApiKeyRecord {
-    /// The public id, which lists and logs show.
+    /// The public id, which lists and logs show. It states the limits of the key.
     pub id: String,
     /// The namespace that the key belongs to.
     pub namespace: Namespace,
@@ -275,6 +277,12 @@ pub struct ApiKeyRecord {
     /// For people.
     pub label: String,
     pub created_at: Timestamp,
+}
+
+impl ApiKeyRecord {
+    pub fn limits(&self) -> KeyLimits {
+        KeyLimits::of_id(&self.id)
+    }
 }
 
 /// The result of applying a command.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{ClientId, FunctionName, Namespace, RequestId, Timestamp};
+use crate::{ClientId, FunctionName, KeyLimits, Namespace, RequestId, Scope, Timestamp};
 
 /// The version of [`InvocationRecord`] in the journal.
 pub const RECORD_VERSION: u8 = 1;
@@ -177,7 +177,34 @@ pub enum Principal {
     System,
 }
 
+/// The claim in which a token that was made for a limited API key has the id of that key.
+pub const KEY_CLAIM: &str = "key_id";
+
 impl Principal {
+    /// The subject, if this is a person who uses the application. A token whose subject is the namespace stands for
+    /// an API key instead.
+    pub fn person(&self) -> Option<&str> {
+        match self {
+            Self::Jwt {
+                namespace, subject, ..
+            } if subject != namespace.as_str() => Some(subject),
+            _ => None,
+        }
+    }
+    /// The limits of an API key, or of the key that a token stands for. `None` for all other callers.
+    pub fn key_limits(&self) -> Option<KeyLimits> {
+        match self {
+            Self::ApiKey { key_id, .. } => Some(KeyLimits::of_id(key_id)),
+            Self::Jwt { .. } if self.person().is_none() => {
+                Some(KeyLimits::of_id(self.claim(KEY_CLAIM)))
+            }
+            _ => None,
+        }
+    }
+    /// Whether this is an API key with the scope, or a token for such a key.
+    pub fn has_scope(&self, scope: Scope) -> bool {
+        self.key_limits().is_some_and(|limits| limits.allow(scope))
+    }
     /// The namespace that the credential belongs to.
     pub fn namespace(&self) -> Option<&Namespace> {
         match self {

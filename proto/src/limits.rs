@@ -78,6 +78,10 @@ pub const TRIGGERS_PER_NAMESPACE: usize = 1_000;
 pub const SETTINGS_PER_NAMESPACE: usize = 100;
 /// Most API keys of a namespace.
 pub const KEYS_PER_NAMESPACE: usize = 100;
+/// Most patterns of topics that a namespace opens to people. Each is one of its settings.
+pub const OPEN_TOPICS_PER_NAMESPACE: usize = 50;
+/// Most other issuers whose tokens a namespace accepts. Each is one of its settings.
+pub const ISSUERS_PER_NAMESPACE: usize = 8;
 
 /// Most bytes of functions, secrets and triggers of a namespace in a backup.
 pub const BACKUP_RECORD_MAX_BYTES: usize = 32 * MIB;

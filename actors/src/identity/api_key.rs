@@ -2,7 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use orama_proto::Namespace;
+use orama_proto::{KeyLimits, Namespace};
 use zeroize::Zeroizing;
 
 use crate::vault::{hex, random};
@@ -17,9 +17,9 @@ pub(crate) fn new_key(namespace: &Namespace) -> Zeroizing<String> {
     Zeroizing::new(format!("{PREFIX}{}:{namespace}", *text))
 }
 
-/// A new public identifier: `key_` and 12 hex digits.
-pub(crate) fn new_key_id() -> String {
-    format!("key_{}", hex(&random::bytes::<ID_RANDOM_BYTES>()))
+/// A new public identifier: `key_`, 12 hex digits, and the limits.
+pub(crate) fn new_key_id(limits: KeyLimits) -> String {
+    limits.id(&format!("key_{}", hex(&random::bytes::<ID_RANDOM_BYTES>())))
 }
 
 /// Whether a text has the form of an API key.
@@ -64,7 +64,7 @@ mod tests {
         assert!(is_well_formed(&key));
         let spoilt = [&key[1..], &key[..20], "ak_", "ak_x:default", "operator"];
         assert!(spoilt.iter().all(|text| !is_well_formed(text)));
-        let id = new_key_id();
+        let id = new_key_id(KeyLimits::NONE);
         assert!(id.len() == 16 && id[4..].bytes().all(|b| b.is_ascii_hexdigit()));
     }
 

@@ -9,15 +9,18 @@ use jsonwebtoken::crypto::{CryptoProvider, JwtSigner, JwtVerifier, KeyUtils};
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::signature::{Error as SignatureError, Signer, Verifier};
 use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey, Header, Validation};
-use orama_proto::{ApiError, ErrorCode, Namespace, Timestamp};
+use orama_proto::{ApiError, ErrorCode, KeyLimits, Namespace, Timestamp};
 use ring::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
+use super::Refusal;
 use crate::vault::hex;
 
 const ISSUER: &str = "orama-gateway";
 const AUDIENCE: &str = "gateway";
+/// The audience of tokens that stand for a limited API key. Nodes of releases that know no limits refuse it.
+const LIMITED_AUDIENCE: &str = "gateway/limited";
 /// Seconds by which the clocks of two nodes may differ.
 pub(super) const LEEWAY_SECS: u64 = 60;
 /// Longest subject in characters.
@@ -57,6 +60,13 @@ pub(crate) struct TokenBinding {
     pub(crate) key_id: Option<String>,
 }
 
+impl TokenBinding {
+    /// The limits that the token has from its API key.
+    pub(super) fn key_limits(&self) -> KeyLimits {
+        KeyLimits::of_id(self.key_id.as_deref().unwrap_or_default())
+    }
+}
+
 /// Signs and verifies tokens.
 pub(super) struct Tokens {
     signing: EncodingKey,
@@ -81,7 +91,7 @@ impl Tokens {
         let mut validation = Validation::new(Algorithm::EdDSA);
         validation.leeway = LEEWAY_SECS;
         validation.validate_nbf = true;
-        validation.set_audience(&[AUDIENCE]);
+        validation.set_audience(&[AUDIENCE, LIMITED_AUDIENCE]);
         validation.set_issuer(&[ISSUER]);
         validation.set_required_spec_claims(&["exp", "nbf", "aud", "iss", "sub"]);
         Ok(Self {
@@ -103,10 +113,14 @@ impl Tokens {
     ) -> Result<Zeroizing<String>, ApiError> {
         check(subject, &custom, life)?;
         let now = Timestamp::now().secs();
+        let audience = match binding.key_limits() == KeyLimits::NONE {
+            true => AUDIENCE,
+            false => LIMITED_AUDIENCE,
+        };
         self.sign(&Claims {
             iss: ISSUER.to_owned(),
             sub: subject.to_owned(),
-            aud: AUDIENCE.to_owned(),
+            aud: audience.to_owned(),
             iat: now,
             nbf: now,
             exp: now.saturating_add(life.as_secs()),
@@ -130,8 +144,16 @@ impl Tokens {
 
     /// The claims of a token, if this cluster signed it and it is valid now.
     pub(super) fn verify(&self, token: &str) -> Option<Claims> {
-        let data = jsonwebtoken::decode::<Claims>(token, &self.verifying, &self.validation).ok()?;
-        (data.header.kid.as_deref() == Some(&*self.kid)).then_some(data.claims)
+        self.check(token).ok()
+    }
+
+    /// The same with the reason. Only a token with a good signature is said to have expired.
+    pub(super) fn check(&self, token: &str) -> Result<Claims, Refusal> {
+        match jsonwebtoken::decode::<Claims>(token, &self.verifying, &self.validation) {
+            Ok(data) if data.header.kid.as_deref() == Some(&*self.kid) => Ok(data.claims),
+            Err(error) if *error.kind() == ErrorKind::ExpiredSignature => Err(Refusal::Expired),
+            _ => Err(Refusal::Invalid),
+        }
     }
 
     pub(super) fn jwks(&self) -> serde_json::Value {
@@ -316,6 +338,11 @@ mod tests {
         assert!(valid(|c| c.nbf = c.iat + 30), "within the leeway");
         assert!(!valid(|c| c.exp = c.iat - 90));
         assert!(!valid(|c| c.nbf = c.iat + 90));
+        let old = Claims { exp: 1, ..claims() };
+        let old = tokens.sign(&old).unwrap();
+        assert_eq!(tokens.check(&old), Err(Refusal::Expired));
+        let foreign = Tokens::new(&[2; 32]).unwrap().check(&old);
+        assert_eq!(foreign, Err(Refusal::Invalid));
         assert!(!valid(|c| c.aud = "elsewhere".into()));
         assert!(!valid(|c| c.iss = "elsewhere".into()));
     }

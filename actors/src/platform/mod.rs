@@ -1,5 +1,6 @@
 //! The platform as the gateway sees it: one handle with a method for each thing that a client can ask.
 
+mod access_rules;
 mod backup;
 mod credentials;
 mod deploy;
@@ -9,6 +10,7 @@ mod functions;
 mod guest_secrets;
 mod master_keys;
 mod members;
+mod open_topics;
 mod people;
 mod prefetch;
 mod prepare;
@@ -40,11 +42,14 @@ use orama_proto::function::FunctionVersion;
 use orama_proto::invocation::Principal;
 use orama_proto::journal::JournalQuery;
 use orama_proto::sql::StatementUse;
-use orama_proto::{ApiError, ClientId, FunctionName, GroupId, Namespace, RequestId, SecretName};
+use orama_proto::{
+    ApiError, ClientId, FunctionName, GroupId, KeyLimits, Namespace, RequestId, SecretName,
+};
 use tokio::sync::{Semaphore, watch};
 use zeroize::Zeroizing;
 
 pub use crate::events::DeadLetterPage;
+pub use open_topics::TopicUse;
 pub use prepare::{Published, PublishedTogether};
 pub use requests::{
     Completed, Deploy, FunctionSettings, Invoke, Logs, PlatformOptions, Publication, StartError,
@@ -361,7 +366,7 @@ impl Platform {
         self.inner.delete_namespace(request_id, namespace).await
     }
 
-    /// Creates an API key. Returns the record and the key.
+    /// Creates an API key without limits. Returns the record and the key.
     ///
     /// # Errors
     /// An error for the client.
@@ -371,7 +376,23 @@ impl Platform {
         namespace: &Namespace,
         label: &str,
     ) -> Result<(ApiKeyRecord, Zeroizing<String>), ApiError> {
-        self.inner.create_key(request_id, namespace, label).await
+        self.create_limited_key(request_id, namespace, label, KeyLimits::NONE)
+            .await
+    }
+
+    /// The same with scopes and an end.
+    ///
+    /// # Errors
+    /// An error for the client.
+    pub async fn create_limited_key(
+        &self,
+        request_id: &RequestId,
+        namespace: &Namespace,
+        label: &str,
+        limits: KeyLimits,
+    ) -> Result<(ApiKeyRecord, Zeroizing<String>), ApiError> {
+        let inner = &self.inner;
+        inner.create_key(request_id, namespace, label, limits).await
     }
 
     /// # Errors

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use orama_cluster::NamespaceEntry;
 use orama_proto::command::{ApiKeyRecord, MetaCommand};
-use orama_proto::{ApiError, Namespace, RequestId, Timestamp};
+use orama_proto::invocation::KEY_CLAIM;
+use orama_proto::{ApiError, KeyLimits, Namespace, RequestId, Timestamp};
 use zeroize::Zeroizing;
 
 use super::Inner;
@@ -67,7 +68,7 @@ impl Inner {
     ) -> Result<Zeroizing<String>, ApiError> {
         self.make_namespace(request_id, namespace).await?;
         match self
-            .create_key(request_id, namespace, FIRST_KEY_LABEL)
+            .create_key(request_id, namespace, FIRST_KEY_LABEL, KeyLimits::NONE)
             .await
         {
             Ok((_, api_key)) => Ok(api_key),
@@ -121,13 +122,14 @@ impl Inner {
         request_id: &RequestId,
         namespace: &Namespace,
         label: &str,
+        limits: KeyLimits,
     ) -> Result<(ApiKeyRecord, Zeroizing<String>), ApiError> {
         check_label(label)?;
         let api_key = new_key(namespace);
         let key = ApiKeyRecord {
-            id: new_key_id(),
+            id: new_key_id(limits),
             namespace: namespace.clone(),
-            hash: self.credentials.now().hash(&api_key),
+            hash: self.credentials.now().key_hash(&api_key, limits),
             label: label.to_owned(),
             created_at: Timestamp::now(),
         };
@@ -147,9 +149,12 @@ impl Inner {
             key_id: Some(key_id.to_owned()),
         };
         let subject = namespace.as_str();
-        self.credentials
-            .now()
-            .mint(namespace, binding, subject, BTreeMap::new(), life)
+        let mut claims = BTreeMap::new();
+        if KeyLimits::of_id(key_id) != KeyLimits::NONE {
+            claims.insert(KEY_CLAIM.to_owned(), key_id.to_owned());
+        }
+        let identity = self.credentials.now();
+        identity.mint(namespace, binding, subject, claims, life)
     }
 
     pub(super) async fn revoke_key(

@@ -6,7 +6,7 @@ use std::time::Instant;
 use orama_cluster::MetaStore;
 use orama_proto::function::{FunctionSpec, FunctionVersion};
 use orama_proto::invocation::Principal;
-use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace};
+use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace, Scope};
 
 use crate::runtime::BoxFuture;
 
@@ -89,10 +89,10 @@ pub(super) fn authorize(
 ) -> Result<(), ApiError> {
     let platform = matches!(principal, Principal::Admin | Principal::System);
     let own = principal.namespace() == Some(namespace);
-    // Whoever has a key of the namespace develops its functions.
-    let developer = own && matches!(principal, Principal::ApiKey { .. });
+    // Whoever has a key of the namespace with the scope `admin` develops its functions.
+    let is_key = own && matches!(principal, Principal::ApiKey { .. });
     let allowed = if spec.is_internal {
-        platform || developer
+        platform || (is_key && principal.has_scope(Scope::Admin))
     } else {
         spec.is_public || own || platform
     };

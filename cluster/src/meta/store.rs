@@ -347,6 +347,20 @@ impl MetaStore {
         self.read(|c| c.spaces.get(namespace)?.settings.get(name).cloned())
     }
 
+    /// The settings of a namespace whose names begin with a prefix.
+    pub fn settings_with_prefix(
+        &self,
+        namespace: &Namespace,
+        prefix: &str,
+    ) -> Vec<Arc<SealedValue>> {
+        self.read(|c| {
+            let space = c.spaces.get(namespace);
+            let all = space.into_iter().flat_map(|s| &s.settings);
+            let wanted = all.filter(|(name, _)| name.as_str().starts_with(prefix));
+            wanted.map(|(_, value)| Arc::clone(value)).collect()
+        })
+    }
+
     /// The triggers of a namespace, oldest first; of one function when it is named.
     pub fn triggers(
         &self,

@@ -1,5 +1,6 @@
 //! `orama namespace …` and `orama key …`: the operator's commands.
 
+use orama_proto::Scope;
 use orama_proto::api::{
     CreateKeyRequest, CreateKeyResponse, CreateNamespaceRequest, CreateNamespaceResponse, KeyList,
     MasterKeyStatus, Message, NamespaceList, UsageList,
@@ -148,6 +149,11 @@ pub async fn namespace(app: &mut App, command: NamespaceCommand) -> Result<(), C
     }
 }
 
+pub(super) fn scope_names(scopes: &[Scope]) -> String {
+    let names: Vec<_> = scopes.iter().map(|scope| scope.as_str()).collect();
+    names.join(",")
+}
+
 fn mebibytes(bytes: u64) -> String {
     format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20))
 }
@@ -168,15 +174,31 @@ async fn change_state(app: &mut App, name: &str, what: &str) -> Result<(), CliEr
 pub async fn key(app: &mut App, command: KeyCommand) -> Result<(), CliError> {
     let (target, client) = operator(app)?;
     match command {
-        KeyCommand::Create { label } => {
+        KeyCommand::Create {
+            label,
+            scopes,
+            lives,
+        } => {
             let namespace = checked(target.namespace()?)?;
             let path = ["admin", "namespaces", namespace.as_str(), "keys"];
-            let body = CreateKeyRequest { label };
+            let body = CreateKeyRequest {
+                label,
+                scopes: Some(scopes).filter(|scopes| !scopes.is_empty()),
+                expires_in: lives.map(|lives| lives.as_secs()),
+            };
             let answer = client.json(Method::POST, &path, &body).await?;
+            let made: CreateKeyResponse = answer.parse()?;
+            // A gateway that knows no limits has ignored them, and made a key that may do everything.
+            if (body.scopes.is_some() || lives.is_some()) && made.scopes.is_empty() {
+                client.delete(&[&path[..], &[&made.id]].concat()).await?;
+                return Err(CliError::Failed(format!(
+                    "{} has an older release, which cannot limit keys; no key was made",
+                    client.url()
+                )));
+            }
             if app.out.json() {
                 return app.out.raw(&answer.body);
             }
-            let made: CreateKeyResponse = answer.parse()?;
             app.out.line(format!(
                 "Key {} of namespace {:?} created.",
                 made.id, made.namespace
@@ -192,12 +214,14 @@ pub async fn key(app: &mut App, command: KeyCommand) -> Result<(), CliError> {
                 return app.out.raw(&answer.body);
             }
             let list: KeyList = answer.parse()?;
-            let mut table = Table::new(&["ID", "LABEL", "CREATED"]);
+            let mut table = Table::new(&["ID", "LABEL", "CREATED", "SCOPES", "ENDS"]);
             for one in &list.keys {
                 table.row([
                     one.id.clone(),
                     one.label.clone(),
                     short_time(one.created_at),
+                    scope_names(&one.scopes),
+                    one.expires_at.map_or_else(|| "-".to_owned(), short_time),
                 ]);
             }
             app.out

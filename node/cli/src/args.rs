@@ -185,6 +185,21 @@ pub enum PubsubCommand {
         /// The topic
         topic: String,
     },
+    /// Let people listen to topics with their tokens
+    Allow {
+        /// A topic, or a pattern such as 'list:*'; {user} stands for the person
+        pattern: String,
+        /// Let them publish there too
+        #[arg(long)]
+        publish: bool,
+    },
+    /// Take back what `allow` has opened
+    Deny {
+        /// The pattern, as it was allowed
+        pattern: String,
+    },
+    /// List the topics that are open to people
+    Allowed,
 }
 
 /// `orama env …`

@@ -5,6 +5,7 @@ use reqwest::Method;
 use serde_json::json;
 
 use super::App;
+use super::admin::scope_names;
 use super::args::AuthCommand;
 use super::client::Client;
 use super::credentials::{Credentials, Default as DefaultKey};
@@ -131,10 +132,12 @@ async fn whoami(app: &mut App) -> Result<(), CliError> {
     let expires = who
         .expires_at
         .map(|secs| short_time(orama_proto::Timestamp(secs.saturating_mul(1_000_000))));
+    let scopes = (!who.scopes.is_empty()).then(|| scope_names(&who.scopes));
     for (label, value) in [
         ("Namespace:  ", who.namespace),
         ("Subject:    ", who.subject),
         ("Key:        ", who.api_key),
+        ("Scopes:     ", scopes),
         ("Expires:    ", expires),
     ] {
         if let Some(value) = value {

@@ -6,6 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use futures::{SinkExt, StreamExt};
 use orama_proto::api::events::PublishRequest;
+use orama_proto::api::people::{OpenTopic, OpenTopicList};
 use orama_proto::limits::MESSAGE_MAX_BYTES;
 use reqwest::Method;
 use serde::Deserialize;
@@ -14,12 +15,15 @@ use tokio_tungstenite::tungstenite::Message;
 
 use super::App;
 use super::args::PubsubCommand;
-use super::client::Client;
+use super::client::{Client, Response};
 use super::error::{CliError, Exit};
 use super::input::input;
 use super::interrupt::Interrupt;
 use super::output::printable;
 use super::socket::Socket;
+use super::table::Table;
+
+const ALLOWED: [&str; 2] = ["pubsub", "allowed"];
 
 /// Gateways send a ping every 30 s, so one that is silent for longer is gone.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(75);
@@ -55,7 +59,33 @@ pub async fn run(app: &mut App, command: PubsubCommand) -> Result<(), CliError> 
             let interrupt = Interrupt::new()?;
             subscribe(app, &topic, interrupt).await
         }
+        PubsubCommand::Allow { pattern, publish } => {
+            let open = OpenTopic { pattern, publish };
+            let answer = app.client()?.json(Method::PUT, &ALLOWED, &open).await?;
+            show_allowed(app, &answer)
+        }
+        PubsubCommand::Deny { pattern } => {
+            let query = [("pattern", pattern.as_str())];
+            let answer = app.client()?.delete_where(&ALLOWED, &query).await?;
+            show_allowed(app, &answer)
+        }
+        PubsubCommand::Allowed => {
+            let answer = app.client()?.get(&ALLOWED, &[]).await?;
+            show_allowed(app, &answer)
+        }
     }
+}
+
+fn show_allowed(app: &mut App, answer: &Response) -> Result<(), CliError> {
+    if app.out.json() {
+        return app.out.raw(&answer.body);
+    }
+    let mut table = Table::new(&["TOPICS", "PEOPLE MAY"]);
+    for OpenTopic { pattern, publish } in answer.parse::<OpenTopicList>()?.allowed {
+        let may = if publish { "listen, publish" } else { "listen" };
+        table.row([pattern, may.to_owned()]);
+    }
+    app.out.table(&table, "No topic is open to people.")
 }
 
 /// Prints messages until it is interrupted.

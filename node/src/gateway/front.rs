@@ -12,6 +12,7 @@ use actix_web::http::header::{HOST, HeaderValue};
 use actix_web::http::{ConnectionType, Method, StatusCode};
 use actix_web::{HttpRequest, HttpResponse};
 use futures::FutureExt;
+use orama_actors::identity::is_expiry;
 use orama_actors::worker::{Bodies, Share};
 use orama_proto::id::traceparent;
 use orama_proto::invocation::Principal;
@@ -24,6 +25,7 @@ use super::health::Health;
 use super::metrics::Metrics;
 use super::respond;
 use super::routes::{Endpoint, Policy, ROUTES, Route, RouteMatch, Table, UNMATCHED};
+use super::sockets;
 
 /// How much of a client's own request id is logged.
 const CLIENT_ID_LOGGED: usize = 64;
@@ -222,6 +224,9 @@ impl<B: Backend> Front<B> {
             .and_then(|admitted| captures.map(|captures| (admitted, captures)));
         let ((principal, host_namespace), captures) = match admitted {
             Ok(found) => found,
+            Err(error) if route.endpoint.is_socket() && is_expiry(&error) => {
+                return sockets::refuse_expired(&request, frames).await.ok_or(error);
+            }
             Err(error) => {
                 body::drain(&mut body).await;
                 return Err(error);
@@ -272,22 +277,8 @@ impl<B: Backend> Front<B> {
             }
             known => known?,
         };
-        let principal = match found {
-            Some(principal) => Arc::new(principal),
-            None if policy == Policy::Optional => self.anonymous.clone(),
-            None => {
-                return Err(unauthorized(
-                    "missing API key: send `Authorization: Bearer <key>`",
-                ));
-            }
-        };
-        match policy {
-            Policy::Public | Policy::Optional => {}
-            Policy::Owner => owner(&principal)?,
-            Policy::User => user(&principal)?,
-            Policy::Admin if *principal == Principal::Admin => {}
-            Policy::Admin => return Err(forbidden("this needs the administrative token")),
-        }
+        let principal = found.map_or_else(|| self.anonymous.clone(), Arc::new);
+        policy.check(&principal)?;
         let selected = self.host_namespace(request)?;
         if let (Some(host), Some(own)) = (&selected, principal.namespace())
             && host != own
@@ -350,33 +341,6 @@ fn panicked(request_id: &RequestId) -> ApiError {
         ErrorCode::Internal,
         "an internal error; the node's log has the cause",
     )
-}
-
-/// Whether the caller manages a namespace.
-fn owner(principal: &Principal) -> Result<(), ApiError> {
-    match principal {
-        Principal::ApiKey { .. } => Ok(()),
-        Principal::Jwt {
-            namespace, subject, ..
-        } if subject == namespace.as_str() => Ok(()),
-        Principal::Jwt { .. } => Err(forbidden(
-            "a token of an end user may invoke functions; managing them needs an API key",
-        )),
-        Principal::Admin => Err(forbidden(
-            "the administrative token belongs to no namespace; use an API key of it",
-        )),
-        Principal::Anonymous | Principal::System => Err(unauthorized("missing API key")),
-    }
-}
-
-/// Whether the caller is an end user of a namespace.
-fn user(principal: &Principal) -> Result<(), ApiError> {
-    match principal {
-        Principal::Jwt { .. } => Ok(()),
-        _ => Err(unauthorized(
-            "this belongs to a user: send the token of one, not an API key",
-        )),
-    }
 }
 
 /// Counts a request while it is answered. If this is dropped before [`Self::answered`], the client has left.

@@ -14,6 +14,7 @@ pub mod health;
 mod metrics;
 mod multipart;
 mod path;
+mod policy;
 mod request_head;
 mod respond;
 mod routes;

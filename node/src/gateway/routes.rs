@@ -16,25 +16,10 @@ mod table;
 use actix_web::http::Method;
 
 pub(crate) use super::api::Endpoint;
+pub(crate) use super::policy::Policy;
 use contents::Content;
 pub(crate) use find::{RouteMatch, Table};
 pub(crate) use table::ROUTES;
-
-/// Who may send a request.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Policy {
-    /// Everybody. Credentials are not read, so that a wrong one does not make a probe fail.
-    Public,
-    /// Everybody, but a credential that is given must be valid.
-    Optional,
-    /// The owner of a namespace: an API key, or a token for one. The subject of such a token is the namespace,
-    /// which no accepted token of an end user has.
-    Owner,
-    /// An end user of a namespace, with a token.
-    User,
-    /// The operator.
-    Admin,
-}
 
 /// A line of the table.
 #[derive(Debug)]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::Timestamp;
+use crate::{Scope, Timestamp};
 
 /// The body of `POST /v1/admin/namespaces`.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
@@ -138,6 +138,12 @@ pub struct CreateKeyRequest {
     /// A label for people.
     #[serde(default)]
     pub label: String,
+    /// What the key may do; everything when absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scopes: Option<Vec<Scope>>,
+    /// How long the key is valid, in seconds; for ever when absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires_in: Option<u64>,
 }
 
 /// The answer of `POST /v1/admin/namespaces/{ns}/keys`.
@@ -149,6 +155,12 @@ pub struct CreateKeyResponse {
     pub namespace: String,
     /// The API key, which is shown only this once.
     pub api_key: String,
+    /// What the key may do. Releases before 0.2.9 leave this out, and know no limits of keys.
+    #[serde(default)]
+    pub scopes: Vec<Scope>,
+    /// When the key ends, if it does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires_at: Option<Timestamp>,
 }
 
 /// An API key in a list, without the key itself.
@@ -160,6 +172,12 @@ pub struct KeyInfo {
     pub label: String,
     /// When it was created.
     pub created_at: Timestamp,
+    /// What the key may do. Releases before 0.2.9 leave this out, and know no limits of keys.
+    #[serde(default)]
+    pub scopes: Vec<Scope>,
+    /// When the key ends, if it does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires_at: Option<Timestamp>,
 }
 
 /// The answer of `GET /v1/admin/namespaces/{ns}/keys`.
@@ -224,6 +242,9 @@ pub struct WhoAmI {
     /// The API key, masked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub api_key: Option<String>,
+    /// The scopes of the API key, or of the key that the token stands for.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub scopes: Vec<Scope>,
     /// The token's `sub`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subject: Option<String>,
@@ -239,7 +260,7 @@ pub struct WhoAmI {
     /// The token is valid from this time on, in Unix seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_before: Option<u64>,
-    /// The token is valid until this time, in Unix seconds.
+    /// The token or key is valid until this time, in Unix seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<u64>,
 }

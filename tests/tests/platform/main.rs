@@ -10,6 +10,7 @@ mod development;
 mod memory;
 mod messages;
 mod operations;
+mod permissions;
 mod stopping;
 mod storage;
 mod tenants;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use clap::Subcommand;
+use orama_proto::Scope;
 
 use crate::quantities::parse_duration;
 
@@ -51,6 +52,12 @@ pub enum KeyCommand {
         /// For people, shown in lists
         #[arg(long, default_value = "", hide_default_value = true)]
         label: String,
+        /// What it may do: admin (everything), deploy, invoke, publish, read; several with commas [default: admin]
+        #[arg(long = "scope", value_name = "SCOPE", value_delimiter = ',', value_parser = scope)]
+        scopes: Vec<Scope>,
+        /// How long it is valid, such as 90d [default: for ever]
+        #[arg(long, value_name = "TIME", value_parser = lifetime)]
+        lives: Option<Duration>,
     },
     /// List the API keys of a namespace; the keys themselves are never shown
     #[command(visible_alias = "ls")]
@@ -111,6 +118,15 @@ pub enum ClusterCommand {
         /// Name or id of the node
         node: String,
     },
+}
+
+fn scope(text: &str) -> Result<Scope, String> {
+    let known = Scope::ALL.map(Scope::as_str).join(", ");
+    Scope::parse(text).ok_or(format!("it is one of {known}"))
+}
+
+fn lifetime(text: &str) -> Result<Duration, String> {
+    parse_duration(text).ok_or_else(|| "it is a time such as 12h or 90d".into())
 }
 
 pub(super) fn waiting_time(text: &str) -> Result<Duration, String> {

@@ -7,12 +7,15 @@ use orama_proto::api::{
     CreateNamespaceResponse, CreateTokenRequest, KeyInfo, KeyList, Message, NamespaceList,
 };
 use orama_proto::limits::JSON_BODY_MAX_BYTES;
-use orama_proto::{ApiError, Namespace};
+use orama_proto::{ApiError, KeyLimits, Namespace, Scope, Timestamp};
 
 use super::Api;
 use crate::gateway::body::{self, parse_json};
 use crate::gateway::front::Call;
 use crate::gateway::respond;
+
+/// The longest life of an API key that has an end: ten years.
+const KEY_LIFE_MAX_SECS: u64 = 3650 * 24 * 60 * 60;
 
 impl Api {
     pub(super) async fn list_namespaces(&self, call: &Call) -> Result<HttpResponse, ApiError> {
@@ -65,6 +68,8 @@ impl Api {
                 id: key.id.clone(),
                 label: key.label.clone(),
                 created_at: key.created_at,
+                scopes: key.limits().scopes(),
+                expires_at: key.limits().ends(),
             })
             .collect();
         respond::ok(&KeyList {
@@ -77,20 +82,23 @@ impl Api {
         let namespace = self.existing(&call).await?;
         body::refuse_encoding(call.request.headers())?;
         let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
-        // The label is all there is to say, so saying nothing is allowed.
+        // Every field has a default, so saying nothing is allowed.
         let asked = if body.is_empty() {
             CreateKeyRequest::default()
         } else {
             parse_json("key", &body)?
         };
+        let limits = key_limits(&asked)?;
         let (record, key) = self
             .platform
-            .create_key(&call.request_id, &namespace, &asked.label)
+            .create_limited_key(&call.request_id, &namespace, &asked.label, limits)
             .await?;
         respond::json(
             StatusCode::CREATED,
             &CreateKeyResponse {
                 id: record.id,
+                scopes: limits.scopes(),
+                expires_at: limits.ends(),
                 namespace: namespace.into(),
                 api_key: key.as_str().to_owned(),
             },
@@ -144,6 +152,25 @@ impl Api {
             )))
         }
     }
+}
+
+fn key_limits(asked: &CreateKeyRequest) -> Result<KeyLimits, ApiError> {
+    let scopes = asked.scopes.as_deref().unwrap_or(&[Scope::Admin]);
+    if scopes.is_empty() {
+        return Err(ApiError::validation("scopes must name at least one scope"));
+    }
+    let ends = match asked.expires_in {
+        None => None,
+        Some(seconds @ 1..=KEY_LIFE_MAX_SECS) => {
+            Some(Timestamp(Timestamp::now().0 + seconds * 1_000_000))
+        }
+        Some(seconds) => {
+            return Err(ApiError::validation(format!(
+                "expires_in must be between 1 and {KEY_LIFE_MAX_SECS} seconds (got {seconds})"
+            )));
+        }
+    };
+    Ok(KeyLimits::new(scopes, ends))
 }
 
 pub(super) fn message(text: &str) -> Result<HttpResponse, ApiError> {

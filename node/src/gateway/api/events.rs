@@ -7,7 +7,7 @@ use actix_web::http::StatusCode;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use orama_actors::platform::DeadLetterPage;
+use orama_actors::platform::{DeadLetterPage, TopicUse};
 use orama_proto::api::Message;
 use orama_proto::api::events::{
     AddTriggerRequest, AddTriggerResponse, DeadLetterChoice, DeadLettersMoved, NotPublished,
@@ -42,7 +42,10 @@ impl Api {
             )
             .await?;
         let asked: PublishRequest = parse_json("publish", &body)?;
-        let message = vec![read(&asked)?];
+        let (topic, data) = read(&asked)?;
+        self.platform
+            .check_topic(&call.principal, &topic, TopicUse::Publish)?;
+        let message = vec![(topic, data)];
         self.platform
             .publish(&call.request_id, &namespace, message)
             .await?;

@@ -5,9 +5,9 @@ use std::time::Duration;
 use actix_web::HttpResponse;
 use actix_web::http::StatusCode;
 use orama_actors::identity::mask_key;
-use orama_proto::ApiError;
 use orama_proto::api::{CreateTokenRequest, TokenResponse, WhoAmI};
 use orama_proto::invocation::Principal;
+use orama_proto::{ApiError, KeyLimits, Timestamp};
 
 use super::Api;
 use super::admin::body_of;
@@ -24,27 +24,31 @@ impl Api {
             .first
             .unwrap_or_default();
         let namespace = call.principal.namespace().map(ToString::to_string);
+        let limits = call.principal.key_limits();
         let known = |method: &str| WhoAmI {
             authenticated: true,
             method: method.to_owned(),
             namespace,
             ..WhoAmI::default()
         };
-        respond::ok(&match &*call.principal {
+        let who = match &*call.principal {
             Principal::Anonymous | Principal::System => WhoAmI::default(),
             Principal::Admin => known("admin"),
             Principal::ApiKey { .. } => WhoAmI {
                 api_key: Some(mask_key(given)),
+                expires_at: limits.and_then(KeyLimits::ends).map(Timestamp::secs),
                 ..known("api_key")
             },
             Principal::Jwt { subject, .. } => self.platform.token_facts(given).unwrap_or(WhoAmI {
                 subject: Some(subject.clone()),
                 ..known("jwt")
             }),
-        })
+        };
+        let scopes = limits.map(KeyLimits::scopes).unwrap_or_default();
+        respond::ok(&WhoAmI { scopes, ..who })
     }
 
-    /// Issues a token for the API key itself. Its subject is the namespace.
+    /// Issues a token for the API key itself. Its subject is the namespace, and it has the limits of the key.
     pub(super) fn issue_token(&self, call: &Call) -> Result<HttpResponse, ApiError> {
         let Principal::ApiKey { key_id, .. } = &*call.principal else {
             return Err(forbidden(
@@ -52,12 +56,16 @@ impl Api {
             ));
         };
         let namespace = call.namespace()?;
-        let life = Duration::from_secs(TOKEN_LIFE_SECS);
+        let end = KeyLimits::of_id(key_id).ends();
+        let left = end.map_or(u64::MAX, |end| {
+            end.secs().saturating_sub(Timestamp::now().secs())
+        });
+        let life = Duration::from_secs(left.clamp(1, TOKEN_LIFE_SECS));
         let token = self.platform.token_of_key(&namespace, key_id, life)?;
         respond::ok(&TokenResponse {
             access_token: token.as_str().to_owned(),
             token_type: "Bearer".into(),
-            expires_in: TOKEN_LIFE_SECS,
+            expires_in: life.as_secs(),
             namespace: namespace.into(),
         })
     }

@@ -212,6 +212,9 @@ endpoints! { |api, call|
     Subscribe => api.subscribe(call).await,
     Presence => api.presence(&call).await,
     Topics => api.topics(&call).await,
+    OpenTopics => api.open_topics(&call).await,
+    OpenTopic => api.open_topic(call).await,
+    CloseTopic => api.close_topic(&call).await,
 
     WhoAmI => api.who_am_i(&call),
     IssueToken => api.issue_token(&call),

@@ -8,8 +8,10 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use futures::stream;
+use orama_actors::platform::TopicUse;
 use orama_cluster::Subscription;
 use orama_cluster::pubsub::{Delivery, Event, MessageKind};
+use orama_proto::api::people::{OpenTopic, OpenTopicList};
 use orama_proto::api::{PresenceList, TopicList};
 use orama_proto::limits::{MEMBER_META_MAX_BYTES, MESSAGE_MAX_BYTES};
 use orama_proto::{ApiError, ErrorCode, Namespace, RequestId, Topic};
@@ -17,6 +19,8 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::Api;
+use super::admin::body_of;
+use crate::gateway::credential::forbidden;
 use crate::gateway::front::Call;
 use crate::gateway::sockets::{Frame, MessageResult, Received, SocketCredential};
 use crate::gateway::{path, respond};
@@ -40,6 +44,14 @@ impl Api {
     pub(super) async fn subscribe(&self, call: Call) -> Result<HttpResponse, ApiError> {
         let namespace = call.namespace()?;
         let SubscribeQuery { topic, member } = parse_query(call.request.query_string())?;
+        self.platform
+            .check_topic(&call.principal, &topic, TopicUse::Listen)?;
+        if let (Some(subject), Some(member)) = (call.principal.person(), &member)
+            && member.id != subject
+        {
+            let text = "the member_id of a person must be the subject of their token";
+            return Err(forbidden(text));
+        }
         let credential = SocketCredential::of(&self.platform, &namespace, &call);
         let request_id = call.request_id.clone();
         let opened =
@@ -75,7 +87,14 @@ impl Api {
                 close: None,
             };
             let bodies = publisher.platform.bodies().of(&publisher.namespace);
-            let ended = socket.run(bodies, frames, heard, credential.ends()).await;
+            let ends = credential.ends_unless(|principal| {
+                let Publisher {
+                    platform, topic, ..
+                } = &publisher;
+                let allowed = platform.check_topic(principal, topic, TopicUse::Listen);
+                allowed.map_err(|_| "the topic is not open any more")
+            });
+            let ended = socket.run(bodies, frames, heard, ends).await;
             let parting = async {
                 if let Some(client) = present {
                     client.leave().await;
@@ -94,6 +113,8 @@ impl Api {
 
     pub(super) async fn presence(&self, call: &Call) -> Result<HttpResponse, ApiError> {
         let topic = topic(call.request.query_string())?;
+        self.platform
+            .check_topic(&call.principal, &topic, TopicUse::Listen)?;
         let clients = self.platform.clients();
         let members = clients.members(&call.namespace()?, &topic).await?;
         respond::ok(&PresenceList {
@@ -101,6 +122,35 @@ impl Api {
             count: members.len(),
             members,
         })
+    }
+
+    pub(super) async fn open_topics(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+        self.fresh(call).await?;
+        self.allowed(&call.namespace()?)
+    }
+
+    pub(super) async fn open_topic(&self, call: Call) -> Result<HttpResponse, ApiError> {
+        let (namespace, request_id) = (call.namespace()?, call.request_id.clone());
+        let open: OpenTopic = body_of(call, "topic").await?;
+        self.platform
+            .open_topic(&request_id, &namespace, &open)
+            .await?;
+        self.allowed(&namespace)
+    }
+
+    pub(super) async fn close_topic(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+        let namespace = call.namespace()?;
+        let pattern = path::query(call.request.query_string(), "pattern")?;
+        let pattern = pattern.ok_or_else(|| ApiError::validation("missing 'pattern'"))?;
+        self.platform
+            .close_topic(&call.request_id, &namespace, &pattern)
+            .await?;
+        self.allowed(&namespace)
+    }
+
+    fn allowed(&self, namespace: &Namespace) -> Result<HttpResponse, ApiError> {
+        let allowed = self.platform.open_topics(namespace);
+        respond::ok(&OpenTopicList { allowed })
     }
 }
 
@@ -230,7 +280,12 @@ impl Publisher {
         }
         let count = published.len();
         let (platform, namespace) = (&self.platform, &self.namespace);
-        let published = platform.publish(&self.request_id, namespace, published);
+        let published = async {
+            platform.check_topic(&self.credential.principal(), &self.topic, TopicUse::Publish)?;
+            platform
+                .publish(&self.request_id, namespace, published)
+                .await
+        };
         if let Err(error) = published.await {
             let notice = json!({
                 "_orama": "pubsub.refused",

@@ -179,8 +179,9 @@ fn parameters(route: &Route) -> Vec<Value> {
 fn security(policy: Policy) -> Value {
     match policy {
         Policy::Public => json!([]),
-        Policy::Optional => json!([{}, {"key": []}, {"keyHeader": []}]),
-        Policy::Owner => json!([{"key": []}, {"keyHeader": []}]),
+        Policy::AnyCredential | Policy::Optional => json!([{}, {"key": []}, {"keyHeader": []}]),
+        Policy::Topic(_) => json!([{"key": []}, {"keyHeader": []}, {"user": []}]),
+        Policy::Owner | Policy::Key(_) => json!([{"key": []}, {"keyHeader": []}]),
         Policy::User => json!([{"user": []}]),
         Policy::Admin => json!([{"admin": []}]),
     }

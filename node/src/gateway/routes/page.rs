@@ -3,6 +3,7 @@
 use std::fmt::Write;
 use std::path::Path;
 
+use orama_proto::Scope;
 use serde_json::Value;
 
 use super::{Policy, ROUTES, Route, openapi};
@@ -18,18 +19,26 @@ a client, or generate one from it.
 A credential goes into `Authorization: Bearer …` or `X-API-Key: …`; one that is there and wrong is
 401 on every path that looks at it. *Key* is an API key of the namespace or a token that was made
 for one, *user* the token of an end user, who may also invoke functions, *operator* the administrative token.
+A key with the [scope](people.md#api-keys) `admin` has all others too.
 
 Bodies are JSON unless it says otherwise. Every answer has an `X-Request-ID` header; what fails is
 an [ErrorEnvelope](#errorenvelope), whose codes [errors.md](errors.md) explains.
 ";
 
-fn who(policy: Policy) -> &'static str {
+fn who(policy: Policy) -> String {
     match policy {
-        Policy::Public => "anyone",
-        Policy::Optional => "anyone; a key or token is looked at",
-        Policy::Owner => "key",
-        Policy::User => "user",
-        Policy::Admin => "operator",
+        Policy::Public => "anyone".into(),
+        Policy::AnyCredential => "anyone; a key or token is looked at".into(),
+        Policy::Optional => "whom the function admits; a key needs `invoke`".into(),
+        Policy::Owner => "key with `admin`".into(),
+        Policy::Key(scopes) if scopes == Scope::ALL => "any key".into(),
+        Policy::Key(scopes) => {
+            let names: Vec<_> = scopes.iter().map(|scope| format!("`{scope}`")).collect();
+            format!("key with {}", names.join(" or "))
+        }
+        Policy::Topic(scope) => format!("key with `{scope}`; user, if the topic is open"),
+        Policy::User => "user".into(),
+        Policy::Admin => "operator".into(),
     }
 }
 

@@ -1,5 +1,6 @@
 //! The lines of the table.
 
+use orama_proto::Scope;
 use orama_proto::api::cache::{
     CacheCleared, CacheDone, CacheEntry, CacheHealth, CacheIncrRequest, CacheKeyRequest, CacheKeys,
     CacheKeysRequest, CachePutRequest, CacheResults, CacheScanRequest,
@@ -15,6 +16,7 @@ use orama_proto::api::events::{
     Published, PublishedBatch, TriggerList,
 };
 use orama_proto::api::node::{Health, NetworkStatus, PeerList, Status, Version};
+use orama_proto::api::people::{OpenTopic, OpenTopicList};
 use orama_proto::api::push::{
     DeviceList, PushConfig, PushStatus, RegisterDeviceRequest, RegisterDeviceResponse,
     SendPushRequest, SetPushConfigRequest,
@@ -34,9 +36,15 @@ use orama_proto::api::{
 use orama_proto::function::FunctionInfo;
 use serde_json::Value;
 
-use super::Policy::{Admin, Optional, Owner, Public, User};
+use super::Policy::{self, Admin, AnyCredential, Key, Optional, Owner, Public, Topic, User};
 use super::contents::{content, database, form, input, json, module, output, socket};
 use super::{DELETE, Endpoint, GET, PATCH, POST, PUT, Parameter, Route, on, query};
+
+const ANY_KEY: Policy = Key(&Scope::ALL);
+const DEPLOY: Policy = Key(&[Scope::Deploy]);
+const DEPLOY_OR_READ: Policy = Key(&[Scope::Deploy, Scope::Read]);
+const PUBLISH: Policy = Key(&[Scope::Publish]);
+const READ: Policy = Key(&[Scope::Read]);
 
 const OF_INVOKE: &[Parameter] = &[
     query("namespace", "The function's, when no credential says it."),
@@ -185,9 +193,9 @@ pub(crate) const ROUTES: &[Route] = &[
         .returns("Which program the node runs.", &[(200, json::<Version>)]),
     on(GET, "/v1/status", Public, Endpoint::Status)
         .returns("Which node answers.", &[(200, json::<Status>)]),
-    on(GET, "/v1/network/status", Owner, Endpoint::NetworkStatus)
+    on(GET, "/v1/network/status", READ, Endpoint::NetworkStatus)
         .returns("Whether the node has contact to its cluster.", &[(200, json::<NetworkStatus>)]),
-    on(GET, "/v1/network/peers", Owner, Endpoint::Peers)
+    on(GET, "/v1/network/peers", READ, Endpoint::Peers)
         .returns("The nodes that it has links to.", &[(200, json::<PeerList>)]),
     on(GET, "/v1/openapi.json", Public, Endpoint::OpenApi)
         .returns("This reference as an OpenAPI document.", &[(200, json::<Value>)]),
@@ -195,18 +203,18 @@ pub(crate) const ROUTES: &[Route] = &[
         .returns("The keys that verify tokens, as a JSON Web Key Set.", &[(200, json::<Value>)]),
     on(GET, "/.well-known/jwks.json", Public, Endpoint::Jwks)
         .returns("The same as `/v1/auth/jwks`.", &[(200, json::<Value>)]),
-    on(GET, "/v1/auth/whoami", Optional, Endpoint::WhoAmI)
+    on(GET, "/v1/auth/whoami", AnyCredential, Endpoint::WhoAmI)
         .returns("Who the credential is.", &[(200, json::<WhoAmI>)]),
-    on(POST, "/v1/auth/token", Owner, Endpoint::IssueToken)
+    on(POST, "/v1/auth/token", ANY_KEY, Endpoint::IssueToken)
         .returns("A token of 15 minutes that stands for the API key.", &[(200, json::<TokenResponse>)]),
     on(POST, "/v1/auth/tokens", Owner, Endpoint::IssueUsersToken)
         .takes(json::<CreateTokenRequest>)
         .returns("A token for an end user, for back ends that know who that is.", &[(201, json::<TokenResponse>)]),
 
-    on(GET, "/v1/functions", Owner, Endpoint::ListFunctions)
+    on(GET, "/v1/functions", DEPLOY_OR_READ, Endpoint::ListFunctions)
         .with(&[CALLS])
         .returns("The functions of the namespace.", &[(200, json::<FunctionList>)]),
-    on(POST, "/v1/functions", Owner, Endpoint::Deploy)
+    on(POST, "/v1/functions", DEPLOY, Endpoint::Deploy)
         .with(&[IF_VERSION])
         .takes(form::<DeployForm>)
         .returns("Deploys a module as a new version of a function.", &[(201, json::<DeployResponse>)]),
@@ -218,26 +226,26 @@ pub(crate) const ROUTES: &[Route] = &[
         .returns("Sets a secret. Its value is never answered.", &[(200, json::<SecretResponse>)]),
     on(DELETE, "/v1/functions/secrets/{secret}", Owner, Endpoint::DeleteSecret)
         .returns("Deletes a secret.", &[(200, json::<SecretResponse>)]),
-    on(GET, "/v1/functions/{function}", Owner, Endpoint::GetFunction)
+    on(GET, "/v1/functions/{function}", DEPLOY_OR_READ, Endpoint::GetFunction)
         .with(&[SETTINGS])
         .returns("A function, or one version of it.", &[(200, json::<FunctionInfo>)]),
     on(DELETE, "/v1/functions/{function}", Owner, Endpoint::DeleteFunction)
         .returns("Deletes a function, or one version of it.", &[(200, json::<Message>)]),
-    on(GET, "/v1/functions/{function}/module", Owner, Endpoint::GetModule)
+    on(GET, "/v1/functions/{function}/module", READ, Endpoint::GetModule)
         .returns("The module of a function, or of one version of it.", &[(200, module)]),
-    on(GET, "/v1/functions/{function}/versions", Owner, Endpoint::Versions)
+    on(GET, "/v1/functions/{function}/versions", DEPLOY_OR_READ, Endpoint::Versions)
         .with(&[SETTINGS])
         .returns("All versions of a function.", &[(200, json::<VersionList>)]),
-    on(GET, "/v1/functions/{function}/logs", Owner, Endpoint::Logs)
+    on(GET, "/v1/functions/{function}/logs", READ, Endpoint::Logs)
         .with(OF_LOGS)
         .returns("Invocations of a function and what they logged.", &[(200, json::<LogsResponse>)]),
-    on(POST, "/v1/modules", Owner, Endpoint::StoreModule)
+    on(POST, "/v1/modules", DEPLOY, Endpoint::StoreModule)
         .takes(module)
         .returns("Stores a module for `/v1/deployments`. Without a function that has it, it is deleted after an hour.", &[(201, json::<ModuleStored>)]),
-    on(POST, "/v1/deployments", Owner, Endpoint::PublishTogether)
+    on(POST, "/v1/deployments", DEPLOY, Endpoint::PublishTogether)
         .takes(json::<PublishTogetherRequest>)
         .returns("Publishes versions of several functions at the same moment: all, or none.", &[(200, json::<PublishTogetherResponse>)]),
-    on(GET, "/v1/logs", Owner, Endpoint::SearchLogs)
+    on(GET, "/v1/logs", READ, Endpoint::SearchLogs)
         .with(OF_SEARCH)
         .returns("Invocations of all functions of the namespace.", &[(200, json::<LogsPage>)]),
     on(DELETE, "/v1/logs", Owner, Endpoint::DeleteLogs)
@@ -253,12 +261,12 @@ pub(crate) const ROUTES: &[Route] = &[
     on(GET, "/v1/functions/{function}/ws", Optional, Endpoint::FunctionSocket)
         .with(OF_FUNCTION_SOCKET)
         .returns("Opens a WebSocket to a function.", &[(101, socket)]),
-    on(POST, "/v1/functions/{function}/enable", Owner, Endpoint::Enable)
+    on(POST, "/v1/functions/{function}/enable", DEPLOY, Endpoint::Enable)
         .returns("Lets a disabled function be invoked again.", &[(200, json::<EnabledResponse>)]),
-    on(POST, "/v1/functions/{function}/disable", Owner, Endpoint::Disable)
+    on(POST, "/v1/functions/{function}/disable", DEPLOY, Endpoint::Disable)
         .with(&[query("discard", "1 throws away its events until it is enabled, in place of letting them wait.")])
         .returns("Keeps a function from being invoked. Its events wait.", &[(200, json::<EnabledResponse>)]),
-    on(POST, "/v1/functions/{function}/rollback", Owner, Endpoint::Rollback)
+    on(POST, "/v1/functions/{function}/rollback", DEPLOY, Endpoint::Rollback)
         .takes(json::<RollbackRequest>)
         .returns("Makes a new version that is a copy of an earlier one.", &[(200, json::<RollbackResponse>)]),
     on(POST, "/v1/invoke/{namespace}/{function}", Optional, Endpoint::InvokeIn)
@@ -307,19 +315,19 @@ pub(crate) const ROUTES: &[Route] = &[
     on(DELETE, "/{path}", Optional, Endpoint::Site)
         .takes(input)
         .returns("The same.", &[(200, output)]),
-    on(GET, "/v1/invocations/{invocation}", Owner, Endpoint::Invocation)
+    on(GET, "/v1/invocations/{invocation}", Key(&[Scope::Invoke, Scope::Read]), Endpoint::Invocation)
         .returns("What became of an invocation that nobody waited for.", &[(200, json::<InvocationState>)]),
-    on(GET, "/v1/functions/{function}/triggers", Owner, Endpoint::ListTriggers)
+    on(GET, "/v1/functions/{function}/triggers", DEPLOY_OR_READ, Endpoint::ListTriggers)
         .returns("What starts a function besides its callers.", &[(200, json::<TriggerList>)]),
-    on(POST, "/v1/functions/{function}/triggers", Owner, Endpoint::AddTrigger)
+    on(POST, "/v1/functions/{function}/triggers", DEPLOY, Endpoint::AddTrigger)
         .takes(json::<AddTriggerRequest>)
         .returns(
             "Has a topic or a schedule start a function; 200 when it does already.",
             &[(201, json::<AddTriggerResponse>), (200, json::<AddTriggerResponse>)],
         ),
-    on(DELETE, "/v1/functions/{function}/triggers/{trigger}", Owner, Endpoint::DeleteTrigger)
+    on(DELETE, "/v1/functions/{function}/triggers/{trigger}", DEPLOY, Endpoint::DeleteTrigger)
         .returns("Removes a trigger.", &[(200, json::<Message>)]),
-    on(GET, "/v1/functions/{function}/dead-letters", Owner, Endpoint::DeadLetters)
+    on(GET, "/v1/functions/{function}/dead-letters", READ, Endpoint::DeadLetters)
         .with(OF_DEAD_LETTERS)
         .returns("Events that a function failed to handle, newest first.", &[(200, json::<DeadLetterList>)]),
     on(DELETE, "/v1/functions/{function}/dead-letters", Owner, Endpoint::DiscardDeadLetters)
@@ -332,26 +340,26 @@ pub(crate) const ROUTES: &[Route] = &[
     on(POST, "/v1/functions/{function}/dead-letters/discard-chosen", Owner, Endpoint::DiscardChosenDeadLetters)
         .takes(json::<DeadLetterChoice>)
         .returns("Discards those that the body chooses.", &[(200, json::<DeadLettersMoved>)]),
-    on(GET, "/v1/functions/{function}/dead-letters/{event}", Owner, Endpoint::DeadLetter)
+    on(GET, "/v1/functions/{function}/dead-letters/{event}", READ, Endpoint::DeadLetter)
         .returns("One of them, with what the function got.", &[(200, json::<DeadLetter>)]),
     on(DELETE, "/v1/functions/{function}/dead-letters/{event}", Owner, Endpoint::DiscardDeadLetters)
         .returns("Discards one.", &[(200, json::<DeadLettersMoved>)]),
     on(POST, "/v1/functions/{function}/dead-letters/{event}/retry", Owner, Endpoint::RetryDeadLetters)
         .returns("Gives the function one again.", &[(200, json::<DeadLettersMoved>)]),
 
-    on(POST, "/v1/pubsub/publish", Owner, Endpoint::Publish)
+    on(POST, "/v1/pubsub/publish", Topic(Scope::Publish), Endpoint::Publish)
         .takes(json::<PublishRequest>)
         .returns("Publishes a message. Functions that it starts will get it, whatever happens to the node.", &[(200, json::<Published>)]),
-    on(POST, "/v1/pubsub/publish-batch", Owner, Endpoint::PublishBatch)
+    on(POST, "/v1/pubsub/publish-batch", PUBLISH, Endpoint::PublishBatch)
         .takes(json::<PublishBatchRequest>)
         .returns("Publishes up to 100 messages in their order.", &[(200, json::<PublishedBatch>)]),
 
     on(GET, "/v1/cache/health", Public, Endpoint::CacheHealth)
         .returns("Whether there is a cache.", &[(200, json::<CacheHealth>)]),
-    on(POST, "/v1/cache/get", Owner, Endpoint::CacheGet)
+    on(POST, "/v1/cache/get", READ, Endpoint::CacheGet)
         .takes(json::<CacheKeyRequest>)
         .returns("An entry; 404 when it is not there.", &[(200, json::<CacheEntry>)]),
-    on(POST, "/v1/cache/mget", Owner, Endpoint::CacheGetMany)
+    on(POST, "/v1/cache/mget", READ, Endpoint::CacheGetMany)
         .takes(json::<CacheKeysRequest>)
         .returns("Those of several entries that are there.", &[(200, json::<CacheResults>)]),
     on(POST, "/v1/cache/put", Owner, Endpoint::CachePut)
@@ -363,7 +371,7 @@ pub(crate) const ROUTES: &[Route] = &[
     on(POST, "/v1/cache/incr", Owner, Endpoint::CacheIncr)
         .takes(json::<CacheIncrRequest>)
         .returns("Adds to a number. One that is missing counts as 0.", &[(200, json::<CacheEntry>)]),
-    on(POST, "/v1/cache/scan", Owner, Endpoint::CacheScan)
+    on(POST, "/v1/cache/scan", READ, Endpoint::CacheScan)
         .takes(json::<CacheScanRequest>)
         .returns("The keys of a map.", &[(200, json::<CacheKeys>)]),
     on(POST, "/v1/cache/clear", Owner, Endpoint::CacheClear)
@@ -373,11 +381,11 @@ pub(crate) const ROUTES: &[Route] = &[
     on(POST, "/v1/storage/upload", Owner, Endpoint::Upload)
         .takes(form::<UploadForm>)
         .returns("Stores a file. It can be read through any node when this answers.", &[(200, json::<Uploaded>)]),
-    on(GET, "/v1/storage/get/{cid}", Owner, Endpoint::Download)
+    on(GET, "/v1/storage/get/{cid}", READ, Endpoint::Download)
         .returns("A file, or the part that a `Range` header asks for; 304 when `If-None-Match` has its `ETag`.", &[(200, content), (206, content)]),
-    on(GET, "/v1/storage/status/{cid}", Owner, Endpoint::FileStatus)
+    on(GET, "/v1/storage/status/{cid}", READ, Endpoint::FileStatus)
         .returns("What is known of a file, and which nodes have it.", &[(200, json::<FileStatus>)]),
-    on(GET, "/v1/storage/files", Owner, Endpoint::ListFiles)
+    on(GET, "/v1/storage/files", READ, Endpoint::ListFiles)
         .with(&[AFTER, USED])
         .returns("The files of the namespace.", &[(200, json::<FileList>)]),
     on(POST, "/v1/storage/pin", Owner, Endpoint::Pin)
@@ -403,7 +411,7 @@ pub(crate) const ROUTES: &[Route] = &[
         .returns("Registers a device of the user, or changes it.", &[(200, json::<RegisterDeviceResponse>)]),
     on(DELETE, "/v1/push/devices/{id}", User, Endpoint::DeleteDevice)
         .returns("Forgets a device of the user.", &[(200, json::<PushStatus>)]),
-    on(POST, "/v1/push/send", Owner, Endpoint::SendPush)
+    on(POST, "/v1/push/send", PUBLISH, Endpoint::SendPush)
         .takes(json::<SendPushRequest>)
         .returns("Sends a notification to the devices of a user.", &[(200, json::<PushStatus>)]),
 
@@ -498,35 +506,35 @@ pub(crate) const ROUTES: &[Route] = &[
     on(GET, "/v1/admin/cluster/groups/{group}/databases", Admin, Endpoint::GroupDatabases)
         .returns("The databases of a data group on every replica.", &[(200, json::<DatabaseList>)]),
 
-    on(POST, "/v1/rqlite/query", Owner, Endpoint::DbQuery)
+    on(POST, "/v1/rqlite/query", DEPLOY_OR_READ, Endpoint::DbQuery)
         .with(OF_READS)
         .takes(json::<SqlQueryRequest>)
         .returns("Runs one statement that reads.", &[(200, json::<Items>)]),
     on(POST, "/v1/rqlite/exec", Owner, Endpoint::DbExec)
         .takes(json::<SqlExecRequest>)
         .returns("Runs one statement that writes.", &[(200, json::<Executed>)]),
-    on(POST, "/v1/rqlite/find", Owner, Endpoint::DbFind)
+    on(POST, "/v1/rqlite/find", READ, Endpoint::DbFind)
         .with(OF_READS)
         .takes(json::<FindRequest>)
         .returns("Rows of a table by the values of columns.", &[(200, json::<Items>)]),
-    on(POST, "/v1/rqlite/find-one", Owner, Endpoint::DbFindOne)
+    on(POST, "/v1/rqlite/find-one", READ, Endpoint::DbFindOne)
         .with(OF_READS)
         .takes(json::<FindRequest>)
         .returns("The first such row, as an object.", &[(200, json::<Value>)]),
-    on(POST, "/v1/rqlite/select", Owner, Endpoint::DbSelect)
+    on(POST, "/v1/rqlite/select", READ, Endpoint::DbSelect)
         .with(OF_READS)
         .takes(json::<SelectRequest>)
         .returns("Rows by a request in parts; with `one` the row itself.", &[(200, json::<Value>)]),
-    on(POST, "/v1/rqlite/transaction", Owner, Endpoint::DbTransaction)
+    on(POST, "/v1/rqlite/transaction", DEPLOY, Endpoint::DbTransaction)
         .takes(json::<TransactionRequest>)
         .returns(
             "Runs 1 to 2,000 statements, all or none; 409 when they were rolled back.",
             &[(200, json::<Committed>), (409, json::<RolledBack>)],
         ),
-    on(GET, "/v1/rqlite/schema", Owner, Endpoint::DbSchema)
+    on(GET, "/v1/rqlite/schema", READ, Endpoint::DbSchema)
         .with(OF_READS)
         .returns("The tables and views of the database.", &[(200, json::<Tables>)]),
-    on(GET, "/v1/rqlite/statements", Owner, Endpoint::DbStatements)
+    on(GET, "/v1/rqlite/statements", READ, Endpoint::DbStatements)
         .returns("The statements that took most time since the nodes were started.", &[(200, json::<StatementList>)]),
     on(POST, "/v1/rqlite/create-table", Owner, Endpoint::DbCreateTable)
         .takes(json::<CreateTableRequest>)
@@ -534,15 +542,23 @@ pub(crate) const ROUTES: &[Route] = &[
     on(POST, "/v1/rqlite/drop-table", Owner, Endpoint::DbDropTable)
         .takes(json::<DropTableRequest>)
         .returns("Drops a table, if it is there.", &[(200, json::<Done>)]),
-    on(GET, "/v1/rqlite/export", Owner, Endpoint::DbExport)
+    on(GET, "/v1/rqlite/export", READ, Endpoint::DbExport)
         .returns("The whole database as a file.", &[(200, database)]),
 
-    on(GET, "/v1/pubsub/ws", Owner, Endpoint::Subscribe)
+    on(GET, "/v1/pubsub/ws", Topic(Scope::Read), Endpoint::Subscribe)
         .with(OF_SUBSCRIBE)
         .returns("Opens a WebSocket that hears a topic and publishes to it.", &[(101, socket)]),
-    on(GET, "/v1/pubsub/topics", Owner, Endpoint::Topics)
+    on(GET, "/v1/pubsub/topics", READ, Endpoint::Topics)
         .returns("The topics that somebody subscribes to now.", &[(200, json::<TopicList>)]),
-    on(GET, "/v1/pubsub/presence", Owner, Endpoint::Presence)
+    on(GET, "/v1/pubsub/presence", Topic(Scope::Read), Endpoint::Presence)
         .with(&[query("topic", "The topic.")])
         .returns("Who is present on a topic.", &[(200, json::<PresenceList>)]),
+    on(GET, "/v1/pubsub/allowed", READ, Endpoint::OpenTopics)
+        .returns("The topics that are open to people.", &[(200, json::<OpenTopicList>)]),
+    on(PUT, "/v1/pubsub/allowed", Owner, Endpoint::OpenTopic)
+        .takes(json::<OpenTopic>)
+        .returns("Opens topics to people.", &[(200, json::<OpenTopicList>)]),
+    on(DELETE, "/v1/pubsub/allowed", Owner, Endpoint::CloseTopic)
+        .with(&[query("pattern", "The pattern, as it was opened.")])
+        .returns("Closes them again, and the sockets that people have to them.", &[(200, json::<OpenTopicList>)]),
 ];

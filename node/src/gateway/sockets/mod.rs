@@ -13,6 +13,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use actix_web::dev::Payload;
+use actix_web::http::header::SEC_WEBSOCKET_PROTOCOL;
 use actix_web::{FromRequest, HttpRequest, HttpResponse, web};
 use actix_ws::{AggregatedMessage, CloseCode, CloseReason, Closed, Message, Session};
 use bytes::Bytes;
@@ -27,6 +28,7 @@ use super::connection::ActiveRequest;
 use messages::Messages;
 pub(crate) use messages::Received;
 pub(crate) use socket_credential::SocketCredential;
+use socket_credential::expired;
 pub(crate) use socket_limit::SocketPermit;
 use socket_limit::{LimitNames, SocketLimit};
 
@@ -282,6 +284,34 @@ impl Socket {
             under_way: _under_way,
         }
     }
+}
+
+/// Opens a socket only to close it with the code for an expired credential, because browsers do not show a page the
+/// status of a refusal. `None` when the request does not ask for a socket.
+pub(crate) async fn refuse_expired(
+    request: &HttpRequest,
+    mut frames: Payload,
+) -> Option<HttpResponse> {
+    let nothing = web::Payload::from_request(request, &mut Payload::None).await;
+    // A browser does not read the close frame of a server that has chosen none of its subprotocols.
+    let offered = request.headers().get(SEC_WEBSOCKET_PROTOCOL);
+    let offered = offered.and_then(|names| names.to_str().ok());
+    let protocols: Vec<&str> = offered
+        .unwrap_or_default()
+        .split(',')
+        .map(str::trim)
+        .collect();
+    let opened = actix_ws::handle_with_protocols(request, nothing.ok()?, &protocols);
+    let (response, session, _) = opened.ok()?;
+    let under_way = ActiveRequest::begin(request);
+    actix_web::rt::spawn(async move {
+        let ignored = async { while let Some(Ok(_)) = frames.next().await {} };
+        let _ = timeout(FIRST_FRAME_DELAY, ignored).await;
+        under_way.closing(false);
+        // Without the connection there is nobody to tell.
+        let _ = timeout(CLOSE_TIMEOUT, session.close(Some(expired()))).await;
+    });
+    Some(response)
 }
 
 /// A close reason with a text.

@@ -8,8 +8,9 @@ use std::time::Duration;
 use actix_ws::{CloseCode, CloseReason};
 use bytes::Bytes;
 use orama_actors::Platform;
+use orama_actors::identity::is_expiry;
 use orama_proto::invocation::Principal;
-use orama_proto::{ErrorCode, Namespace, Timestamp};
+use orama_proto::{ErrorCode, KeyLimits, Namespace, Timestamp};
 use parking_lot::RwLock;
 use serde::Deserialize;
 use serde_json::json;
@@ -54,6 +55,10 @@ struct Current {
     credential: Option<Zeroizing<String>>,
     /// The API key that the token was made for.
     key_id: Option<String>,
+}
+
+pub(super) fn expired() -> CloseReason {
+    close_reason(EXPIRED, "the credential has expired")
 }
 
 /// When a namespace was created, which tells it from another one of the same name.
@@ -137,17 +142,37 @@ impl SocketCredential {
 
     /// Waits until the credential is no longer valid or the namespace is deleted.
     pub(crate) async fn ends(&self) -> CloseReason {
+        self.ends_unless(|_| Ok(())).await
+    }
+
+    /// The same, or until `allowed` refuses the caller. It is asked again when the metadata has changed.
+    pub(crate) async fn ends_unless(
+        &self,
+        allowed: impl Fn(&Principal) -> Result<(), &'static str>,
+    ) -> CloseReason {
         let credential = self.current.read().credential.clone();
         let facts = credential
             .as_ref()
             .and_then(|text| self.platform.token_facts(text));
-        match facts {
-            Some(facts) => tokio::select! {
-                reason = self.expires(facts.expires_at) => reason,
-                reason = self.is_revoked(true) => reason,
-            },
-            None => self.is_revoked(false).await,
+        let by_token = facts.is_some();
+        tokio::select! {
+            reason = self.expires(facts.and_then(|facts| facts.expires_at)) => reason,
+            () = self.key_ends() => expired(),
+            reason = self.is_revoked(by_token, allowed) => reason,
         }
+    }
+
+    /// Waits until the end of the API key, if there is a key and it has one.
+    async fn key_ends(&self) {
+        let end = || self.principal().key_limits().and_then(KeyLimits::ends);
+        // A renewed token may stand for another key.
+        while let Some(end) = end() {
+            match end.0.saturating_sub(Timestamp::now().0) {
+                0 => return,
+                left => sleep(Duration::from_micros(left)).await,
+            }
+        }
+        std::future::pending().await
     }
 
     async fn expires(&self, mut at: Option<u64>) -> CloseReason {
@@ -158,7 +183,7 @@ impl SocketCredential {
             let now = Timestamp::now().0 / 1_000_000;
             let left = Duration::from_secs(end.saturating_sub(now)) + RENEWAL_TIMEOUT;
             tokio::select! {
-                () = sleep(left) => return close_reason(EXPIRED, "the token has expired"),
+                () = sleep(left) => return expired(),
                 () = self.renewed.notified() => {
                     let credential = self.current.read().credential.clone();
                     let facts = credential.and_then(|text| self.platform.token_facts(&text));
@@ -169,7 +194,11 @@ impl SocketCredential {
     }
 
     /// Waits until the credential is revoked. Expiry does not count, since a client may renew its token.
-    async fn is_revoked(&self, by_token: bool) -> CloseReason {
+    async fn is_revoked(
+        &self,
+        by_token: bool,
+        allowed: impl Fn(&Principal) -> Result<(), &'static str>,
+    ) -> CloseReason {
         let mut changes = self.platform.meta().changes();
         loop {
             if born(&self.platform, &self.namespace) != self.born {
@@ -183,10 +212,16 @@ impl SocketCredential {
             if key_id.as_deref().is_some_and(|id| !has_key(id)) {
                 return close_reason(REVOKED, "the token's API key was revoked");
             }
+            if let Err(why) = allowed(&self.principal()) {
+                return close_reason(REVOKED, why);
+            }
             // Verifying a token's signature after each change would cost too much.
             let key = credential.filter(|_| !by_token);
             let checked = key.map(|key| self.platform.authenticate(&key));
             let refused = checked.and_then(Result::err);
+            if refused.as_ref().is_some_and(is_expiry) {
+                return expired();
+            }
             if refused.is_some_and(|error| error.code == ErrorCode::Unauthorized) {
                 return close_reason(REVOKED, "the credential was revoked");
             }

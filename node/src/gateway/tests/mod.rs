@@ -12,7 +12,7 @@ use bytes::Bytes;
 use orama_actors::budget::MemoryBudget;
 use orama_actors::worker::BodyMemory;
 use orama_proto::error::ErrorEnvelope;
-use orama_proto::invocation::Principal;
+use orama_proto::invocation::{KEY_CLAIM, Principal};
 use orama_proto::limits::MIB;
 use orama_proto::{ApiError, ErrorCode, Namespace};
 use prometheus::Registry;
@@ -64,6 +64,16 @@ impl Backend for Fake {
             "user.jwt.shop" => Ok(jwt("0xabc")),
             "owner.jwt.shop" => Ok(jwt("shop")),
             "admin" => Ok(Principal::Admin),
+            "bob.jwt.shop" => Ok(jwt("bob")),
+            id if id.starts_with("limited-") => Ok(Principal::ApiKey {
+                namespace: ns("shop"),
+                key_id: id.into(),
+            }),
+            token if token.starts_with("key.jwt.") => Ok(Principal::Jwt {
+                namespace: ns("shop"),
+                subject: "shop".into(),
+                claims: [(KEY_CLAIM.to_owned(), token.to_owned())].into(),
+            }),
             _ => Err(unauthorized("invalid API key")),
         }
     }

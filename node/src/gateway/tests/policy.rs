@@ -1,61 +1,115 @@
 //! Tests of who may use which route, with which credential.
 
 use actix_web::test::TestRequest;
-use orama_proto::ErrorCode;
+use orama_proto::{ErrorCode, Scope};
 
 use super::{send, with_key};
 use crate::gateway::routes::{Endpoint, Policy, ROUTES};
 
+/// Who sends a request to the host of the namespace `shop`.
+#[derive(Debug, Clone, Copy)]
+enum Caller {
+    Nobody,
+    WrongCredential,
+    Person(&'static str),
+    OtherNamespace,
+    Key(Scope),
+    TokenOfKey(Scope),
+    Operator,
+}
+
+impl Caller {
+    fn all() -> Vec<Self> {
+        let mut all = vec![
+            Self::Nobody,
+            Self::WrongCredential,
+            Self::OtherNamespace,
+            Self::Operator,
+        ];
+        all.extend(["user", "bob"].map(Self::Person));
+        all.extend(Scope::ALL.map(Self::Key));
+        all.extend(Scope::ALL.map(Self::TokenOfKey));
+        all
+    }
+
+    fn credential(self) -> Option<String> {
+        Some(match self {
+            Self::Nobody => return None,
+            Self::WrongCredential => "wrong".into(),
+            Self::Person(name) => format!("{name}.jwt.shop"),
+            Self::OtherNamespace => "key-other".into(),
+            Self::Key(Scope::Admin) => "key-shop".into(),
+            Self::TokenOfKey(Scope::Admin) => "owner.jwt.shop".into(),
+            Self::Key(scope) => format!("limited-{scope}"),
+            Self::TokenOfKey(scope) => format!("key.jwt.limited-{scope}"),
+            Self::Operator => "admin".into(),
+        })
+    }
+
+    /// The status with which a policy refuses this caller, if it does.
+    fn refusal(self, policy: Policy) -> Option<u16> {
+        let open = matches!(policy, Policy::AnyCredential | Policy::Optional);
+        let unless = |allowed: bool, status: u16| (!allowed).then_some(status);
+        match (self, policy) {
+            (_, Policy::Public) => None,
+            (Self::WrongCredential, _) => Some(401),
+            (Self::Nobody, _) => unless(open, 401),
+            (Self::Key(_) | Self::OtherNamespace | Self::Operator, Policy::User) => Some(401),
+            (Self::OtherNamespace, _) => Some(403),
+            (Self::Operator, _) => unless(open || policy == Policy::Admin, 403),
+            (Self::Person(_), Policy::User | Policy::Topic(_)) => None,
+            (Self::Person(_), _) => unless(open, 403),
+            (_, Policy::Admin) => Some(403),
+            (_, Policy::AnyCredential) => None,
+            (Self::Key(has) | Self::TokenOfKey(has), _) => {
+                let fits = match policy {
+                    Policy::Optional => has == Scope::Invoke,
+                    Policy::Key(scopes) => scopes.contains(&has),
+                    Policy::Topic(scope) => has == scope,
+                    _ => false,
+                };
+                unless(fits || has == Scope::Admin, 403)
+            }
+        }
+    }
+}
+
 #[actix_web::test]
 async fn every_route_holds_its_policy() {
-    // The host tells which requests are for a site.
-    for route in ROUTES.iter().filter(|r| r.endpoint != Endpoint::Site) {
-        let path = route
-            .pattern
-            .replace("{function}", "echo")
-            .replace("{namespace}", "shop")
-            .replace("{secret}", "KEY")
-            .replace("{id}", "k1");
-        let status = async |credential: Option<&str>| {
-            let request = TestRequest::default()
+    for route in ROUTES {
+        let path = route.pattern.replace("{namespace}", "shop");
+        let path = path.replace(['{', '}'], "");
+        for caller in Caller::all() {
+            let mut request = TestRequest::default()
                 .method(route.method.clone())
-                .uri(&path);
-            let request = match credential {
-                Some(text) => request.insert_header(("authorization", format!("Bearer {text}"))),
-                None => request,
-            };
-            send(request).await.status
-        };
-        let refused = [401, 403];
-        let none = status(None).await;
-        let wrong = status(Some("wrong")).await;
-        let key = status(Some("key-shop")).await;
-        let user = status(Some("user.jwt.shop")).await;
-        let owner = status(Some("owner.jwt.shop")).await;
-        let admin = status(Some("admin")).await;
-        let row = (none, wrong, key, user, owner, admin);
-        let holds = match route.policy {
-            Policy::Public => ![none, wrong, key, user, admin]
-                .iter()
-                .any(|s| refused.contains(s)),
-            Policy::Optional => {
-                wrong == 401 && ![none, key, user, admin].iter().any(|s| refused.contains(s))
+                .uri(&path)
+                .insert_header(("host", "ns-shop.example.com"));
+            if let Some(text) = caller.credential() {
+                request = request.insert_header(("authorization", format!("Bearer {text}")));
             }
-            Policy::Owner => {
-                (none, wrong, user, admin) == (401, 401, 403, 403)
-                    && ![key, owner].iter().any(|s| refused.contains(s))
-            }
-            Policy::User => {
-                (none, wrong, key, admin) == (401, 401, 401, 401)
-                    && ![user, owner].iter().any(|s| refused.contains(s))
-            }
-            Policy::Admin => {
-                (none, wrong, key, user, owner) == (401, 401, 403, 403, 403)
-                    && !refused.contains(&admin)
-            }
-        };
-        assert!(holds, "{} {path}: {row:?}", route.method);
+            let status = send(request).await.status;
+            let refusal = [401, 403, 404, 405].contains(&status).then_some(status);
+            let expected = caller.refusal(route.policy);
+            assert_eq!(refusal, expected, "{} {path} by {caller:?}", route.method);
+        }
     }
+}
+
+/// The table in docs/people.md. A route that lets people do more must be added to both.
+#[test]
+fn a_persons_token_opens_these_endpoints_and_no_others() {
+    let opened = ROUTES.iter();
+    let opened = opened.filter(|route| matches!(route.policy, Policy::User | Policy::Topic(_)));
+    let opened: Vec<Endpoint> = opened.map(|route| route.endpoint).collect();
+    let expected = [
+        Endpoint::Publish,
+        Endpoint::PushDevices,
+        Endpoint::RegisterDevice,
+        Endpoint::DeleteDevice,
+        Endpoint::Subscribe,
+        Endpoint::Presence,
+    ];
+    assert_eq!(opened, expected);
 }
 
 #[actix_web::test]

@@ -1,0 +1,202 @@
+//! Tests of how credentials are told apart and checked.
+
+use super::*;
+
+/// API keys, namespaces with the times of their creation, and whether all nodes write key ids into tokens.
+struct FakeDirectory(Vec<Arc<ApiKeyRecord>>, Vec<(Namespace, Timestamp)>, bool);
+impl Directory for FakeDirectory {
+    fn api_key(&self, hash: &[u8; 32]) -> Option<Arc<ApiKeyRecord>> {
+        self.0.iter().find(|k| k.hash == *hash).cloned()
+    }
+    fn has_key(&self, namespace: &Namespace, id: &str) -> bool {
+        let mut keys = self.0.iter();
+        keys.any(|key| key.namespace == *namespace && key.id == id)
+    }
+    fn created_at(&self, namespace: &Namespace) -> Option<Timestamp> {
+        let entry = self.1.iter().find(|(name, _)| name == namespace)?;
+        Some(entry.1)
+    }
+    fn tokens_name_keys(&self) -> bool {
+        self.2
+    }
+}
+
+fn identity(admin: &str) -> Identity {
+    Identity::new(&PlatformKeys::generate(), admin).unwrap()
+}
+
+/// Registers a key, and returns its record.
+fn known(identity: &Identity, ns: &Namespace, key: &str) -> Arc<ApiKeyRecord> {
+    Arc::new(ApiKeyRecord {
+        id: new_key_id(KeyLimits::NONE),
+        namespace: ns.clone(),
+        hash: identity.hash(key),
+        label: String::new(),
+        created_at: Timestamp::now(),
+    })
+}
+
+#[test]
+fn each_credential_is_told_apart() {
+    let identity = identity("operator");
+    let ns = Namespace::parse("default").unwrap();
+    let key = new_key(&ns);
+    let record = known(&identity, &ns, &key);
+    let born = Timestamp::now();
+    let book = FakeDirectory(vec![Arc::clone(&record)], vec![(ns.clone(), born)], true);
+    let check = |text: &str| identity.authenticate(&book, text);
+    assert_eq!(check("operator"), Ok(Principal::Admin));
+    let by_key = Principal::ApiKey {
+        namespace: ns.clone(),
+        key_id: record.id.clone(),
+    };
+    assert_eq!(check(&key), Ok(by_key));
+    let custom = BTreeMap::from([("role".to_owned(), "x".to_owned())]);
+    let life = Duration::from_secs(60);
+    let binding = |key_id| TokenBinding { born, key_id };
+    let mint = |binding| identity.mint(&ns, binding, "0xabc", custom.clone(), life);
+    let token = mint(binding(None)).unwrap();
+    let by_token = Principal::Jwt {
+        namespace: ns.clone(),
+        subject: "0xabc".into(),
+        claims: custom.clone(),
+    };
+    assert_eq!(check(&token), Ok(by_token));
+    let facts = identity.token_facts(&token).unwrap();
+    assert_eq!(facts.issuer.as_deref(), Some("orama-gateway"));
+    assert_eq!(facts.subject.as_deref(), Some("0xabc"));
+    let long = "x".repeat(CREDENTIAL_MAX_BYTES + 1);
+    let other_ns = key.replace(":default", ":other");
+    for bad in ["", "operatoR", "a.b.c", &long, "ak_x:default", &other_ns] {
+        assert_eq!(check(bad).unwrap_err().code, ErrorCode::Unauthorized);
+    }
+    // A token outlives its namespace and is worth nothing then.
+    let empty = FakeDirectory(vec![], vec![], true);
+    assert!(identity.authenticate(&empty, &token).is_err());
+    // Nor in a namespace that was made later and has its name.
+    let anew = FakeDirectory(vec![], vec![(ns.clone(), Timestamp(born.0 + 1))], true);
+    assert!(identity.authenticate(&anew, &token).is_err());
+    // One that stands for a key ends with it.
+    let of_key = mint(binding(Some(record.id.clone()))).unwrap();
+    assert!(check(&of_key).is_ok());
+    let revoked = FakeDirectory(vec![], vec![(ns.clone(), born)], true);
+    assert!(identity.authenticate(&revoked, &token).is_ok());
+    assert!(identity.authenticate(&revoked, &of_key).is_err());
+}
+
+/// A directory that learns of everything only when it is confirmed.
+struct OutdatedDirectory(parking_lot::Mutex<FakeDirectory>);
+impl Directory for OutdatedDirectory {
+    fn api_key(&self, hash: &[u8; 32]) -> Option<Arc<ApiKeyRecord>> {
+        self.0.lock().api_key(hash)
+    }
+    fn has_key(&self, namespace: &Namespace, id: &str) -> bool {
+        self.0.lock().has_key(namespace, id)
+    }
+    fn created_at(&self, namespace: &Namespace) -> Option<Timestamp> {
+        self.0.lock().created_at(namespace)
+    }
+    fn tokens_name_keys(&self) -> bool {
+        true
+    }
+}
+
+#[test]
+fn a_user_called_like_the_namespace_does_not_manage_it() {
+    let identity = identity("operator");
+    let ns = Namespace::parse("shop").unwrap();
+    let record = known(&identity, &ns, &new_key(&ns));
+    let born = Timestamp::now();
+    let good = |subject: &str, binding: &Option<TokenBinding>, all_name_keys| {
+        let directory = FakeDirectory(
+            vec![Arc::clone(&record)],
+            vec![(ns.clone(), born)],
+            all_name_keys,
+        );
+        let life = Duration::from_secs(60);
+        let any = TokenBinding { born, key_id: None };
+        let token = identity.mint(&ns, any, subject, BTreeMap::new(), life);
+        let claims = Claims {
+            binding: binding.clone(),
+            ..identity.tokens.verify(&token.unwrap()).unwrap()
+        };
+        is_binding_valid(&directory, &ns, &claims)
+    };
+    let binding = |key_id| Some(TokenBinding { born, key_id });
+    // Whether it is good now, and while nodes of releases before 0.2.3 are members.
+    for (subject, binding, now, before) in [
+        ("shop", binding(Some(record.id.clone())), true, true),
+        ("shop", binding(None), false, false),
+        ("shop", None, false, true),
+        ("ada", binding(None), true, true),
+        ("ada", None, true, true),
+    ] {
+        let found = [true, false].map(|all| good(subject, &binding, all));
+        assert_eq!(found, [now, before], "{subject} {binding:?}");
+    }
+}
+
+#[tokio::test]
+async fn only_what_may_be_new_is_asked_for_again() {
+    let identity = identity("operator");
+    let ns = Namespace::parse("default").unwrap();
+    let key = new_key(&ns);
+    let record = known(&identity, &ns, &key);
+    let life = Duration::from_secs(60);
+    let made = (ns.clone(), Timestamp::now());
+    let binding = TokenBinding {
+        born: made.1,
+        key_id: None,
+    };
+    let token = identity.mint(&ns, binding, "0xabc", BTreeMap::new(), life);
+    let token = token.unwrap();
+    let asked = std::cell::Cell::new(0);
+    let behind = OutdatedDirectory(parking_lot::Mutex::new(FakeDirectory(vec![], vec![], true)));
+    let check = async |text: &str| {
+        asked.set(0);
+        let confirm = || {
+            asked.set(1);
+            let mut book = behind.0.lock();
+            *book = FakeDirectory(vec![Arc::clone(&record)], vec![made.clone()], true);
+            std::future::ready(Ok(()))
+        };
+        let answer = identity
+            .authenticate_confirmed(&behind, text, confirm)
+            .await;
+        (answer.is_ok(), asked.get())
+    };
+    let (short, other_ns) = ("ak_short:default", key.replace(":default", ":Not A Name"));
+    let bad_signature = format!("{}x", *token);
+    for bad in ["", "operatoR", "a.b.c", short, &other_ns, &bad_signature] {
+        assert_eq!(check(bad).await, (false, 0), "{bad}");
+    }
+    assert_eq!(check("operator").await, (true, 0));
+    assert_eq!(check(&key).await, (true, 1));
+    assert_eq!(check(&key).await, (true, 0));
+    assert_eq!(check(&token).await, (true, 0));
+    // One that nobody made costs a question, and is refused.
+    assert_eq!(check(&new_key(&ns)).await, (false, 1));
+    // A token of a namespace that was just made.
+    *behind.0.lock() = FakeDirectory(vec![], vec![], true);
+    assert_eq!(check(&token).await, (true, 1));
+    // Without an answer there is no verdict.
+    let none = OutdatedDirectory(parking_lot::Mutex::new(FakeDirectory(vec![], vec![], true)));
+    let unavailable = || std::future::ready(Err(ApiError::new(ErrorCode::ServiceUnavailable, "")));
+    let answer = identity
+        .authenticate_confirmed(&none, &key, unavailable)
+        .await;
+    assert_eq!(answer.unwrap_err().code, ErrorCode::ServiceUnavailable);
+}
+
+#[test]
+fn an_operators_token_may_contain_dots_and_not_be_empty() {
+    let book = FakeDirectory(vec![], vec![], true);
+    let dotted = identity("a.b.c");
+    assert_eq!(dotted.authenticate(&book, "a.b.c"), Ok(Principal::Admin));
+    assert!(Identity::new(&PlatformKeys::generate(), "").is_err());
+}
+
+#[test]
+fn hashes_depend_on_the_pepper() {
+    assert_ne!(identity("a").hash("k"), identity("a").hash("k"));
+}

@@ -1,0 +1,83 @@
+//! Who may send a request. Each line of the table of routes names a [`Policy`], and this file says what that means
+//! for each kind of caller.
+
+use orama_proto::invocation::Principal;
+use orama_proto::{ApiError, Scope};
+
+use super::credential::{forbidden, unauthorized};
+
+/// Who may send a request. An API key and a token that was made for it are the same here. The scope `admin` includes
+/// all others.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Policy {
+    /// Everybody. Credentials are not read, so that a wrong one does not make a probe fail.
+    Public,
+    /// Everybody, but a credential that is given must be valid.
+    AnyCredential,
+    /// The callers of functions: the same, but an API key needs the scope `invoke`. The function's settings decide
+    /// the rest.
+    Optional,
+    /// An API key with the scope `admin`.
+    Owner,
+    /// An API key with one of these scopes.
+    Key(&'static [Scope]),
+    /// An API key with this scope, or a person. The handler checks that the topic is open to the person.
+    Topic(Scope),
+    /// A person.
+    User,
+    /// The operator.
+    Admin,
+}
+
+impl Policy {
+    /// Checks a caller whose credential is valid, or who has none.
+    ///
+    /// # Errors
+    /// 401 or 403.
+    pub(crate) fn check(self, principal: &Principal) -> Result<(), ApiError> {
+        let is_person = principal.person().is_some();
+        match self {
+            Self::Public | Self::AnyCredential => Ok(()),
+            Self::Optional if principal.key_limits().is_none() => Ok(()),
+            Self::Optional => key(principal, &[Scope::Invoke]),
+            _ if *principal == Principal::Anonymous => Err(unauthorized(
+                "missing API key: send `Authorization: Bearer <key>`",
+            )),
+            Self::Owner => key(principal, &[Scope::Admin]),
+            Self::Key(scopes) => key(principal, scopes),
+            Self::Topic(_) | Self::User if is_person => Ok(()),
+            Self::Topic(scope) => key(principal, &[scope]),
+            // The token of a key has devices as a person does, under the name of the namespace.
+            Self::User if matches!(principal, Principal::Jwt { .. }) => {
+                key(principal, &[Scope::Admin])
+            }
+            Self::User => Err(unauthorized(
+                "this belongs to a user: send the token of one, not an API key",
+            )),
+            Self::Admin if *principal == Principal::Admin => Ok(()),
+            Self::Admin => Err(forbidden("this needs the administrative token")),
+        }
+    }
+}
+
+/// Checks that the caller has an API key with one of these scopes.
+fn key(principal: &Principal, scopes: &[Scope]) -> Result<(), ApiError> {
+    let listed = |scopes: &[Scope], between| {
+        let names: Vec<_> = scopes.iter().map(|scope| scope.as_str()).collect();
+        names.join(between)
+    };
+    match principal.key_limits() {
+        Some(limits) if scopes.iter().any(|scope| limits.allow(*scope)) => Ok(()),
+        Some(limits) => Err(forbidden(&format!(
+            "this needs an API key with the scope {}; this key has {}",
+            listed(scopes, " or "),
+            listed(&limits.scopes(), ", "),
+        ))),
+        None if *principal == Principal::Admin => Err(forbidden(
+            "the administrative token belongs to no namespace; use an API key of it",
+        )),
+        None => Err(forbidden(
+            "a token of an end user may invoke functions; managing them needs an API key",
+        )),
+    }
+}

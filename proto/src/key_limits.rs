@@ -1,0 +1,179 @@
+//! What an API key may do, and until when.
+//!
+//! The limits of a key are part of its public id, as in `key_3f9a12bc77de-deploy-read-until1767225600`. So whatever
+//! names a key has its limits too: the stored record, a backup, a token that was made for it, and the principal of
+//! a request. An id without limits belongs to a key that may do everything for ever.
+
+use std::fmt;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::Timestamp;
+
+/// Stands before the end of a key in its id, which is given in Unix seconds.
+const UNTIL: &str = "until";
+
+/// A part of what the owner of a namespace may do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Scope {
+    /// Everything in the namespace.
+    Admin,
+    /// Deploy and roll back functions, set their triggers, and run the statements of migrations.
+    Deploy,
+    /// Call functions that are not internal.
+    Invoke,
+    /// Publish messages and send push notifications.
+    Publish,
+    /// Read functions, logs, the database, the cache and files, and listen to topics.
+    Read,
+}
+
+impl Scope {
+    pub const ALL: [Self; 5] = [
+        Self::Admin,
+        Self::Deploy,
+        Self::Invoke,
+        Self::Publish,
+        Self::Read,
+    ];
+
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Admin => "admin",
+            Self::Deploy => "deploy",
+            Self::Invoke => "invoke",
+            Self::Publish => "publish",
+            Self::Read => "read",
+        }
+    }
+
+    pub fn parse(text: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|scope| scope.as_str() == text)
+    }
+
+    const fn bit(self) -> u8 {
+        1 << self as u8
+    }
+}
+
+impl fmt::Display for Scope {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
+
+/// The scopes and the end of an API key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct KeyLimits {
+    /// A bit for each scope.
+    scopes: u8,
+    /// From this Unix second on the key is refused.
+    ends: Option<u64>,
+}
+
+impl KeyLimits {
+    /// Those of a key that may do everything for ever.
+    pub const NONE: Self = Self {
+        scopes: Scope::Admin.bit(),
+        ends: None,
+    };
+
+    /// The end is rounded up to a whole second.
+    pub fn new(scopes: &[Scope], ends: Option<Timestamp>) -> Self {
+        Self {
+            scopes: match scopes.contains(&Scope::Admin) {
+                true => Scope::Admin.bit(),
+                false => scopes.iter().fold(0, |all, scope| all | scope.bit()),
+            },
+            ends: ends.map(|at| at.0.div_ceil(1_000_000)),
+        }
+    }
+
+    /// The limits that the id of a key states. A word that a later release has added may be a further limit, so a
+    /// key with such a word may do nothing here.
+    pub fn of_id(id: &str) -> Self {
+        let Some((_, words)) = id.split_once('-') else {
+            return Self::NONE;
+        };
+        let mut limits = Self::new(&[], None);
+        for word in words.split('-') {
+            let end = word.strip_prefix(UNTIL).and_then(|at| at.parse().ok());
+            match (Scope::parse(word), end) {
+                (Some(scope), _) => limits.scopes |= scope.bit(),
+                (None, Some(end)) => limits.ends = Some(end),
+                (None, None) => return Self::new(&[], None),
+            }
+        }
+        limits
+    }
+
+    /// The id of a key with these limits. `unique` has no hyphen.
+    pub fn id(self, unique: &str) -> String {
+        let mut words = vec![unique.to_owned()];
+        if self != Self::NONE {
+            let scopes: Vec<_> = self.scopes().into_iter().map(Scope::as_str).collect();
+            words.push(scopes.join("-"));
+            words.extend(self.ends.map(|end| format!("{UNTIL}{end}")));
+        }
+        words.join("-")
+    }
+
+    /// Whether the key has this scope, or `admin`.
+    pub fn allow(self, scope: Scope) -> bool {
+        self.scopes & (scope.bit() | Scope::Admin.bit()) != 0
+    }
+
+    pub fn scopes(self) -> Vec<Scope> {
+        let has = |scope: &Scope| self.scopes & scope.bit() != 0;
+        Scope::ALL.into_iter().filter(has).collect()
+    }
+
+    pub fn ends(self) -> Option<Timestamp> {
+        let micros = |seconds: u64| Timestamp(seconds.saturating_mul(1_000_000));
+        self.ends.map(micros)
+    }
+
+    /// Whether the end has come, by this machine's clock.
+    pub fn have_ended(self) -> bool {
+        self.ends().is_some_and(|end| end <= Timestamp::now())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    /// Ids are stored, so what they mean never changes.
+    #[test]
+    fn ids_keep_their_meaning() {
+        assert_eq!(KeyLimits::of_id("key_3f9a12bc77de"), KeyLimits::NONE);
+        let id = "key_3f9a12bc77de-deploy-read-until1767225600";
+        let limits = KeyLimits::of_id(id);
+        assert_eq!(limits.scopes(), [Scope::Deploy, Scope::Read]);
+        assert_eq!(limits.ends(), Timestamp::parse("2026-01-01T00:00:00Z"));
+        assert_eq!(limits.id("key_3f9a12bc77de"), id);
+        for later in ["k-admin-from10.0.0.1", "k-read-untilnever", "k-"] {
+            assert_eq!(KeyLimits::of_id(later).scopes(), [], "{later}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn an_id_allows_what_was_given_and_no_more(
+            scopes in prop::sample::subsequence(Scope::ALL.to_vec(), 0..=5),
+            ends in prop::option::of(0..u64::MAX / 2),
+        ) {
+            let limits = KeyLimits::new(&scopes, ends.map(Timestamp));
+            let read = KeyLimits::of_id(&limits.id("key_1"));
+            for scope in Scope::ALL {
+                let given = scopes.contains(&scope) || scopes.contains(&Scope::Admin);
+                prop_assert_eq!(read.allow(scope), given);
+            }
+            prop_assert!(scopes.is_empty() || read == limits);
+        }
+    }
+}

@@ -1,0 +1,185 @@
+//! What people and limited API keys may do on a real node. Each route is tried with each kind of caller in the tests
+//! of the gateway; here is what depends on a topic, a function or the time.
+
+use std::time::Duration;
+
+use orama_proto::error::ErrorCode::{Forbidden, NotFound, Unauthorized, ValidationFailed};
+use orama_tests::{Deploy, Node, Orama, Reply, Socket, Tenant, guests};
+use reqwest::Method;
+use serde_json::json;
+
+const BACKUP_KEY: &str = "BwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwc=";
+
+async fn listen(who: &Tenant, query: &str) -> Result<Socket, u16> {
+    let path = format!("/v1/pubsub/ws?token={}&topic={query}", who.credential);
+    Socket::at(&who.url(), &path).await
+}
+
+async fn publish(who: &Tenant, topic: &str) -> Reply {
+    let message = json!({"topic": topic, "data_base64": "aGk="});
+    who.json(Method::POST, "/v1/pubsub/publish", &message).await
+}
+
+fn operator(node: &Node) -> Orama {
+    Orama::new()
+        .env("ORAMA_API_URL", node.url())
+        .env("ORAMA_ADMIN_TOKEN", node.admin_token())
+        .env("ORAMA_BACKUP_KEY", BACKUP_KEY)
+}
+
+async fn limited_key(node: &Node, shop: &Tenant, limits: &[&str]) -> Tenant {
+    let words = [&["key", "create", "-n", "shop"], limits].concat();
+    let made = operator(node).json(&words).await;
+    shop.with_credential(made["api_key"].as_str().unwrap())
+}
+
+async fn token_of(key: &Tenant) -> Tenant {
+    let made = key.call(Method::POST, "/v1/auth/token", "").await;
+    key.with_credential(made.expect(200).json()["access_token"].as_str().unwrap())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn people_use_the_topics_that_the_owner_has_opened() {
+    let node = Node::start().await;
+    let (shop, other) = (node.tenant("shop").await, node.tenant("other").await);
+    let ada = node.user(&shop, "ada", json!({})).await;
+    let bob = node.user(&shop, "bob", json!({})).await;
+    let stranger = node.user(&other, "ada", json!({})).await;
+    assert_eq!(listen(&ada, "list:1").await.err(), Some(403));
+
+    let owner = Orama::of(&shop);
+    owner.ok(&["pubsub", "allow", "list:*"]).await;
+    owner.ok(&["pubsub", "allow", "inbox:{user}"]).await;
+    let open = owner.ok(&["pubsub", "allow", "chat", "--publish"]).await;
+    assert!(
+        open.contains("list:*") && open.contains("listen, publish"),
+        "{open}"
+    );
+    for (who, topic, refusal) in [
+        (&ada, "inbox:ada", None),
+        (&bob, "inbox:ada", Some(403)),
+        (&ada, "list:1:secret", Some(403)),
+        (&stranger, "list:1", Some(403)),
+        (&ada, "chat&presence=true&member_id=ada", None),
+        (&bob, "chat&presence=true&member_id=ada", Some(403)),
+    ] {
+        assert_eq!(listen(who, topic).await.err(), refusal, "{topic}");
+    }
+    ada.get("/v1/pubsub/presence?topic=chat").await.expect(200);
+    let closed = ada.get("/v1/pubsub/presence?topic=orders").await;
+    closed.expect_error(Forbidden, &["orama pubsub allow"]);
+
+    let mut list = listen(&ada, "list:1").await.unwrap();
+    publish(&bob, "list:1")
+        .await
+        .expect_error(Forbidden, &["--publish"]);
+    list.send("mine").await;
+    assert_eq!(list.json().await["_orama"], "pubsub.refused");
+    publish(&shop, "list:1").await.expect(200);
+    assert_eq!(list.json().await["data"], "aGk=");
+    let mut chat = listen(&ada, "chat").await.unwrap();
+    publish(&bob, "chat").await.expect(200);
+    while chat.json().await["data"] != "aGk=" {}
+
+    owner.ok(&["pubsub", "deny", "list:*"]).await;
+    assert_eq!(list.next().await, Err(Some(4403)));
+    let mistyped = shop.call(Method::DELETE, "/v1/pubsub/allowed?pattern=chats", "");
+    mistyped.await.expect_error(NotFound, &["chats"]);
+    let unreadable = json!({"pattern": "list:["});
+    let unreadable = shop.json(Method::PUT, "/v1/pubsub/allowed", &unreadable);
+    unreadable.await.expect_error(ValidationFailed, &["]"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_limited_key_stays_limited_as_a_token_and_after_a_restore() {
+    let node = Node::start().await;
+    let shop = node.tenant("shop").await;
+    let module = guests::constant("1");
+    let deployer = limited_key(&node, &shop, &["--scope", "deploy"]).await;
+    deployer.deploy(Deploy::new("open", &module)).await;
+    let internal = Deploy::new("inner", &module).metadata("is_internal", json!(true));
+    deployer.deploy(internal).await;
+    let caller = limited_key(&node, &shop, &["--scope", "invoke,read", "--lives", "1d"]).await;
+    Orama::of(&shop).ok(&["pubsub", "allow", "news"]).await;
+
+    let holds = async |node: &Node| {
+        let (deployer, caller) = (node.tenant_of(&deployer), node.tenant_of(&caller));
+        for who in [token_of(&deployer).await, deployer] {
+            who.invoke("open", "")
+                .await
+                .expect_error(Forbidden, &["invoke", "has deploy"]);
+        }
+        for who in [token_of(&caller).await, caller] {
+            who.invoke("open", "").await.expect(200);
+            who.invoke("inner", "")
+                .await
+                .expect_error(Forbidden, &["internal"]);
+            who.try_deploy(Deploy::new("open", &module))
+                .await
+                .expect(403);
+            let person = json!({"subject": "ada"});
+            who.json(Method::POST, "/v1/auth/tokens", &person)
+                .await
+                .expect(403);
+            let mut socket = listen(&who, "t").await.unwrap();
+            socket.send("no").await;
+            assert_eq!(socket.json().await["_orama"], "pubsub.refused");
+            let who = who.whoami().await;
+            assert!(who.scopes.len() == 2 && who.expires_at.is_some(), "{who:?}");
+        }
+        let ada = node.user(&node.tenant_of(&shop), "ada", json!({})).await;
+        assert!(listen(&ada, "news").await.is_ok());
+    };
+    holds(&node).await;
+
+    let backup = tempfile::tempdir().unwrap();
+    let backup = backup.path().to_str().unwrap();
+    operator(&node).ok(&["backup", backup]).await;
+    let restored = Node::start().await;
+    operator(&restored).ok(&["restore", backup]).await;
+    holds(&restored).await;
+
+    for wrong in [
+        json!({"scopes": []}),
+        json!({"scopes": ["all"]}),
+        json!({"expires_in": 0}),
+    ] {
+        let made = node.admin(Method::POST, "/v1/admin/namespaces/shop/keys", Some(wrong));
+        made.await.expect(400);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_ends_with_its_tokens_and_sockets() {
+    let node = Node::start().await;
+    let shop = node.tenant("shop").await;
+    // A slow machine may need longer for this than the key lives, and then gets one that lives longer.
+    let mut seconds = 1;
+    let (key, token, mut socket) = loop {
+        seconds *= 2;
+        let key = limited_key(&node, &shop, &["--lives", &seconds.to_string()]).await;
+        let socket = listen(&key, "t").await.unwrap();
+        let made = key.call(Method::POST, "/v1/auth/token", "").await.json();
+        if let Some(token) = made["access_token"].as_str() {
+            assert!(made["expires_in"].as_u64().unwrap() <= seconds + 1);
+            break (key, shop.with_credential(token), socket);
+        }
+    };
+    let closed = tokio::time::timeout(Duration::from_secs(seconds + 30), socket.next());
+    assert_eq!(closed.await.unwrap(), Err(Some(4401)));
+    for who in [key, token] {
+        who.get("/v1/functions")
+            .await
+            .expect_error(Unauthorized, &["expired"]);
+        let mut socket = listen(&who, "t").await.unwrap();
+        assert_eq!(socket.next().await, Err(Some(4401)));
+        // Browsers that ask for a subprotocol read the code only if they get one.
+        let path = format!("/v1/functions/any/ws?token={}", who.credential);
+        let opened = Socket::speaking(&who.url(), &path, Some("chat, other")).await;
+        let (mut socket, protocol) = opened.unwrap();
+        assert_eq!(protocol.as_deref(), Some("chat"));
+        assert_eq!(socket.next().await, Err(Some(4401)));
+    }
+    let wrong = shop.with_credential("a.b.c");
+    assert_eq!(listen(&wrong, "t").await.err(), Some(401));
+}
