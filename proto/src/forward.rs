@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::http::HttpHead;
 use crate::invocation::{Lineage, Principal, Trigger};
 use crate::record::{self, RecordError};
+use crate::traceparent::TraceParent;
 use crate::{ApiError, ClientId, ContentId, ErrorCode, FunctionName, Namespace, RequestId};
 
 /// The version of [`ForwardedInvoke`] and [`ForwardResponse`] on the wire.
@@ -24,6 +25,9 @@ const FORWARD_VERSION_CLIENT: u8 = 3;
 /// The version of one that is followed by its lineage, its WebSocket client if it has one, and the HTTP request that
 /// started it. Since release 0.2.8; older nodes decline it.
 const FORWARD_VERSION_REQUEST: u8 = 4;
+/// The version of a head that is a `traceparent` alone, and is followed by an invocation of any other version. Since
+/// release 0.2.9; older nodes decline it.
+const FORWARD_VERSION_TRACE: u8 = 128;
 /// How often an invocation may be forwarded. The second node runs it or declines, so that nodes cannot forward
 /// it in a circle.
 pub const FORWARD_HOPS_MAX: u8 = 1;
@@ -67,6 +71,18 @@ impl ForwardedInvoke {
     /// # Errors
     /// See [`RecordError`].
     pub fn encode(&self, input: &[u8]) -> Result<Vec<u8>, RecordError> {
+        let Some(parent) = self.request_id.parent() else {
+            return self.encode_invocation(input);
+        };
+        let heads = encode(
+            FORWARD_VERSION_TRACE,
+            &parent,
+            &self.encode_invocation(&[])?,
+        )?;
+        Ok([&heads, input].concat())
+    }
+
+    fn encode_invocation(&self, input: &[u8]) -> Result<Vec<u8>, RecordError> {
         let lineage = self.lineage;
         if let Some(request) = &self.http_request {
             let head = (self, lineage, lineage.client, &**request);
@@ -84,6 +100,16 @@ impl ForwardedInvoke {
     /// # Errors
     /// See [`RecordError`].
     pub fn decode(body: &[u8]) -> Result<(Self, usize), RecordError> {
+        if body.get(LENGTH) != Some(&FORWARD_VERSION_TRACE) {
+            return Self::decode_invocation(body);
+        }
+        let (parent, skipped) = decode::<TraceParent>(FORWARD_VERSION_TRACE, body)?;
+        let (mut head, at) = Self::decode_invocation(body.get(skipped..).unwrap_or_default())?;
+        head.request_id = head.request_id.with_parent(Some(parent));
+        Ok((head, skipped + at))
+    }
+
+    fn decode_invocation(body: &[u8]) -> Result<(Self, usize), RecordError> {
         type Led = (ForwardedInvoke, Lineage);
         type Sent = (ForwardedInvoke, Lineage, ClientId);
         type Requested = (ForwardedInvoke, Lineage, Option<ClientId>, String);
@@ -258,6 +284,17 @@ mod tests {
         };
         let body = sent.encode(b"input").unwrap();
         let (head, at) = ForwardedInvoke::decode(&body).unwrap();
+        assert_eq!((head, &body[at..]), (sent, &b"input"[..]));
+    }
+
+    #[test]
+    fn a_traceparent_comes_along() {
+        let parent = TraceParent::parse("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01");
+        let mut sent = invoke();
+        sent.request_id = RequestId::in_trace(parent.unwrap());
+        let body = sent.encode(b"input").unwrap();
+        let (head, at) = ForwardedInvoke::decode(&body).unwrap();
+        assert_eq!(head.request_id.parent(), parent);
         assert_eq!((head, &body[at..]), (sent, &b"input"[..]));
     }
 

@@ -1,12 +1,14 @@
 //! Identifiers that programs generate.
 
 use std::fmt;
+use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::FunctionName;
+use crate::traceparent::{TraceParent, trace_of_id};
 
 /// A Raft group. Group 0 is `meta`; the data groups follow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -51,9 +53,16 @@ impl fmt::Display for NodeId {
 /// bits, the [trace](Self::trace), followed by 22 bits for the cause and 40 random ones. So all that came of a request
 /// can be found by its id and drawn as a tree, although nodes store and send nothing but ids, and functions get them
 /// in the form that they always had.
-#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize, schemars::JsonSchema)]
+#[derive(Clone, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(transparent)]
 #[schemars(inline)]
-pub struct RequestId(Arc<str>);
+pub struct RequestId {
+    text: Arc<str>,
+    /// The `traceparent` that came with the first request. It goes wherever the id goes within a node, but is no part
+    /// of it: whoever stores the id or sends it to another node takes care of this separately.
+    #[serde(skip)]
+    parent: Option<Arc<TraceParent>>,
+}
 
 /// The bits of an id that belong to nothing else. 10,000 events of one request then collide once in 20,000 times.
 const OWN_BITS: u32 = 40;
@@ -62,24 +71,34 @@ const CAUSE_MASK: u32 = (1 << 22) - 1;
 impl RequestId {
     pub fn random() -> Self {
         let mut buffer = Uuid::encode_buffer();
-        Self(Arc::from(
-            &*Uuid::new_v4().hyphenated().encode_lower(&mut buffer),
-        ))
+        Self::from(&*Uuid::new_v4().hyphenated().encode_lower(&mut buffer))
     }
     pub fn as_str(&self) -> &str {
-        &self.0
+        &self.text
     }
 
     /// A new id for a request that belongs to this trace.
-    pub fn in_trace(trace: u64) -> Self {
+    pub fn in_trace(parent: TraceParent) -> Self {
         // No record here has this mark but by accident, so the request begins a tree of its own.
-        Self::under(trace, 0)
+        Self::under(parent.trace(), 0).with_parent(Some(parent))
+    }
+
+    /// The `traceparent` of the request that led to this one.
+    pub fn parent(&self) -> Option<TraceParent> {
+        self.parent.as_deref().copied()
+    }
+
+    /// The same id with another [`Self::parent`].
+    #[must_use]
+    pub fn with_parent(self, parent: Option<TraceParent>) -> Self {
+        let parent = parent.map(Arc::new);
+        Self { parent, ..self }
     }
 
     /// A new id for something that this request causes, or a function that ran for it.
     pub fn cause(&self, by: Option<&FunctionName>) -> Self {
         match self.trace() {
-            Some(trace) => Self::under(trace, self.mark(by)),
+            Some(trace) => Self::under(trace, self.mark(by)).with_parent(self.parent()),
             None => Self::random(),
         }
     }
@@ -91,18 +110,18 @@ impl RequestId {
         let id = uuid::Builder::from_u128(id)
             .with_variant(uuid::Variant::RFC4122)
             .with_version(uuid::Version::Custom);
-        Self(Arc::from(id.into_uuid().to_string()))
+        Self::from(id.into_uuid().to_string().as_str())
     }
 
     /// What all ids have in common that one request led to: 60 bits. `None` when the id is no UUID.
     pub fn trace(&self) -> Option<u64> {
-        let (high, _) = Uuid::try_parse(&self.0).ok()?.as_u64_pair();
+        let (high, _) = Uuid::try_parse(&self.text).ok()?.as_u64_pair();
         Some(high >> 16 << 12 | high & 0xfff)
     }
 
     /// What caused this: the [`Self::mark`] of a request or event. `None` when nothing did.
     pub fn cause_mark(&self) -> Option<u32> {
-        let id = Uuid::try_parse(&self.0).ok()?;
+        let id = Uuid::try_parse(&self.text).ok()?;
         let is_caused = id.get_version() == Some(uuid::Version::Custom);
         is_caused.then(|| (id.as_u128() >> OWN_BITS) as u32 & CAUSE_MASK)
     }
@@ -111,7 +130,7 @@ impl RequestId {
     /// the id and the function, since one message can start several functions.
     pub fn mark(&self, by: Option<&FunctionName>) -> u32 {
         let function = by.map_or("", FunctionName::as_str).bytes();
-        let bytes = self.0.bytes().chain([0]).chain(function);
+        let bytes = self.text.bytes().chain([0]).chain(function);
         let hash = bytes.fold(0x811c_9dc5_u32, |hash, byte| {
             (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)
         });
@@ -122,50 +141,43 @@ impl RequestId {
 /// The trace that a person or a program names: by the id of one of its requests or events, by a trace id of W3C Trace
 /// Context (32 hexadecimal digits), or by a whole `traceparent` header.
 pub fn trace_named(text: &str) -> Option<u64> {
-    let is_trace_id = text.len() == 32 && is_hex(text);
-    match traceparent(text) {
-        None if is_trace_id => Some(end_of(text)),
-        None => RequestId::from(text).trace().filter(|_| text.len() == 36),
-        named => named,
-    }
-}
-
-/// The trace in a `traceparent` header (W3C Trace Context). `None` when it is not valid and has to be ignored.
-pub fn traceparent(header: &str) -> Option<u64> {
-    let mut parts = header.split('-');
-    let mut part = |length| parts.next().filter(|p| p.len() == length && is_hex(p));
-    let (version, trace, step, _flags) = (part(2)?, part(32)?, part(16)?, part(2)?);
-    let is_zero = |id: &str| id.bytes().all(|digit| digit == b'0');
-    // Later versions may add fields, version 00 has none.
-    let ends = version != "00" || parts.next().is_none();
-    (version != "ff" && ends && !is_zero(trace) && !is_zero(step)).then(|| end_of(trace))
-}
-
-/// The last 60 bits of a trace id, which are random also where the first ones are a time or zero.
-fn end_of(trace: &str) -> u64 {
-    let digits = trace.get(trace.len().saturating_sub(15)..);
-    u64::from_str_radix(digits.unwrap_or_default(), 16).unwrap_or_default()
-}
-
-fn is_hex(text: &str) -> bool {
-    text.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f'))
+    let of_request = || RequestId::from(text).trace().filter(|_| text.len() == 36);
+    let of_header = TraceParent::parse(text).map(TraceParent::trace);
+    of_header.or_else(|| trace_of_id(text)).or_else(of_request)
 }
 
 impl From<&str> for RequestId {
     fn from(text: &str) -> Self {
-        Self(Arc::from(text))
+        Self {
+            text: Arc::from(text),
+            parent: None,
+        }
+    }
+}
+
+impl PartialEq for RequestId {
+    fn eq(&self, other: &Self) -> bool {
+        self.text == other.text
+    }
+}
+
+impl Eq for RequestId {}
+
+impl Hash for RequestId {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.text.hash(state);
     }
 }
 
 impl fmt::Display for RequestId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        f.write_str(&self.text)
     }
 }
 
 impl fmt::Debug for RequestId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        f.write_str(&self.text)
     }
 }
 
@@ -202,9 +214,12 @@ mod tests {
     #[test]
     fn a_traceparent_is_taken_or_ignored_as_a_whole() {
         let (trace, step) = ("0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331");
-        let named = traceparent(&format!("00-{trace}-{step}-01"));
+        let traceparent = |text: &str| TraceParent::parse(text).map(TraceParent::trace);
+        let parent = TraceParent::parse(&format!("00-{trace}-{step}-01"));
+        let named = parent.map(TraceParent::trace);
         assert_eq!(named, Some(0x448_eb21_1c80_319c));
-        assert_eq!(RequestId::in_trace(named.unwrap()).trace(), named);
+        let event = RequestId::in_trace(parent.unwrap()).cause(None);
+        assert_eq!((event.trace(), event.parent()), (named, parent));
         assert_eq!(traceparent(&format!("cc-{trace}-{step}-01-later")), named);
         assert_eq!(trace_named(trace), named);
         for bad in [

@@ -42,6 +42,7 @@ pub mod sql;
 pub mod time;
 pub mod topic;
 pub mod topology;
+pub mod traceparent;
 pub mod trigger;
 pub mod yaml;
 

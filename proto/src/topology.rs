@@ -87,6 +87,8 @@ impl Release {
     pub const SITES: Self = Self(0, 2, 8);
     /// Brought the zones and machines of members, over which replicas are spread.
     pub const ZONES: Self = Self(0, 2, 9);
+    /// Passes a `traceparent` on with forwarded invocations and with events.
+    pub const TRACES: Self = Self(0, 2, 9);
     /// Brought static pages of functions, public files, and domains of namespaces.
     pub const PAGES: Self = Self(0, 2, 9);
     /// Brought API keys with scopes and an end, sign-in by wallet, and tokens of other issuers.
@@ -119,6 +121,16 @@ pub struct Member {
     pub state: NodeState,
     /// When it joined.
     pub joined_at: Timestamp,
+}
+
+/// Where a member runs. Members in one zone, or on one machine, may fail together. This is no part of the topology:
+/// each member knows its own from its settings, and says it when it is asked.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Location {
+    /// A data centre, a room or a rack. Members that name none count as being in one zone.
+    pub zone: Option<String>,
+    /// The same for the machine.
+    pub machine: Option<String>,
 }
 
 /// The nodes of a data group. The placement controller writes this, and the nodes follow it.

@@ -6,6 +6,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use orama_proto::invocation::{Lineage, Principal, Trigger};
+use orama_proto::topology::{Release, Topology};
+use orama_proto::traceparent::TraceParent;
 use orama_proto::{FunctionName, Namespace, RequestId, Timestamp};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
@@ -30,7 +32,8 @@ pub(super) struct Event {
     pub(super) topic: String,
     pub(super) depth: u8,
     pub(super) calls: u8,
-    /// The caller in whose name the function runs, as JSON; empty for the platform itself.
+    /// The caller in whose name the function runs, as JSON; empty for the platform itself. A second line has the
+    /// `traceparent` of the request that led to the event, if there was one.
     pub(super) caller: String,
     /// When the event was created, in microseconds.
     pub(super) at: u64,
@@ -47,16 +50,36 @@ fn blob<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Bytes, D::Error> {
     Ok(bytes.into())
 }
 
+/// The text of [`Event::caller`] for an event with this id. Older members would take a second line for a caller without
+/// rights, so it is left out while there are any.
+pub(super) fn caller_text(principal: &str, event: &RequestId, topology: &Topology) -> String {
+    match event.parent() {
+        Some(parent) if topology.all_know(Release::TRACES) => format!("{principal}\n{parent}"),
+        _ => principal.to_owned(),
+    }
+}
+
 impl Event {
+    /// The two lines of [`Self::caller`].
+    fn principal_and_parent(&self) -> (&str, &str) {
+        self.caller.split_once('\n').unwrap_or((&self.caller, ""))
+    }
+
+    /// The event's id, with its `traceparent`.
+    pub(super) fn request_id(&self) -> RequestId {
+        let parent = TraceParent::parse(self.principal_and_parent().1);
+        RequestId::from(self.event.as_str()).with_parent(parent)
+    }
+
     /// The invocation that is the event's next attempt.
     pub(super) fn invoke(&self, namespace: &Namespace) -> Invoke {
-        let principal = match self.caller.as_str() {
+        let principal = match self.principal_and_parent().0 {
             "" => Principal::System,
             // An unreadable principal has no rights.
             text => serde_json::from_str(text).unwrap_or(Principal::Anonymous),
         };
         Invoke {
-            request_id: RequestId::from(self.event.as_str()),
+            request_id: self.request_id(),
             namespace: namespace.clone(),
             name: self.function.clone(),
             version: (self.version > 0).then_some(self.version),
@@ -110,6 +133,9 @@ impl Event {
 
 #[cfg(test)]
 pub(super) mod tests {
+    use orama_proto::NodeId;
+    use orama_proto::topology::{Member, NodeState};
+
     use super::*;
 
     pub(in super::super) fn event(kind: Trigger, input: &[u8]) -> Event {
@@ -169,6 +195,31 @@ pub(super) mod tests {
             (&cron["trigger"], &cron["event_id"]),
             (&json!("cron"), &json!("e-1"))
         );
+    }
+
+    #[test]
+    fn a_traceparent_is_kept_once_all_members_can_read_it() {
+        let parent = TraceParent::parse("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01");
+        let id = RequestId::in_trace(parent.unwrap());
+        for (version, kept) in [("0.2.8", None), ("0.2.9", parent)] {
+            let member = Member {
+                id: NodeId(1),
+                name: "n1".into(),
+                addresses: Vec::new(),
+                version: version.into(),
+                state: NodeState::Active,
+                joined_at: Timestamp(1),
+            };
+            let mut topology = Topology::default();
+            topology.nodes.insert(member.id, member);
+            for (text, principal) in [("", Principal::System), ("\"Admin\"", Principal::Admin)] {
+                let mut event = event(Trigger::Function, b"");
+                event.caller = caller_text(text, &id, &topology);
+                let invoke = event.invoke(&Namespace::parse("tenant").unwrap());
+                assert_eq!(invoke.request_id.parent(), kept);
+                assert_eq!(*invoke.principal, principal);
+            }
+        }
     }
 
     #[test]

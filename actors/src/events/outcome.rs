@@ -244,7 +244,7 @@ impl Inner {
         if input.len() + 64 * 1024 < MESSAGE_MAX_BYTES {
             letter["input"] = input.into();
         }
-        let request_id = RequestId::from(event.event.as_str());
+        let request_id = event.request_id();
         let by = Publisher {
             namespace,
             request_id: &request_id,

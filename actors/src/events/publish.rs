@@ -7,6 +7,7 @@ use orama_proto::sql::{OpDone, SqlCode, SqlError, SqlOp, SqlOutcome, SqlValue};
 use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace, RequestId, Timestamp, Topic};
 use serde::Deserialize;
 
+use super::event::caller_text;
 use super::queue::{self, NewEvent, Receiver, blob, in_entries};
 use super::{Events, Inner};
 use crate::errors;
@@ -160,7 +161,7 @@ impl Inner {
         if functions.is_empty() {
             return Vec::new();
         }
-        let room = self.room();
+        let (room, topology) = (self.room(), self.meta.topology());
         let event = |input| {
             let event = by.request_id.cause(by.function);
             let new = NewEvent {
@@ -170,7 +171,7 @@ impl Inner {
                 version: 0,
                 depth: by.trigger_depth + 1,
                 calls: 0,
-                caller: "",
+                caller: &caller_text("", &event, &topology),
                 at: Timestamp::now(),
                 input,
                 functions: &functions,

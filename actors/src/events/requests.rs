@@ -10,6 +10,7 @@ use orama_proto::trigger::TriggerSource;
 use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace, RequestId, Timestamp};
 use serde::Deserialize;
 
+use super::event::caller_text;
 use super::queue::{self, NewEvent, Receiver, integer, text};
 use super::{Events, Schedule};
 use crate::errors;
@@ -159,7 +160,7 @@ impl Events {
             version,
             depth: call.lineage.trigger_depth,
             calls: call.lineage.call_depth,
-            caller: &caller,
+            caller: &caller_text(&caller, &call.id, &self.0.meta.topology()),
             at: now,
             input: queue::blob(&call.input),
             functions: &[receiver],

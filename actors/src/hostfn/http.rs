@@ -8,6 +8,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use orama_proto::limits::{FETCH_BODY_MAX_BYTES, KIB};
+use orama_proto::traceparent::TraceParent;
 use serde::Serialize;
 use wasmtime::Caller;
 
@@ -133,12 +134,20 @@ fn request(
         let limit = format!("the body has {body_len} bytes, the limit is {FETCH_BODY_MAX_BYTES}");
         return Err(limit);
     }
+    let mut headers = headers.unwrap_or_default();
+    // A function that traces by itself names its own span.
+    let is_traceparent = |name: &String| name.eq_ignore_ascii_case(TraceParent::HEADER);
+    if let Some(parent) = caller.data().request_id.parent()
+        && !headers.keys().any(is_traceparent)
+    {
+        headers.insert(TraceParent::HEADER.into(), parent.to_string());
+    }
     let (memory, _) = split(caller);
     let body = memory.read(body, body_len);
     Ok(Request {
         method,
         url,
-        headers: headers.unwrap_or_default().into_iter().collect(),
+        headers: headers.into_iter().collect(),
         body: Bytes::copy_from_slice(
             body.map_err(|_| "the body is not within the function's memory")?,
         ),

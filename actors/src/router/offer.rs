@@ -7,6 +7,7 @@ use bytes::Bytes;
 use orama_cluster::{CallError, Lane, Service};
 use orama_proto::forward::{FORWARD_INPUT_MAX, ForwardResponse, ForwardedInvoke, NotStarted};
 use orama_proto::http::HttpHead;
+use orama_proto::topology::Release;
 use orama_proto::{ApiError, NodeId, Timestamp};
 
 use super::board::PeerLoad;
@@ -98,7 +99,7 @@ impl Router {
                     let Ok(share) = bodies.try_take(offer.input.len()) else {
                         return OfferResult::Here;
                     };
-                    match encode(offer) {
+                    match encode(shared, offer) {
                         Ok(encoded) => Bytes::clone(&body.insert((encoded, share)).0),
                         Err(error) => return OfferResult::Failed(error),
                     }
@@ -190,7 +191,7 @@ impl Shared {
     }
 }
 
-fn encode(offer: &Offer<'_>) -> Result<Bytes, ApiError> {
+fn encode(shared: &Shared, offer: &Offer<'_>) -> Result<Bytes, ApiError> {
     let Request {
         id,
         function,
@@ -200,8 +201,13 @@ fn encode(offer: &Offer<'_>) -> Result<Bytes, ApiError> {
         http_request,
         ..
     } = offer.request;
+    // An older member would decline the invocation, which matters more than its `traceparent`.
+    let mut peers = shared.peers.iter();
+    let parent = id
+        .parent()
+        .filter(|_| peers.all(|peers| peers.all_know(Release::TRACES)));
     let head = ForwardedInvoke {
-        request_id: id.clone(),
+        request_id: id.clone().with_parent(parent),
         namespace: function.namespace.clone(),
         function: function.name.clone(),
         function_id: function.function_id.clone(),

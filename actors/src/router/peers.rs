@@ -6,7 +6,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use orama_cluster::{CallError, Cluster, Handler, Lane, Mesh, Service};
 use orama_proto::NodeId;
-use orama_proto::topology::NodeState;
+use orama_proto::topology::{NodeState, Release};
 
 use crate::runtime::BoxFuture;
 
@@ -25,6 +25,8 @@ pub(super) trait Peers: Send + Sync + 'static {
     fn linked(&self) -> Vec<Linked>;
     /// Whether this node itself may take forwarded invocations, as the topology says.
     fn active(&self) -> bool;
+    /// Whether every member has this release.
+    fn all_know(&self, release: Release) -> bool;
     /// See [`Mesh::call`].
     fn call(
         &self,
@@ -70,6 +72,10 @@ impl Peers for Members {
         let mut everyone = topology.everyone();
         let own = everyone.find(|node| node.id == self.cluster.node_id());
         own.is_some_and(|node| node.state == NodeState::Active)
+    }
+
+    fn all_know(&self, release: Release) -> bool {
+        self.cluster.topology().all_know(release)
     }
 
     fn call(

@@ -14,8 +14,8 @@ use actix_web::{HttpRequest, HttpResponse};
 use futures::FutureExt;
 use orama_actors::identity::is_expiry;
 use orama_actors::worker::{Bodies, Share};
-use orama_proto::id::traceparent;
 use orama_proto::invocation::Principal;
+use orama_proto::traceparent::TraceParent;
 use orama_proto::{ApiError, ErrorCode, Namespace, RequestId};
 
 use super::body;
@@ -330,7 +330,7 @@ pub(crate) fn host(request: &HttpRequest) -> &str {
 fn request_id(request: &HttpRequest) -> RequestId {
     let mut headers = request.headers().get_all(TRACEPARENT);
     let only = headers.next().filter(|_| headers.next().is_none());
-    let named = only.and_then(|header| traceparent(header.to_str().ok()?));
+    let named = only.and_then(|header| TraceParent::parse(header.to_str().ok()?));
     named.map_or_else(RequestId::random, RequestId::in_trace)
 }
 

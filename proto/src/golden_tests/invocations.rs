@@ -9,6 +9,7 @@ use crate::invocation::{
     InvocationRecord, InvocationStatus, Lineage, LogLevel, LogLine, Principal, RECORD_VERSION,
     Trigger,
 };
+use crate::traceparent::TraceParent;
 use crate::{ContentId, RequestId, Timestamp};
 
 #[test]
@@ -46,10 +47,14 @@ fn golden_forwarded_invocations() {
     let sent = ("by-client", Principal::Anonymous, Trigger::Websocket, sent);
     let asked = Lineage::default();
     let asked = ("by-request", Principal::Anonymous, Trigger::Http, asked);
+    let traced = ("by-trace", Principal::Anonymous, Trigger::Http, asked.3);
+    let parent = TraceParent::parse("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01");
     let invokes = invokes.map(|(sample, by, trigger)| (sample, by, trigger, Lineage::default()));
-    for (sample, principal, trigger, lineage) in invokes.into_iter().chain([led, sent, asked]) {
+    for (sample, principal, trigger, lineage) in
+        invokes.into_iter().chain([led, sent, asked, traced])
+    {
         let invoke = ForwardedInvoke {
-            request_id: RequestId::from("r-1"),
+            request_id: RequestId::from("r-1").with_parent(parent.filter(|_| sample == "by-trace")),
             namespace: namespace(),
             function: function(),
             function_id: "f-1".into(),

@@ -44,6 +44,10 @@ pub(super) struct FakePeers {
 }
 
 impl Peers for FakePeers {
+    fn all_know(&self, _: orama_proto::topology::Release) -> bool {
+        true
+    }
+
     fn linked(&self) -> Vec<Linked> {
         let members = self.net.members.lock();
         let others = members.values().filter(|member| member.id != self.own);

@@ -1,0 +1,82 @@
+//! The `traceparent` header of W3C Trace Context, by which a request names the trace that it belongs to.
+//!
+//! Nodes report no spans to anybody. So they pass the header on as it came, and whoever gets it sees the caller's span
+//! as its parent.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// A valid `traceparent`. It is shown in the form of version 00.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TraceParent {
+    trace_id: u128,
+    parent_id: u64,
+    flags: u8,
+}
+
+impl TraceParent {
+    /// The name of the header.
+    pub const HEADER: &str = "traceparent";
+
+    /// Reads the header's value. `None` when it is not valid and has to be ignored.
+    pub fn parse(header: &str) -> Option<Self> {
+        let mut parts = header.split('-');
+        let mut part = |digits| hexadecimal(parts.next()?, digits);
+        let (version, trace_id, parent_id, flags) = (part(2)?, part(32)?, part(16)?, part(2)?);
+        // Later versions may add fields, version 00 has none.
+        let ends = version != 0 || parts.next().is_none();
+        let parent = Self {
+            trace_id,
+            parent_id: parent_id.try_into().ok()?,
+            flags: flags.try_into().ok()?,
+        };
+        (version != 0xff && ends && trace_id != 0 && parent_id != 0).then_some(parent)
+    }
+
+    /// What the ids of its requests have of it: see [`crate::RequestId::trace`].
+    pub fn trace(self) -> u64 {
+        end_of(self.trace_id)
+    }
+}
+
+impl fmt::Display for TraceParent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (trace, parent) = (self.trace_id, self.parent_id);
+        write!(f, "00-{trace:032x}-{parent:016x}-{:02x}", self.flags)
+    }
+}
+
+/// The trace of a trace id alone, which has 32 hexadecimal digits.
+pub(crate) fn trace_of_id(text: &str) -> Option<u64> {
+    hexadecimal(text, 32).map(end_of)
+}
+
+/// The last 60 bits of a trace id, which are random also where the first ones are a time or zero.
+fn end_of(trace_id: u128) -> u64 {
+    trace_id as u64 & ((1 << 60) - 1)
+}
+
+/// A number of exactly so many digits in lower case.
+fn hexadecimal(text: &str, digits: usize) -> Option<u128> {
+    let is_digit = |byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
+    let fits = text.len() == digits && text.bytes().all(is_digit);
+    u128::from_str_radix(text, 16).ok().filter(|_| fits)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    proptest::proptest! {
+        #[test]
+        fn a_header_is_passed_on_as_it_came(header in "00-[0-9a-f]{31}[1-9]-[0-9a-f]{15}[1-9]-[0-9a-f]{2}") {
+            proptest::prop_assert_eq!(TraceParent::parse(&header).unwrap().to_string(), header);
+        }
+
+        #[test]
+        fn other_texts_are_ignored(text in "[-+0-9a-gA-Fé]{0,54}") {
+            proptest::prop_assert_eq!(TraceParent::parse(&text), None);
+        }
+    }
+}
