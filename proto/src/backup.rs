@@ -13,10 +13,14 @@ use crate::function::FunctionVersion;
 use crate::sealed::{SealedValue, WrappedKey};
 use crate::sql::SqlValue;
 use crate::trigger::TriggerRecord;
-use crate::{Namespace, SecretName, Timestamp};
+use crate::{GroupId, Namespace, SecretName, Timestamp};
 
 /// Version of the records in a backup.
 pub const BACKUP_VERSION: u8 = 1;
+
+/// The group and the key of the register in which `orama backup` notes when the last complete backup of the whole
+/// cluster began, in microseconds since 1970. Every cluster has that group.
+pub const LAST_BACKUP: (GroupId, &str) = (GroupId(1), "last-backup");
 
 /// What the metadata has of a namespace, as of one moment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

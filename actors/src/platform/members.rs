@@ -184,6 +184,8 @@ mod tests {
             role: String::new(),
             state: String::new(),
             version: String::new(),
+            zone: None,
+            machine: None,
             load: None,
             free_bytes: None,
             clock_ahead_ms: None,

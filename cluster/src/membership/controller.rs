@@ -11,6 +11,7 @@ use orama_proto::topology::{NodeState, Topology};
 use orama_proto::{GroupId, NodeId};
 
 use super::core::Core;
+use super::locations::{self, Locations};
 use super::placement::{Action, Picture, plan};
 use super::quorum::{Step, Wanted};
 use super::wire::{Request, Response};
@@ -67,7 +68,8 @@ async fn look(core: &Core, since: Instant, moved: &mut BTreeMap<GroupId, Instant
         return true;
     }
     let gone = core.gone(&topology, Some(since));
-    if follow_members(core, &topology, &gone).await {
+    let locations = locations::gather(core, &topology, VIEWS_TIMEOUT).await;
+    if follow_members(core, &topology, &gone, &locations).await {
         return true;
     }
     let groups = status::leaders(core, VIEWS_TIMEOUT).await;
@@ -81,6 +83,7 @@ async fn look(core: &Core, since: Instant, moved: &mut BTreeMap<GroupId, Instant
         groups: &groups,
         linked: &linked,
         gone: &gone,
+        locations: &locations,
         resting: &moved.keys().copied().collect(),
         replicas: core.options.replicas,
         complete: !topology.groups.is_empty() || meta.voters.len() >= core.voters_at_first(),
@@ -112,7 +115,12 @@ async fn look(core: &Core, since: Instant, moved: &mut BTreeMap<GroupId, Instant
 }
 
 /// Brings the members of `meta` in line with the topology.
-async fn follow_members(core: &Core, topology: &Topology, gone: &BTreeSet<NodeId>) -> bool {
+async fn follow_members(
+    core: &Core,
+    topology: &Topology,
+    gone: &BTreeSet<NodeId>,
+    locations: &Locations,
+) -> bool {
     let hold: BTreeSet<NodeId> = topology.everyone().map(|node| node.id).collect();
     let in_state = |wanted: &[NodeState]| -> BTreeSet<NodeId> {
         let nodes = topology.nodes.values();
@@ -131,6 +139,7 @@ async fn follow_members(core: &Core, topology: &Topology, gone: &BTreeSet<NodeId
         linked: &core.everyone_linked(topology),
         gone,
         active: &in_state(&[NodeState::Active]),
+        locations,
         voters_max: core.options.voters_max,
     };
     match wanted.step() {

@@ -16,6 +16,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::ClusterOptions;
+use super::locations;
 use super::metrics::Metrics;
 use super::quorum::odd;
 use super::starts::Starts;
@@ -64,6 +65,7 @@ pub(super) struct Core {
     /// A directory on the disk that holds the node's data.
     pub(super) disk: PathBuf,
     pub(super) starts: Starts,
+    pub(super) locations: locations::Answers,
     pub(super) removed: watch::Sender<bool>,
     /// Why.
     pub(super) turned_out: OnceLock<&'static str>,
@@ -108,6 +110,7 @@ impl Core {
             metrics,
             disk,
             starts,
+            locations: locations::Answers::default(),
             removed: watch::Sender::new(false),
             turned_out: OnceLock::new(),
             stop: watch::Sender::new(false),
@@ -245,7 +248,7 @@ impl Core {
                 book.insert(known.node, known.addresses);
             }
         }
-        if book.len() > KNOWN_MAX {
+        if book.len() > KNOWN_MAX || topology.knows(self.node) {
             book.retain(|n, _| topology.knows(*n));
         }
     }

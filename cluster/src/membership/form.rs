@@ -181,8 +181,13 @@ async fn look_around(
             }
             Ok(Response::Probe {
                 phase: Phase::OnlyJoins,
+                known,
                 ..
-            }) => drop(only_join.insert(peer.id)),
+            }) => {
+                only_join.insert(peer.id);
+                // DNS may remember an answer that had workers only.
+                meet(mesh, &known);
+            }
             _ => undecided = true,
         }
     }

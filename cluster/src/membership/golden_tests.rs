@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use orama_proto::topology::{ClusterId, Member, NodeState};
+use orama_proto::topology::{ClusterId, Location, Member, NodeState};
 use orama_proto::{GroupId, NodeId, Timestamp};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -63,6 +63,7 @@ fn golden_messages_of_members() {
         ("metadata-hash", Request::MetadataHash { after: 300 }),
         ("stopping", Request::Stopping),
         ("work", work),
+        ("location", Request::Location),
     ];
     has_every_variant(asks.iter().map(|(_, it)| it));
     for (sample, request) in asks {
@@ -129,6 +130,13 @@ fn golden_messages_of_members() {
             },
         ),
         ("metadata-hashed", Response::MetadataHash(Some(0x1234))),
+        (
+            "located",
+            Response::Location(Location {
+                zone: Some("a".into()),
+                machine: None,
+            }),
+        ),
     ];
     let answers: Vec<_> = probed.into_iter().chain(answers).collect();
     has_every_variant(answers.iter().map(|(_, it)| it));

@@ -4,6 +4,7 @@
 //! `OVERVIEW.md` beside this file explains how it works.
 
 mod alone;
+mod backup_age;
 mod controller;
 mod core;
 mod form;
@@ -12,6 +13,7 @@ mod golden_tests;
 mod health;
 mod join;
 mod link_upkeep;
+mod locations;
 mod metrics;
 mod networked;
 mod operations;
@@ -39,7 +41,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use orama_proto::api::ClusterStatus;
-use orama_proto::topology::{Member, Topology};
+use orama_proto::topology::{Location, Member, Topology};
 use orama_proto::{GroupId, NodeId, RequestId};
 
 use crate::data::DataGroups;
@@ -79,6 +81,8 @@ pub struct ClusterOptions {
     /// Whether the node is a worker: it holds no data, and its data directory is new at every start. It needs
     /// links.
     pub worker: bool,
+    /// Where the node runs.
+    pub location: Location,
     /// Data groups of a cluster that is formed by this node.
     pub data_groups: u32,
     /// Replicas of a data group, as far as there are nodes.
@@ -102,6 +106,7 @@ impl Default for ClusterOptions {
             version: env!("CARGO_PKG_VERSION").into(),
             links: None,
             worker: false,
+            location: Location::default(),
             data_groups: 4,
             replicas: 3,
             voters_max: 5,

@@ -4,15 +4,19 @@
 //! - A placement changes when a member joined, leaves, was removed, or has been
 //!   out of contact for long and another can take its place. Lost contact alone
 //!   changes nothing.
+//! - The replicas of a group are in as many zones as possible, then on as many machines. Only then it matters that
+//!   all members have about the same number.
 //! - One replica of a group changes at a time, and only when the last change
 //!   has arrived in the group itself.
 //! - Leaders move only to make a difference of two smaller.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use orama_proto::topology::{NodeState, Placement, Topology};
 use orama_proto::{GroupId, NodeId};
 
+use super::locations::{Locations, crowding};
 use super::quorum::CLOSE;
 use orama_raft::GroupView;
 
@@ -27,6 +31,7 @@ pub(super) struct Picture<'a> {
     pub(super) linked: &'a BTreeSet<NodeId>,
     /// Members out of contact for so long that they are replaced.
     pub(super) gone: &'a BTreeSet<NodeId>,
+    pub(super) locations: &'a Locations,
     /// Groups whose leader was moved recently.
     pub(super) resting: &'a BTreeSet<GroupId>,
     /// Replicas that a group should have if there are enough nodes.
@@ -118,16 +123,23 @@ impl Picture<'_> {
         counts
     }
 
-    /// Members that may get a replica, the emptiest first.
-    fn spare(&self, except: &[NodeId]) -> Vec<NodeId> {
-        let mut spare: Vec<_> = self
-            .counts()
-            .into_iter()
-            .filter(|(node, _)| self.eligible(*node) && !except.contains(node))
-            .map(|(node, count)| (count, node))
-            .collect();
-        spare.sort_unstable();
-        spare.into_iter().map(|(_, node)| node).collect()
+    /// The best member for a further replica, perhaps in place of one of these: it is furthest from those that stay,
+    /// and then the emptiest. One whose location is not known comes last.
+    fn spare(&self, replicas: &[NodeId], in_place_of: Option<NodeId>) -> Option<NodeId> {
+        let staying = || replicas.iter().filter(|n| Some(**n) != in_place_of);
+        let counts = self.counts().into_iter();
+        counts
+            .filter(|(node, _)| self.eligible(*node) && !replicas.contains(node))
+            .min_by_key(|(node, count)| {
+                let is_unknown = !self.locations.contains_key(node);
+                (
+                    is_unknown,
+                    crowding(self.locations, *node, staying()),
+                    *count,
+                    *node,
+                )
+            })
+            .map(|(node, _)| node)
     }
 
     /// The first placement that should change.
@@ -146,12 +158,14 @@ impl Picture<'_> {
                 return Some(Action::Place(group, next));
             }
         }
-        self.even_out()
+        self.spread()
     }
 
     fn first(&self) -> Option<Placement> {
-        let mut replicas = self.spare(&[]);
-        replicas.truncate(self.replicas.max(1));
+        let mut replicas = Vec::new();
+        for _ in 0..self.replicas.max(1) {
+            replicas.extend(self.spare(&replicas, None));
+        }
         let founded = |node: &NodeId| {
             let placements = self.topology.groups.values();
             placements.filter(|p| p.founder == *node).count()
@@ -186,7 +200,6 @@ impl Picture<'_> {
         let inside = |n: &NodeId| view.voters.contains(n) || view.learners.contains(n);
         let leaves = |n: &NodeId| matches!(self.state(*n), Some(NodeState::Leaving) | None);
         let lost = |n: &NodeId| self.gone.contains(n) && !self.linked.contains(n);
-        let spare = self.spare(&now.replicas);
         // One that is not in the group yet can be exchanged although the change
         // that brings it is under way: it has nothing to lose.
         let bad = now
@@ -196,11 +209,11 @@ impl Picture<'_> {
             .find(|n| leaves(n) || lost(n));
         if let Some(bad) = bad {
             let mut replicas = now.replicas.clone();
-            match spare.first() {
+            match self.spare(&now.replicas, Some(*bad)) {
                 Some(other) => {
                     for node in &mut replicas {
                         if node == bad {
-                            *node = *other;
+                            *node = other;
                         }
                     }
                 }
@@ -218,7 +231,7 @@ impl Picture<'_> {
                 // The only full copy goes last: first there is one more.
                 let room = settled && now.replicas.len() < self.replicas.max(2);
                 replicas = now.replicas.clone();
-                replicas.push(*spare.first().filter(|_| room)?);
+                replicas.push(self.spare(&now.replicas, Some(*bad)).filter(|_| room)?);
                 if !replicas.iter().any(keeps) {
                     return None;
                 }
@@ -230,7 +243,7 @@ impl Picture<'_> {
         }
         if settled && now.replicas.len() < self.replicas {
             let mut replicas = now.replicas.clone();
-            replicas.push(*spare.first()?);
+            replicas.push(self.spare(&now.replicas, None)?);
             return Some(Placement {
                 replicas,
                 ..now.clone()
@@ -239,42 +252,42 @@ impl Picture<'_> {
         None
     }
 
-    /// Moves one replica from the fullest member to the emptiest, when all groups are settled.
-    fn even_out(&self) -> Option<Action> {
+    /// Moves one replica when all groups are settled: to where fewer of its group share a zone or a machine, or else,
+    /// if no more do then, to a member that has at least two less.
+    fn spread(&self) -> Option<Action> {
         let groups = &self.topology.groups;
         if !groups.iter().all(|(g, p)| p.formed && self.settled(*g, p)) {
             return None;
         }
-        let counts = self.counts();
-        let active = |n: &NodeId| self.eligible(*n);
-        let (empty, fewest) = counts
-            .iter()
-            .filter(|(n, _)| active(n))
-            .min_by_key(|(n, count)| (**count, **n))?;
-        let (full, most) = counts
-            .iter()
-            .filter(|(n, _)| active(n))
-            .max_by_key(|(n, count)| (**count, **n))?;
-        if *most < *fewest + 2 {
-            return None;
-        }
-        // Rather a follower's copy than the leader's.
-        let (group, now) = groups
-            .iter()
-            .filter(|(_, p)| p.replicas.contains(full) && !p.replicas.contains(empty))
-            .min_by_key(|(g, _)| {
-                (
-                    self.groups.get(*g).and_then(|v| v.leader) == Some(*full),
-                    **g,
-                )
-            })?;
-        let mut next = now.clone();
-        for node in &mut next.replicas {
-            if node == full {
-                *node = *empty;
+        let is_located = |node: &NodeId| self.locations.contains_key(node);
+        let mut counts = self.counts();
+        counts.retain(|node, _| self.eligible(*node) && is_located(node));
+        let mut moves = Vec::new();
+        for (group, now) in groups {
+            if !now.replicas.iter().all(is_located) {
+                continue;
+            }
+            let leader = self.groups.get(group).and_then(|view| view.leader);
+            for (from, has) in counts.iter().filter(|(n, _)| now.replicas.contains(n)) {
+                let staying = || now.replicas.iter().filter(|n| *n != from);
+                let before = crowding(self.locations, *from, staying());
+                for (to, gets) in counts.iter().filter(|(n, _)| !now.replicas.contains(n)) {
+                    let after = crowding(self.locations, *to, staying());
+                    if after < before || (after == before && *has >= gets + 2) {
+                        // Rather a follower's copy than the leader's.
+                        let leads = leader == Some(*from);
+                        let rank = (after == before, after, *gets, Reverse(*has), leads);
+                        moves.push((rank, *group, *from, *to));
+                    }
+                }
             }
         }
-        Some(Action::Place(*group, next))
+        let (_, group, from, to) = moves.into_iter().min()?;
+        let mut next = groups.get(&group)?.clone();
+        for node in next.replicas.iter_mut().filter(|node| **node == from) {
+            *node = to;
+        }
+        Some(Action::Place(group, next))
     }
 
     fn balance_leaders(&self) -> Option<Action> {

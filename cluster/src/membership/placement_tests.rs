@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use orama_proto::topology::{ClusterId, Member, NodeState, Placement, Topology};
+use orama_proto::topology::{ClusterId, Location, Member, NodeState, Placement, Topology};
 use orama_proto::{GroupId, NodeId, Timestamp};
 use proptest::prelude::*;
 
+use super::locations::Locations;
 use super::placement::{Action, Picture, plan};
 use orama_raft::GroupView;
 
@@ -15,6 +16,7 @@ struct World {
     groups: BTreeMap<GroupId, GroupView>,
     linked: BTreeSet<NodeId>,
     gone: BTreeSet<NodeId>,
+    locations: Locations,
     resting: BTreeSet<GroupId>,
     complete: bool,
 }
@@ -31,6 +33,7 @@ impl World {
             groups: BTreeMap::new(),
             linked: BTreeSet::new(),
             gone: BTreeSet::new(),
+            locations: Locations::new(),
             resting: BTreeSet::new(),
             complete: true,
         };
@@ -51,6 +54,28 @@ impl World {
         };
         self.topology.nodes.insert(id, member);
         self.linked.insert(id);
+        self.locations.insert(id, Location::default());
+    }
+    /// Gives the nodes their zones and machines, in order.
+    fn locate(&mut self, places: &[(u8, u8)]) {
+        for (n, (zone, machine)) in (1..).zip(places) {
+            let location = Location {
+                zone: Some(format!("z{zone}")),
+                machine: Some(format!("z{zone}-m{machine}")),
+            };
+            self.locations.insert(NodeId(n), location);
+        }
+    }
+    /// The fewest zones, and the fewest machines, that any group is in.
+    fn spread(&self) -> (usize, usize) {
+        let fewest = |part: fn(&Location) -> &Option<String>| {
+            let of_group = |placement: &Placement| {
+                let places = placement.replicas.iter().map(|n| part(&self.locations[n]));
+                places.collect::<BTreeSet<_>>().len()
+            };
+            self.topology.groups.values().map(of_group).min().unwrap()
+        };
+        (fewest(|at| &at.zone), fewest(|at| &at.machine))
     }
     fn state(&mut self, n: u64, state: NodeState) {
         self.topology.nodes.get_mut(&NodeId(n)).unwrap().state = state;
@@ -66,6 +91,7 @@ impl World {
             groups: &self.groups,
             linked: &self.linked,
             gone: &self.gone,
+            locations: &self.locations,
             resting: &self.resting,
             replicas: 3,
             complete: self.complete,
@@ -226,6 +252,34 @@ fn a_cluster_of_one_grows_and_is_evened_out() {
 }
 
 #[test]
+fn zones_count_more_than_numbers_and_a_lost_one_gets_its_replicas_back() {
+    let mut world = World::new(5, 4);
+    world.locate(&[(1, 1), (1, 2), (2, 1), (2, 2), (3, 1)]);
+    world.settle();
+    assert_eq!(
+        (world.spread(), world.counts()),
+        ((3, 3), vec![2, 2, 2, 2, 4])
+    );
+    world.die(5);
+    world.settle();
+    assert_eq!((world.spread(), world.counts()), ((2, 3), vec![3, 3, 3, 3]));
+    world.gone.clear();
+    world.linked.insert(NodeId(5));
+    world.settle();
+    assert_eq!(
+        (world.spread(), world.counts()),
+        ((3, 3), vec![2, 2, 2, 2, 4])
+    );
+
+    // A new leader that has not heard from the fullest member does not take it for a crowded one, or an empty one.
+    for silent in [5, 1] {
+        let known = world.locations.remove(&NodeId(silent)).unwrap();
+        assert_eq!(world.plan(), []);
+        world.locations.insert(NodeId(silent), known);
+    }
+}
+
+#[test]
 fn lost_contact_alone_changes_nothing() {
     let mut world = World::new(5, 4);
     world.settle();
@@ -344,6 +398,20 @@ fn events() -> impl Strategy<Value = Event> {
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
+    /// Wherever the replicas were before the members had locations.
+    #[test]
+    fn groups_end_in_as_many_zones_and_machines_as_there_are(
+        places in prop::collection::vec((0u8..4, 0u8..2), 3..9),
+    ) {
+        let mut world = World::new(places.len() as u64, 4);
+        world.settle();
+        world.locate(&places);
+        world.settle();
+        let zones: BTreeSet<_> = places.iter().map(|(zone, _)| zone).collect();
+        let machines: BTreeSet<_> = places.iter().collect();
+        prop_assert_eq!(world.spread(), (zones.len().min(3), machines.len().min(3)));
+    }
+
     /// `World::act` checks every decision; here the world just turns.
     #[test]
     fn no_history_leads_to_a_dangerous_plan(events in prop::collection::vec(events(), 1..60)) {

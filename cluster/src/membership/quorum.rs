@@ -6,11 +6,13 @@
 //! - The number of voters is odd: a second and a fourth voter let a group
 //!   survive no more failures than one and three, and make every write wait for more.
 //!   Two nodes therefore mean one voter and one learner that holds a copy.
+//! - Where more nodes could vote than do, the voters are spread over zones and machines.
 
 use std::collections::BTreeSet;
 
 use orama_proto::NodeId;
 
+use super::locations::{Locations, crowding};
 use orama_raft::GroupView;
 
 /// A learner may vote, and a voter take over, when it is at most this many entries behind.
@@ -31,6 +33,7 @@ pub(super) struct Wanted<'a> {
     pub(super) gone: &'a BTreeSet<NodeId>,
     /// Nodes that may lead.
     pub(super) active: &'a BTreeSet<NodeId>,
+    pub(super) locations: &'a Locations,
     pub(super) voters_max: usize,
 }
 
@@ -129,8 +132,11 @@ impl Wanted<'_> {
     }
 
     fn change_voters(&self) -> Option<Step> {
-        let new = self.voters()?;
-        if new == self.view.voters || !majority(&new, self.linked) {
+        let new = match self.voters()? {
+            same if same == self.view.voters => self.spread_voters()?,
+            new => new,
+        };
+        if !majority(&new, self.linked) {
             return None;
         }
         if !new.contains(&self.me)
@@ -139,6 +145,28 @@ impl Wanted<'_> {
             return Some(Step::HandOver(heir));
         }
         Some(Step::SetVoters(new))
+    }
+
+    /// The voters with one of them exchanged for a learner, if fewer of them share a zone or a machine then. That can
+    /// wait until all voters are there.
+    fn spread_voters(&self) -> Option<BTreeSet<NodeId>> {
+        let voters = &self.view.voters;
+        let is_known = |n: &NodeId| self.linked.contains(n) && self.locations.contains_key(n);
+        if !voters.iter().all(is_known) {
+            return None;
+        }
+        let may_vote = |n: &&NodeId| is_known(n) && self.active.contains(n) && self.ready(**n);
+        voters.iter().filter(|n| **n != self.me).find_map(|old| {
+            let mut others = voters.clone();
+            others.remove(old);
+            let beside = |node: &NodeId| crowding(self.locations, *node, &others);
+            let new = self
+                .want
+                .iter()
+                .filter(may_vote)
+                .min_by_key(|n| beside(n))?;
+            (beside(new) < beside(old)).then(|| others.iter().chain([new]).copied().collect())
+        })
     }
 
     /// The nodes that should vote now; `None` while a learner is catching up that will replace a

@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use orama_proto::NodeId;
+use orama_proto::topology::Location;
 use proptest::prelude::*;
 
+use super::locations::Locations;
 use super::quorum::{Step, Wanted, majority, odd};
 use orama_raft::GroupView;
 
@@ -31,6 +33,7 @@ struct Case {
     linked: BTreeSet<NodeId>,
     gone: BTreeSet<NodeId>,
     active: BTreeSet<NodeId>,
+    locations: Locations,
 }
 
 impl Case {
@@ -43,6 +46,7 @@ impl Case {
             linked: set(&all),
             gone: set(&[]),
             active: set(&all),
+            locations: Locations::new(),
         }
     }
     fn dead(mut self, node: u64) -> Self {
@@ -62,6 +66,15 @@ impl Case {
         self.active.remove(&NodeId(node));
         self
     }
+    /// Each letter is the zone of the next node.
+    fn zones(mut self, zones: &str) -> Self {
+        let location = |zone: char| Location {
+            zone: Some(zone.into()),
+            machine: None,
+        };
+        self.locations = (1..).map(NodeId).zip(zones.chars().map(location)).collect();
+        self
+    }
     fn step(&self) -> Option<Step> {
         Wanted {
             me: NodeId(1),
@@ -71,6 +84,7 @@ impl Case {
             linked: &self.linked,
             gone: &self.gone,
             active: &self.active,
+            locations: &self.locations,
             voters_max: 5,
         }
         .step()
@@ -79,6 +93,22 @@ impl Case {
 
 fn voters(nodes: &[u64]) -> Option<Step> {
     Some(Step::SetVoters(set(nodes)))
+}
+
+#[test]
+fn no_zone_keeps_a_majority_of_the_voters_where_a_learner_can_help() {
+    let case = |zones| Case::new(&[1, 2, 3], &[4], &[1, 2, 3, 4]).zones(zones);
+    assert_eq!(case("aabc").step(), Some(Step::SetVoters(set(&[1, 3, 4]))));
+    for stays in [
+        case("abca"),
+        case("aabb"),
+        case("aab"),
+        case("aabc").behind(4),
+        case("aabc").drained(4),
+        case("aabc").cut(3),
+    ] {
+        assert_eq!(stays.step(), None);
+    }
 }
 
 #[test]
@@ -186,7 +216,7 @@ proptest! {
         };
         let wanted = Wanted {
             me, view: &view, want: &want, hold: &hold, linked: &linked, gone: &gone,
-            active: &active, voters_max: 5,
+            active: &active, locations: &Locations::new(), voters_max: 5,
         };
         match wanted.step() {
             None => {}

@@ -9,6 +9,7 @@ use orama_proto::topology::{NodeState, Placement, Topology};
 use orama_proto::{GroupId, NodeId};
 
 use super::core::Core;
+use super::locations::Locations;
 use super::quorum::{Step, Wanted};
 use super::{controller, status};
 use crate::meta::ProposeError;
@@ -161,6 +162,8 @@ async fn follow(core: &Core) -> bool {
             linked: &linked,
             gone: &gone,
             active: &active,
+            // The placement is spread already.
+            locations: &Locations::new(),
             voters_max: want.len(),
         };
         let step = wanted.step()?;

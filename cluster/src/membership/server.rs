@@ -135,6 +135,9 @@ impl MembershipServer {
                 tokio::spawn(work).await.map_err(|e| e.to_string())
             }
             (Request::Views, Some(core)) => Ok(Response::Views(status::own_views(&core))),
+            (Request::Location, Some(core)) => {
+                Ok(Response::Location(core.options.location.clone()))
+            }
             (Request::Health, Some(core)) => Ok(Response::Health {
                 free_bytes: free_bytes(&core.disk),
                 now: Timestamp::now(),

@@ -10,7 +10,7 @@ use orama_proto::{GroupId, NodeId, limits};
 use super::core::Core;
 use super::metrics::Metrics;
 use super::starts::Starts;
-use super::{Cluster, ClusterError, ClusterOptions, alone, networked};
+use super::{Cluster, ClusterError, ClusterOptions, alone, backup_age, networked};
 use crate::DataDir;
 use crate::data::{DataGroups, DataOptions};
 use crate::live::LiveState;
@@ -208,6 +208,10 @@ pub(super) async fn start_in(
         (Some(mesh), Some(links)) => networked::start(opened, mesh, links).await,
         _ => alone::start(opened).await,
     };
+    let started = started.and_then(|cluster| {
+        backup_age::register(&cluster.core, registry).map_err(metered)?;
+        Ok(cluster)
+    });
     if started.is_err() {
         groups.shutdown().await;
         if let Some(mesh) = mesh {

@@ -8,8 +8,8 @@ use orama_proto::topology::Member;
 use orama_proto::{GroupId, NodeId};
 
 use super::core::Core;
-use super::health;
 use super::wire::{Request, Response, View};
+use super::{health, locations};
 use orama_raft::GroupView;
 
 /// How long members may take to report their groups.
@@ -97,8 +97,12 @@ pub(super) async fn leaders(core: &Core, within: Duration) -> BTreeMap<GroupId, 
 pub(super) async fn status(core: &Core, deadline: Instant) -> ClusterStatus {
     let within = deadline.saturating_duration_since(Instant::now());
     let within = within.min(REQUEST_TIMEOUT);
-    let ((views, silent), mut healths) =
-        tokio::join!(gather(core, within), health::ask(core, within));
+    let asked = core.meta.topology();
+    let ((views, silent), mut healths, mut locations) = tokio::join!(
+        gather(core, within),
+        health::ask(core, within),
+        locations::gather(core, &asked, within)
+    );
     let mut best = best(views);
     let topology = core.meta.topology();
     let linked = core.everyone_linked(&topology);
@@ -109,6 +113,7 @@ pub(super) async fn status(core: &Core, deadline: Instant) -> ClusterStatus {
         .unwrap_or_default();
     let mut describe = |m: &Member| {
         let health = healths.remove(&m.id).unwrap_or_default();
+        let location = locations.remove(&m.id).unwrap_or_default();
         ClusterNode {
             id: m.id.to_string(),
             name: m.name.clone(),
@@ -129,6 +134,8 @@ pub(super) async fn status(core: &Core, deadline: Instant) -> ClusterStatus {
                 "unreachable".into()
             },
             version: m.version.clone(),
+            zone: location.zone,
+            machine: location.machine,
             load: None,
             free_bytes: health.free_bytes,
             clock_ahead_ms: health.clock_ahead_ms,

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use orama_proto::topology::{ClusterId, Member};
+use orama_proto::topology::{ClusterId, Location, Member};
 use orama_proto::{GroupId, NodeId, Timestamp, limits, record};
 use serde::{Deserialize, Serialize};
 
@@ -89,6 +89,8 @@ pub(super) enum Request {
     Stopping,
     /// Asks to be let in as a worker. Since release 0.2.8.
     Work { worker: Member },
+    /// Asks for the node's zone and machine. Since release 0.2.9.
+    Location,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -119,6 +121,7 @@ pub(super) enum Response {
     },
     /// `None` when the node does not remember it, or has not come so far.
     MetadataHash(Option<u128>),
+    Location(Location),
 }
 
 /// [`GroupView`] on the wire.

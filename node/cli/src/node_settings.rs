@@ -160,6 +160,12 @@ setting_args! {
         /// Run functions and hold no data: this node may come and go at any time; needs --join [env: ORAMA_WORKER] [default: false]
         #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", require_equals = true)]
         worker,
+        /// The zone that this node runs in, such as a data centre; the replicas of a group are spread over zones [env: ORAMA_ZONE]
+        #[arg(long, value_name = "NAME")]
+        zone,
+        /// The machine that this node runs on, where several share one; replicas are spread over machines too [env: ORAMA_MACHINE]
+        #[arg(long, value_name = "NAME")]
+        machine,
         /// On Kubernetes, the StatefulSet of this node's pod: when it has fewer replicas, the node hands its data over before it stops [env: ORAMA_STATEFULSET]
         #[arg(long, value_name = "NAME")]
         statefulset,

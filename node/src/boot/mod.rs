@@ -6,6 +6,7 @@
 
 mod dev;
 mod node;
+mod pod_names;
 pub mod reexec;
 mod signals;
 pub mod statefulset;

@@ -19,6 +19,7 @@ use prometheus::Registry;
 use tokio::sync::watch;
 
 use super::dev;
+use super::pod_names;
 use super::signals::{StopSignal, StopSignals};
 use super::statefulset;
 use super::stop::{self, Parts, Reason, StopTimes};
@@ -193,6 +194,7 @@ fn cluster_options(config: &mut Config) -> ClusterOptions {
         version: env!("CARGO_PKG_VERSION").into(),
         links: config.links.take(),
         worker: config.worker,
+        location: config.location.clone(),
         snapshot_every: config.snapshot_every,
         data_groups: config.data_groups,
         replace_after: config.replace_after,
@@ -223,6 +225,8 @@ async fn start(mut config: Config) -> anyhow::Result<Running> {
     let master_keys = MasterKeys::parse(master_key.expose()).map_err(plain)?;
     drop(master_key);
 
+    health.set_waiting("Kubernetes is about to give it a name");
+    pod_names::prepare(&mut config, &metrics).await;
     let options = cluster_options(&mut config);
     if options.links.is_some() {
         health.set_waiting("it is looking for its cluster or waiting for a majority of it");

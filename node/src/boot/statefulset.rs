@@ -1,4 +1,4 @@
-//! Whether a pod of a StatefulSet stops for good.
+//! Whether a pod of a StatefulSet stops for good, and whether it is the only one.
 //!
 //! Kubernetes sends the same signal for an update, for a machine that is emptied, for `replicas: 0`, for an
 //! uninstallation, and for fewer replicas. Only the last of them means that the node's data must go elsewhere. So
@@ -10,6 +10,8 @@ use std::time::Duration;
 use reqwest::Certificate;
 use serde::Deserialize;
 
+/// The variable with the address of the API server, which every pod has.
+pub(super) const API_HOST: &str = "KUBERNETES_SERVICE_HOST";
 /// Where Kubernetes puts the credentials of a pod.
 const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 /// How long the API server may take to answer.
@@ -20,6 +22,15 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 struct StatefulSet {
     metadata: Metadata,
     spec: Spec,
+    #[serde(default)]
+    status: Status,
+}
+
+#[derive(Debug, Default, Deserialize)]
+struct Status {
+    /// The pods that exist, also those that are stopping.
+    #[serde(default)]
+    replicas: u64,
 }
 
 #[derive(Debug, Deserialize)]
@@ -46,6 +57,12 @@ impl StatefulSet {
         let start = self.spec.ordinals.as_ref().map_or(0, |o| o.start);
         self.metadata.deletion_timestamp.is_none() && replicas > 0 && ordinal >= start + replicas
     }
+
+    /// Whether it has no other pod than the one of this number, and wants none.
+    fn has_only(&self, ordinal: u64) -> bool {
+        let start = self.spec.ordinals.as_ref().map_or(0, |o| o.start);
+        self.spec.replicas == Some(1) && self.status.replicas <= 1 && ordinal == start
+    }
 }
 
 /// The number of a pod of this StatefulSet, which its name ends with.
@@ -71,10 +88,21 @@ pub(super) async fn is_scaled_away(statefulset: &str, pod: &str) -> bool {
     }
 }
 
+/// Whether this is the only pod of its StatefulSet. In doubt it is not.
+pub(super) async fn is_only_pod(statefulset: &str, pod: &str) -> bool {
+    match read(statefulset).await {
+        Ok(found) => ordinal(statefulset, pod).is_some_and(|ordinal| found.has_only(ordinal)),
+        Err(error) => {
+            tracing::info!(%error, statefulset, "the StatefulSet cannot be read, so this node looks for others");
+            false
+        }
+    }
+}
+
 async fn read(statefulset: &str) -> anyhow::Result<StatefulSet> {
     let file = |name: &str| std::fs::read(Path::new(ACCOUNT).join(name));
     let (host, port) = (
-        std::env::var("KUBERNETES_SERVICE_HOST")?,
+        std::env::var(API_HOST)?,
         std::env::var("KUBERNETES_SERVICE_PORT")?,
     );
     let host = match host.contains(':') {
@@ -104,6 +132,17 @@ async fn read(statefulset: &str) -> anyhow::Result<StatefulSet> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_pod_is_not_the_only_one_while_others_stop_or_are_to_come() {
+        let is_only = |wanted: u64, there: u64, ordinal| {
+            let set = serde_json::json!({"metadata": {}, "spec": {"replicas": wanted}, "status": {"replicas": there}});
+            let set: StatefulSet = serde_json::from_value(set).unwrap();
+            set.has_only(ordinal)
+        };
+        assert!(is_only(1, 0, 0) && is_only(1, 1, 0));
+        assert!(!is_only(1, 3, 0) && !is_only(3, 1, 0) && !is_only(1, 1, 2));
+    }
 
     #[test]
     fn only_fewer_replicas_mean_for_good() {

@@ -6,6 +6,7 @@ use std::str::FromStr;
 
 use orama_cluster::mesh::ClusterSecrets;
 use orama_cluster::{LinkOptions, Seed};
+use orama_proto::topology::Location;
 
 use super::layers::{FoundValue, Layers};
 use super::settings::{Mode, has_ipv6, number};
@@ -15,6 +16,8 @@ use super::{CLUSTER_SECRET, ConfigError, Environment, secrets};
 const LIST_MAX: usize = 16;
 /// Most nodes that a new cluster may wait for.
 const EXPECT_MAX: usize = 64;
+/// Longest name of a zone or a machine, which is the longest name in DNS.
+const LOCATION_MAX_BYTES: usize = 253;
 
 /// The mesh's settings; `None` without a cluster secret.
 ///
@@ -70,6 +73,27 @@ pub(super) fn links(
         // At most 64, so the cast keeps the number.
         bootstrap_expect: expect as u32,
     }))
+}
+
+/// The node's zone and machine.
+///
+/// # Errors
+/// See [`ConfigError`].
+pub(super) fn location(layers: &Layers<'_>) -> Result<Location, ConfigError> {
+    let is_name = |text: &str| {
+        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
+        (1..=LOCATION_MAX_BYTES).contains(&text.len()) && text.bytes().all(is_plain)
+    };
+    let name = |setting| match layers.find(setting) {
+        Some(found) if !is_name(&found.text) => Err(found.wrong(&format!(
+            "must have 1 to {LOCATION_MAX_BYTES} letters, digits, dots, hyphens and underscores"
+        ))),
+        found => Ok(found.map(|found| found.text)),
+    };
+    Ok(Location {
+        zone: name("zone")?,
+        machine: name("machine")?,
+    })
 }
 
 /// Whether the node is a worker.

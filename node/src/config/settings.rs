@@ -13,6 +13,7 @@ use orama_proto::limits::{
     BODY_MEMORY_BYTES, DATABASE_MAX_BYTES, INVOKE_BODY_LARGEST_BYTES, INVOKE_BODY_MAX_BYTES, KIB,
     LOGS_KEPT_DAYS, LOGS_MAX_BYTES, MIB, STORAGE_MAX_BYTES,
 };
+use orama_proto::topology::Location;
 
 use super::layers::{FoundValue, Layers};
 use super::{
@@ -90,6 +91,8 @@ pub struct Config {
     pub body_memory_bytes: usize,
     /// The StatefulSet of this node's pod.
     pub statefulset: Option<String>,
+    /// The node's zone and machine.
+    pub location: Location,
     /// Whether the node holds no data.
     pub worker: bool,
     /// The settings of the mesh; `None` without a cluster secret, when the node stays alone.
@@ -225,6 +228,7 @@ impl Config {
             body_max_bytes,
             body_memory_bytes: body_memory_bytes(&layers, body_max_bytes)?,
             statefulset: text(&layers, "statefulset")?,
+            location: cluster::location(&layers)?,
             worker: cluster::worker(&layers, environment)?,
             links: cluster::links(&layers, environment, mode)?,
             snapshot_every: number(&layers, "snapshot_every", 5_000, 1, 1_000_000)? as u64,

@@ -14,6 +14,7 @@ use orama_actors::outbound::OF_FUNCTIONS;
 use orama_proto::error::ErrorEnvelope;
 use orama_proto::{ApiError, ErrorCode, RequestId};
 use prometheus::{Registry, TextEncoder};
+use tokio::sync::Notify;
 
 use crate::gateway::health::Health;
 use process::ProcessMetrics;
@@ -26,6 +27,8 @@ pub struct MetricsServer {
     /// The address with the port that was picked.
     pub addr: SocketAddr,
     pub handle: ServerHandle,
+    /// Notified when somebody has asked for `/livez`.
+    pub probed: Arc<Notify>,
 }
 
 /// The metrics server cannot start.
@@ -46,6 +49,7 @@ struct State {
     health: Health,
     registry: Registry,
     process: ProcessMetrics,
+    probed: Arc<Notify>,
 }
 
 /// Starts the server. It needs a running actix system.
@@ -58,7 +62,9 @@ pub fn start(
     registry: &Registry,
     data_dir: &Path,
 ) -> Result<MetricsServer, MetricsError> {
+    let probed = Arc::<Notify>::default();
     let state = Arc::new(State {
+        probed: Arc::clone(&probed),
         health,
         registry: registry.clone(),
         process: ProcessMetrics::register(registry, data_dir)?,
@@ -87,7 +93,11 @@ pub fn start(
             tracing::error!(%error, "the metrics server has stopped");
         }
     });
-    Ok(MetricsServer { addr, handle })
+    Ok(MetricsServer {
+        addr,
+        handle,
+        probed,
+    })
 }
 
 impl State {
@@ -106,7 +116,10 @@ impl State {
         }
         match request.path() {
             "/metrics" => self.scrape(),
-            "/livez" => HttpResponse::Ok().json(serde_json::json!({"status": "ok"})),
+            "/livez" => {
+                self.probed.notify_one();
+                HttpResponse::Ok().json(serde_json::json!({"status": "ok"}))
+            }
             "/readyz" if self.health.is_ready() => {
                 HttpResponse::Ok().json(serde_json::json!({"status": "ok"}))
             }
@@ -153,6 +166,7 @@ mod tests {
         let registry = Registry::new();
         State {
             health: Health::starting(),
+            probed: Arc::default(),
             process: ProcessMetrics::register(&registry, Path::new("/")).unwrap(),
             registry,
         }

@@ -62,6 +62,12 @@ pub struct ClusterNode {
     pub state: String,
     /// The version of the program.
     pub version: String,
+    /// The member's zone, if it has one and that is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
+    /// The member's machine, if it names one and that is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub machine: Option<String>,
     /// The node's load, if it is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub load: Option<crate::load::LoadReport>,

@@ -398,3 +398,21 @@ async fn what_breaks_off_is_run_again() {
     orama.ok(&copy).await;
     assert_eq!(state(&node, "copy").await, "paused");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_age_of_the_last_backup_of_everything_is_a_metric() {
+    const AGE: &str = "orama_backup_age_seconds";
+    let node = Node::start().await;
+    node.tenant("shop").await;
+    let (orama, dir) = (operator(&node), tempfile::tempdir().unwrap());
+    let place = dir.path().to_str().unwrap();
+    orama.ok(&["backup", place, "--namespace", "shop"]).await;
+    assert_eq!(node.metric(AGE).await, -1.0);
+    let began = std::time::Instant::now();
+    orama.ok(&["backup", place]).await;
+    let age = node.metric(AGE).await;
+    assert!(
+        (0.0..=began.elapsed().as_secs_f64() + 1.0).contains(&age),
+        "{age}"
+    );
+}

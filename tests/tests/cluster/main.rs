@@ -13,6 +13,8 @@ mod resize;
 mod returning;
 mod router;
 mod strangers;
+mod traceparent;
 mod upgrade;
 mod waiting;
 mod workers;
+mod zones;

@@ -251,6 +251,7 @@ const OF_THE_CHART: &[&str] = &[
     "JOIN",
     "LOG",
     "LOG_FORMAT",
+    "MACHINE",
     "MASTER_KEY",
     "MESH_ADVERTISE",
     "MESH_LISTEN",
@@ -259,6 +260,7 @@ const OF_THE_CHART: &[&str] = &[
     "REPLACE_AFTER",
     "STATEFULSET",
     "WORKER",
+    "ZONE",
 ];
 
 #[test]

@@ -9,6 +9,7 @@ mod documents;
 mod example;
 mod host_functions;
 mod installation;
+mod metrics_page;
 mod openapi;
 mod packages;
 mod quickstart;

@@ -2,6 +2,7 @@
 
 mod grow;
 mod return_;
+mod workers;
 
 use std::collections::BTreeSet;
 use std::net::TcpListener;

@@ -95,6 +95,12 @@ pub enum ClusterCommand {
         #[arg(long, value_name = "NODE", conflicts_with = "wait")]
         without: Option<String>,
     },
+    /// Try a call, a row, a message and a socket, in a namespace that is deleted afterwards
+    Check {
+        /// Try them through this node too; may be repeated; {name} stands for the name of each member
+        #[arg(long, value_name = "URL")]
+        through: Vec<String>,
+    },
     /// Stop a node from leading groups and taking other nodes' work, before work on it
     Drain {
         /// Name or id of the node

@@ -8,9 +8,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use orama_proto::api::storage::FileList;
-use orama_proto::api::{NamespaceList, NamespaceState};
+use orama_proto::api::{NamespaceList, NamespaceState, RegisterValue};
 use orama_proto::backup::{
-    BACKUP_VERSION, Manifest, NamespaceBackup, NamespaceRecord, PieceId, StoredFile,
+    BACKUP_VERSION, LAST_BACKUP, Manifest, NamespaceBackup, NamespaceRecord, PieceId, StoredFile,
 };
 use orama_proto::limits::FILES_LISTED;
 use orama_proto::{NameError, Namespace, Timestamp, record};
@@ -91,6 +91,14 @@ pub async fn run(app: &mut App, store: &Store, dir: &Path) -> Result<(), CliErro
         namespaces,
     };
     let name = store.publish(&manifest)?;
+    if failed.is_empty()
+        && manifest.cluster_keys.is_some()
+        && let Err(error) = note_in_cluster(&client, begun_at).await
+    {
+        app.out.warn(format_args!(
+            "the backup is complete, but the cluster's metrics do not know of it: {error}"
+        ));
+    }
     let (count, read, written) = (manifest.namespaces.len(), run.read, run.written);
     if app.out.json() {
         app.out.value(&serde_json::json!({
@@ -110,6 +118,18 @@ pub async fn run(app: &mut App, store: &Store, dir: &Path) -> Result<(), CliErro
             "{count} namespace(s) were not backed up; the backup has their last copies, where there are any"
         ))),
     }
+}
+
+/// Tells the cluster of a complete backup, whose age is a metric then.
+async fn note_in_cluster(client: &Client, begun_at: Timestamp) -> Result<(), CliError> {
+    let (group, key) = LAST_BACKUP;
+    let group = group.to_string();
+    let path = ["admin", "cluster", "groups", &group, "registers", key];
+    let body = RegisterValue {
+        value: Some(begun_at.0.to_string()),
+        ..RegisterValue::default()
+    };
+    client.json(Method::PUT, &path, &body).await.map(drop)
 }
 
 /// The newest copy of a namespace in earlier backups.

@@ -21,6 +21,8 @@ fn status(answered_by: &str, nodes: &[(&str, &str)]) -> ClusterStatus {
         role: "voter".into(),
         state: "leaving".into(),
         version: String::new(),
+        zone: None,
+        machine: None,
         load: None,
         free_bytes: None,
         clock_ahead_ms: None,

@@ -1,5 +1,6 @@
 //! `orama cluster …`: status and operations of a cluster.
 
+mod check;
 mod leave;
 mod verdict;
 mod view;
@@ -44,6 +45,7 @@ pub async fn run(app: &mut App, command: ClusterCommand) -> Result<(), CliError>
             };
             show(app, &answer, &status)
         }
+        ClusterCommand::Check { through } => check::run(app, &client, &through).await,
         ClusterCommand::Drain { node, undo } => {
             let path = ["admin", "cluster", "nodes", &node, "drain"];
             let body = serde_json::json!({ "undo": undo });
@@ -106,6 +108,10 @@ fn show(app: &mut App, answer: &Response, status: &ClusterStatus) -> Result<(), 
         app.out.line("")?;
         app.out.table(&view::nodes(status), "No nodes.")?;
         app.out.line("")?;
+        if let Some(locations) = view::locations(status) {
+            app.out.table(&locations, "No nodes.")?;
+            app.out.line("")?;
+        }
         app.out.table(&view::groups(status), "No groups.")?;
         app.out.line("")?;
         app.out.line(view::foot(status))?;

@@ -12,6 +12,8 @@ fn node(n: u8, state: &str) -> ClusterNode {
         role: "voter".into(),
         state: state.into(),
         version: "0.1.0".into(),
+        zone: None,
+        machine: None,
         load: Some(LoadReport::default()),
         free_bytes: None,
         clock_ahead_ms: None,

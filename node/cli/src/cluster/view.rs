@@ -67,6 +67,17 @@ pub(super) fn nodes(status: &ClusterStatus) -> Table {
     table
 }
 
+/// The table of zones and machines; `None` when no member names one.
+pub(super) fn locations(status: &ClusterStatus) -> Option<Table> {
+    let mut table = Table::new(&["NAME", "ZONE", "MACHINE"]);
+    let shown = |name: &Option<String>| or_dash(name.clone().unwrap_or_default());
+    for node in &status.nodes {
+        table.row([node.name.clone(), shown(&node.zone), shown(&node.machine)]);
+    }
+    let is_located = |node: &ClusterNode| node.zone.is_some() || node.machine.is_some();
+    status.nodes.iter().any(is_located).then_some(table)
+}
+
 /// The table of groups.
 pub(super) fn groups(status: &ClusterStatus) -> Table {
     let mut table = Table::new(&[

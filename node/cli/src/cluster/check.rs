@@ -1,0 +1,209 @@
+//! `orama cluster check`: does what applications do, through each node, in a namespace of its own. `helm test` runs it.
+
+use std::future::Future;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use futures::{SinkExt, StreamExt};
+use orama_proto::api::events::PublishRequest;
+use orama_proto::api::{CreateNamespaceRequest, CreateNamespaceResponse};
+use reqwest::multipart::{Form, Part};
+use reqwest::{Method, Url};
+use serde_json::{Value, json};
+use tokio_tungstenite::tungstenite::Message;
+
+use crate::App;
+use crate::client::{CALL_TIMEOUT, Client};
+use crate::error::CliError;
+use crate::interrupt::Interrupt;
+use crate::socket::Socket;
+use crate::target::Token;
+
+/// What stands for the name of each member in a URL.
+const EACH_MEMBER: &str = "{name}";
+/// The name of the function, and of the topic.
+const NAME: &str = "check";
+/// What the function answers.
+const ANSWER: u64 = 42;
+
+/// The sections of a module that writes [`ANSWER`], so that no compiler is needed. The test below has it as text.
+const MODULE: [&[u8]; 8] = [
+    b"\0asm\x01\0\0\0",
+    b"\x01\x0c\x02\x60\x04\x7f\x7f\x7f\x7f\x01\x7f\x60\0\0",
+    b"\x02\x23\x01\x16wasi_snapshot_preview1\x08fd_write\0\0",
+    b"\x03\x02\x01\x01",
+    b"\x05\x03\x01\0\x01",
+    b"\x07\x13\x02\x06memory\x02\0\x06_start\0\x01",
+    b"\x0a\x0f\x01\x0d\0\x41\x01\x41\0\x41\x01\x41\x10\x10\0\x1a\x0b",
+    b"\x0b\x10\x01\0\x41\0\x0b\x0a\x08\0\0\0\x02\0\0\x0042",
+];
+
+/// Runs the command.
+///
+/// # Errors
+/// What did not work first, with the node's URL.
+pub(super) async fn run(
+    app: &mut App,
+    operator: &Client,
+    through: &[String],
+) -> Result<(), CliError> {
+    let mut urls = vec![app.target()?.url];
+    urls.extend(expand(operator, through).await?);
+    let mut interrupt = Interrupt::new()?;
+    let name = format!("check-{:08x}", uuid::Uuid::new_v4().as_fields().0);
+    let request = CreateNamespaceRequest { name };
+    let made = operator.json(Method::POST, &["admin", "namespaces"], &request);
+    let made: CreateNamespaceResponse = made.await?.parse()?;
+    let checked = tokio::select! {
+        checked = check_all(app, urls, Token::new(made.api_key)) => checked,
+        () = interrupt.next() => Err(CliError::Interrupted("interrupted".into())),
+    };
+    let name = request.name.as_str();
+    if let Err(error) = operator.delete(&["admin", "namespaces", name]).await {
+        app.out.warn(format_args!("the namespace {name} is left"));
+        checked?;
+        return Err(error);
+    }
+    match (checked?, app.out.json()) {
+        (urls, true) => app.out.value(&json!({ "checked": urls })),
+        (_, false) => app.out.line("Everything works."),
+    }
+}
+
+/// The URLs that the flags name.
+async fn expand(operator: &Client, through: &[String]) -> Result<Vec<Url>, CliError> {
+    let (_, status) = super::read_status(operator).await?;
+    let texts = through
+        .iter()
+        .flat_map(|text| match text.contains(EACH_MEMBER) {
+            true => {
+                let names = status.nodes.iter().map(|node| &node.name);
+                names.map(|name| text.replace(EACH_MEMBER, name)).collect()
+            }
+            false => vec![text.clone()],
+        });
+    let parse = |text: String| match Url::parse(&text) {
+        Ok(url) if matches!(url.scheme(), "http" | "https") => Ok(url),
+        _ => Err(CliError::Usage(format!(
+            "--through needs a URL such as http://{EACH_MEMBER}:6001 (got {text:?})"
+        ))),
+    };
+    texts.map(parse).collect()
+}
+
+/// Checks the nodes one after the other, and answers their URLs.
+async fn check_all(app: &mut App, urls: Vec<Url>, key: Token) -> Result<Vec<String>, CliError> {
+    let clients = urls
+        .into_iter()
+        .map(|url| Client::new(url, Some(key.clone())));
+    let clients = clients.collect::<Result<Vec<_>, _>>()?;
+    let Some(first) = clients.first() else {
+        return Ok(Vec::new());
+    };
+    step("a deploy", first, prepare(first)).await?;
+    // Each node hears a message that was published through the one before it.
+    let publishers = clients.last().into_iter().chain(&clients);
+    for (rows, (node, publisher)) in (1..).zip(clients.iter().zip(publishers)) {
+        step("a call", node, call(node)).await?;
+        step("a row", node, row(node, rows)).await?;
+        step("a message", node, message(node, publisher)).await?;
+        step("a socket", node, socket(node)).await?;
+        let url = node.url();
+        app.out
+            .progress(format_args!("{url}: a call, a row, a message, a socket"));
+    }
+    Ok(clients.iter().map(Client::url).collect())
+}
+
+async fn step(
+    what: &str,
+    node: &Client,
+    work: impl Future<Output = Result<(), CliError>>,
+) -> Result<(), CliError> {
+    let late = |_| Err(CliError::Failed(format!("no answer in {CALL_TIMEOUT:?}")));
+    let done = tokio::time::timeout(CALL_TIMEOUT, work).await;
+    let at = format!("{what} through {}", node.url());
+    done.unwrap_or_else(late).map_err(|error| error.at(at))
+}
+
+async fn prepare(node: &Client) -> Result<(), CliError> {
+    let module = Part::bytes(MODULE.concat()).file_name("function.wasm");
+    let form = Form::new().text("name", NAME).part("wasm", module);
+    node.form(&["functions"], &[], form, CALL_TIMEOUT).await?;
+    let table = "CREATE TABLE checks (id INTEGER PRIMARY KEY)";
+    sql(node, "exec", table).await.map(drop)
+}
+
+async fn call(node: &Client) -> Result<(), CliError> {
+    let path = ["functions", NAME, "invoke"];
+    let answer = node.json(Method::POST, &path, &json!({})).await?;
+    expect(&answer.parse()?, &ANSWER.into())
+}
+
+/// Adds a row, and finds it with all that were added through other nodes.
+async fn row(node: &Client, rows: u64) -> Result<(), CliError> {
+    sql(node, "exec", "INSERT INTO checks DEFAULT VALUES").await?;
+    let found = sql(node, "query", "SELECT count(*) AS n FROM checks").await?;
+    expect(&found["items"][0]["n"], &rows.into())
+}
+
+async fn sql(node: &Client, endpoint: &str, sql: &str) -> Result<Value, CliError> {
+    let body = json!({ "sql": sql });
+    let answer = node.json(Method::POST, &["rqlite", endpoint], &body).await;
+    answer?.parse()
+}
+
+async fn message(node: &Client, publisher: &Client) -> Result<(), CliError> {
+    let mut socket = node.socket(&["pubsub", "ws"], &[("topic", NAME)]).await?;
+    let message = PublishRequest {
+        topic: NAME.into(),
+        data_base64: STANDARD.encode(node.url()),
+    };
+    let path = ["pubsub", "publish"];
+    publisher.json(Method::POST, &path, &message).await?;
+    let heard = next_frame(&mut socket).await?;
+    expect(&heard["data"], &message.data_base64.into())
+}
+
+async fn socket(node: &Client) -> Result<(), CliError> {
+    let mut socket = node.socket(&["functions", NAME, "ws"], &[]).await?;
+    socket.send(Message::text("{}")).await.map_err(broken)?;
+    expect(&next_frame(&mut socket).await?["output"], &ANSWER.into())
+}
+
+async fn next_frame(socket: &mut Socket) -> Result<Value, CliError> {
+    while let Some(frame) = socket.next().await {
+        if let Message::Text(text) = frame.map_err(broken)? {
+            return serde_json::from_str(&text).map_err(broken);
+        }
+    }
+    Err(broken("it was closed"))
+}
+
+fn broken(why: impl std::fmt::Display) -> CliError {
+    CliError::Failed(format!("the WebSocket failed: {why}"))
+}
+
+fn expect(found: &Value, wanted: &Value) -> Result<(), CliError> {
+    match found == wanted {
+        true => Ok(()),
+        false => Err(CliError::Failed(format!(
+            "the answer is {found} and not {wanted}"
+        ))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_module_is_this_text() {
+        let text = r#"(module
+            (import "wasi_snapshot_preview1" "fd_write" (func (param i32 i32 i32 i32) (result i32)))
+            (memory (export "memory") 1)
+            (func (export "_start") (drop (call 0 (i32.const 1) (i32.const 0) (i32.const 1) (i32.const 16))))
+            (data (i32.const 0) "\08\00\00\00\02\00\00\00" "42"))"#;
+        assert_eq!(MODULE.concat(), wat::parse_str(text).unwrap());
+    }
+}

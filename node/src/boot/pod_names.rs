@@ -1,0 +1,34 @@
+//! Keeps a pod from asking DNS for names that do not exist yet.
+//!
+//! The name under which nodes look for each other exists once Kubernetes knows the address of a pod, which is a moment
+//! after its start. DNS may remember an earlier "no" for 30 s, and gives it to all other pods too.
+
+use std::time::Duration;
+
+use super::statefulset;
+use crate::config::Config;
+use crate::metrics::MetricsServer;
+
+/// How long the first probe is waited for. A pod may have none.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long an address takes from the kubelet to DNS.
+const PUBLISH_DELAY: Duration = Duration::from_secs(1);
+
+/// Answers when the node may look for others. The only pod of a StatefulSet looks for nobody: later ones find it.
+pub(super) async fn prepare(config: &mut Config, metrics: &MetricsServer) {
+    let is_pod = std::env::var_os(statefulset::API_HOST).is_some();
+    let links = config.links.as_mut();
+    let Some(links) = links.filter(|links| is_pod && !links.join.is_empty()) else {
+        return;
+    };
+    if let Some(set) = &config.statefulset
+        && links.bootstrap_expect == 1
+        && statefulset::is_only_pod(set, &config.node_name).await
+    {
+        links.join.clear();
+        return;
+    }
+    // The kubelet probes the address that it has reported.
+    let _ = tokio::time::timeout(PROBE_TIMEOUT, metrics.probed.notified()).await;
+    tokio::time::sleep(PUBLISH_DELAY).await;
+}

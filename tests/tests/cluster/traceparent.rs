@@ -1,0 +1,89 @@
+//! A `traceparent` reaches the world outside from everything that its request led to, on whichever node that ran.
+
+use std::time::{Duration, Instant};
+
+use orama_tests::cluster::{Cluster, Options};
+use orama_tests::{Deploy, Upstream, guests};
+use reqwest::Method;
+use serde_json::json;
+
+const HEADER: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
+const LIMIT: Duration = Duration::from_secs(60);
+
+/// A module that fetches a URL with these headers, and publishes on a topic unless that is empty.
+fn fetcher(url: &str, headers: &str, topic: &str) -> Vec<u8> {
+    guests::wat(&format!(
+        r#"(module
+            (import "env" "http_fetch" (func $fetch (param i32 i32 i32 i32 i32 i32 i32 i32) (result i64)))
+            (import "env" "pubsub_publish" (func $publish (param i32 i32 i32 i32) (result i32)))
+            (memory (export "memory") 1)
+            (data (i32.const 256) {url:?}) (data (i32.const 512) {headers:?}) (data (i32.const 768) {topic:?})
+            (func (export "malloc") (param i32) (result i32) (i32.const 8192))
+            (func (export "_start")
+                (drop (call $fetch (i32.const 0) (i32.const 0) (i32.const 256) (i32.const {})
+                    (i32.const 512) (i32.const {}) (i32.const 0) (i32.const 0)))
+                (if (i32.const {2})
+                    (then (drop (call $publish (i32.const 768) (i32.const {2}) (i32.const 768) (i32.const 1)))))))"#,
+        url.len(),
+        headers.len(),
+        topic.len(),
+    ))
+}
+
+/// The `traceparent` of each of the next requests.
+async fn next(upstream: &Upstream, count: usize) -> Vec<String> {
+    let (deadline, mut asked) = (Instant::now() + LIMIT, Vec::new());
+    while asked.len() < count {
+        assert!(Instant::now() < deadline, "{asked:?}");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+        asked.extend(upstream.take());
+    }
+    let headers = asked.iter().map(|one| one.header("traceparent").to_owned());
+    headers.collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn it_goes_to_another_node_through_events_and_out_with_requests() {
+    let upstream = Upstream::start(|_| (200, String::new())).await;
+    let options = Options {
+        args: vec!["--egress-allow".into(), "127.0.0.1".into()],
+        ..Options::default()
+    };
+    let mut cluster = Cluster::founder(options).await;
+    let worker = cluster.add_worker().await;
+    let tenant = cluster.node(0).tenant("shop").await;
+    let through = cluster.node(worker).tenant_of(&tenant);
+    let traced = async |path: &str| {
+        let request = through.request(Method::POST, &format!("/v1/functions/{path}"));
+        let reply = request.header("traceparent", HEADER).send().await.unwrap();
+        assert!(reply.status().is_success(), "{reply:?}");
+        reply
+    };
+    let mailer = fetcher(&upstream.url, "", "");
+    tenant.deploy(Deploy::new("mailer", &mailer)).await;
+    let (path, source) = ("/v1/functions/mailer/triggers", json!({"topic": "orders"}));
+    tenant.json(Method::POST, path, &source).await.expect(201);
+
+    // A worker hands the first call of a module to a member, once it has heard that the member has room.
+    let (deadline, member) = (Instant::now() + LIMIT, cluster.name(0));
+    for round in 0.. {
+        let order = fetcher(&format!("{}/{round}", upstream.url), "", "orders");
+        tenant.deploy(Deploy::new("order", &order)).await;
+        let reply = traced("order/invoke").await;
+        assert_eq!(next(&upstream, 2).await, [HEADER; 2]);
+        if reply.headers()["x-orama-node"] == member {
+            break;
+        }
+        assert!(Instant::now() < deadline, "no call was forwarded");
+    }
+    traced("mailer/invoke?async=1").await;
+    assert_eq!(next(&upstream, 1).await, [HEADER]);
+
+    // None is made up, and a function's own stays.
+    tenant.invoke("order", "").await.expect(200);
+    assert_eq!(next(&upstream, 2).await, [""; 2]);
+    let own = fetcher(&upstream.url, r#"{"TraceParent":"own"}"#, "");
+    tenant.deploy(Deploy::new("own", &own)).await;
+    traced("own/invoke").await;
+    assert_eq!(next(&upstream, 1).await, ["own"]);
+}
