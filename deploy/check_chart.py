@@ -280,6 +280,9 @@ def three_nodes() -> None:
     check(variables["ORAMA_JOIN"] == f"dns:{name}-headless.apps.svc.cluster.local:4001", variables["ORAMA_JOIN"])
     told = variables["ORAMA_MESH_ADVERTISE"]
     check(told == f"/dns/$(ORAMA_NODE_NAME).{name}-headless.apps.svc.cluster.local/tcp/4001", told)
+    fields = {v["name"]: v["valueFrom"]["fieldRef"]["fieldPath"] for v in pod["containers"][0]["env"] if "valueFrom" in v}
+    check(fields["ORAMA_ZONE"] == "metadata.labels['topology.kubernetes.io/zone']", "a node does not know its zone")
+    check(fields["ORAMA_MACHINE"] == "spec.nodeName", "a node does not know its machine")
     order = list(variables)
     check(order.index("ORAMA_NODE_NAME") < order.index("ORAMA_MESH_ADVERTISE"), "the pod's name is not known yet")
     check(variables["ORAMA_BOOTSTRAP_EXPECT"] == "3", "the first start does not wait for all")
@@ -336,6 +339,9 @@ def workers() -> None:
     check(scaler["scaleTargetRef"]["name"] == f"{name}-workers", "another target")
     measured = {m["resource"]["name"]: m["resource"]["target"]["averageUtilization"] for m in scaler["metrics"]}
     check(measured == {"cpu": 70}, f"{measured}")
+    waiting = render("workers.enabled=true", "workers.autoscaling.waitingCalls=5")
+    pods = waiting[f"HorizontalPodAutoscaler/{name}-workers"]["spec"]["metrics"][-1]["pods"]
+    check((pods["metric"]["name"], pods["target"]["averageValue"]) == ("orama_invocations_queued", "5"), f"{pods}")
     fixed = render("workers.enabled=true", "workers.autoscaling.enabled=false", "workers.replicas=4")
     check(fixed[f"Deployment/{name}-workers"]["spec"]["replicas"] == 4, "the number of workers")
     check(f"HorizontalPodAutoscaler/{name}-workers" not in fixed, "the autoscaler cannot be turned off")
@@ -379,7 +385,69 @@ def extras() -> None:
     check(families == {"PreferDualStack"}, f"{families}")
 
 
+def ways_in() -> None:
+    name = "test-orama"
+    values = {
+        "baseDomain": "fn.example",
+        "service": {"port": 80},
+        "ingress": {"enabled": True, "hosts": ["api.example"], "tls": [{"secretName": "tls"}]},
+        "httpRoute": {"enabled": True, "hosts": ["api.example"], "parentRefs": [{"name": "gateway"}]},
+    }
+    objects = render(values=values)
+    (port,) = objects[f"Service/{name}"]["spec"]["ports"]
+    rules, route = objects[f"Ingress/{name}"]["spec"]["rules"], objects[f"HTTPRoute/{name}"]["spec"]
+    check([rule["host"] for rule in rules] == route["hostnames"] == ["api.example", "*.fn.example"], "the hosts")
+    backend = rules[1]["http"]["paths"][0]["backend"]["service"]
+    check(backend == {"name": name, "port": {"name": port["name"]}}, f"{backend}")
+    check(route["rules"][0]["backendRefs"] == [{"name": name, "port": port["port"]}], f"{route}")
+    check(port["appProtocol"] == "kubernetes.io/ws", "a Gateway may refuse WebSockets")
+    refused("ingress.enabled=true", saying="ingress.hosts")
+    refused("httpRoute.enabled=true", saying="parentRefs")
+
+
+def commands() -> None:
+    """The test, backups and the restore."""
+    name = "test-orama"
+
+    def steps(objects: dict[str, dict], pod: dict) -> list[str]:
+        selector = objects[f"Service/{name}"]["spec"]["selector"]
+        check(not selector.items() <= pod["metadata"]["labels"].items(), "clients are sent to a command's pod")
+        return [" ".join(one["args"]) for one in pod["spec"]["initContainers"] + pod["spec"]["containers"]]
+
+    objects = render()
+    each = f"http://{{name}}.{name}-headless.apps.svc.cluster.local:6001"
+    found = steps(objects, objects[f"Pod/{name}-test"])
+    check(found == ["cluster status --wait", f"cluster check --through {each}"], f"{found}")
+
+    bucket = ("backup.bucket=s3://b/p", "backup.existingSecret=keys")
+    objects = render(*bucket, "backup.enabled=true", "metrics.rules.enabled=true", "backup.alertAfterHours=2")
+    job = objects[f"CronJob/{name}-backup"]["spec"]
+    found = steps(objects, job["jobTemplate"]["spec"]["template"])
+    check(found == ["backup s3://b/p", "backup prune s3://b/p --keep 14"], f"{found}")
+    check(job["concurrencyPolicy"] == "Forbid", "two commands may work in one bucket")
+    groups = objects[f"PrometheusRule/{name}"]["spec"]["groups"]
+    alerts = {rule.get("alert"): rule for group in groups for rule in group["rules"]}
+    check(alerts["OramaBackupOld"]["expr"].endswith("> 2 * 3600"), "the alert's age is not that of the values")
+    check(alerts["OramaBackupMissing"]["for"] == "2h", "nobody is told when no backup ever succeeds")
+
+    objects = render("backup.existingClaim=disk", bucket[1], "restore.enabled=true", "restore.from=x")
+    job = objects[f"Job/{name}-restore"]
+    found = steps(objects, job["spec"]["template"])
+    check(found == ["cluster status --wait=30m", "restore /backup/orama --from x"], f"{found}")
+    check(job["metadata"]["annotations"]["helm.sh/hook"] == "post-install", "an upgrade restores")
+    check(job["spec"]["template"]["spec"]["volumes"][1]["persistentVolumeClaim"]["claimName"] == "disk", "the volume")
+    refused("backup.enabled=true", bucket[1], saying="one place")
+    refused("backup.enabled=true", *bucket, "backup.existingClaim=disk", saying="one place")
+    refused("restore.enabled=true", bucket[0], saying="ORAMA_BACKUP_KEY")
+    refused("restore.enabled=true", "backup.enabled=true", *bucket, saying="Restore first")
+
+
 def refusals() -> None:
+    refused("image.repository=registry.example/orama:1", saying="The tag goes into image.tag")
+    render("image.repository=registry.example:5000/orama", "settings.cache_memory=2GiB", "resources=null")
+    for size in ("persistence.size", "resources.limits.memory", "workers.resources.requests.memory"):
+        refused(f"{size}=2GB", saying=f'{size} is "2GB": Kubernetes writes sizes as')
+    refused("settings.database_max_bytes=2GB", saying="such as 2GiB")
     refused("replicas=3", "cluster.enabled=false", saying="replicas: 3 needs cluster.enabled")
     refused("cluster.replaceAfter=soon", saying="replaceAfter")
     refused("cluster.secret=x", saying="secret")
@@ -496,7 +564,7 @@ def page() -> None:
     there |= {name.replace("/", " ") for name in there} | set(claims)
     named = re.findall(r"\b(?:statefulset|service|secret|pvc)[ /](?!generic)[a-z][a-z0-9-]+", commands)
     check(len(named) > 5 and set(named) <= there, f"not there: {set(named) - there} of {named}")
-    keys = set(re.findall(r"\.data\.([a-z-]+)", commands)), set(re.findall(r"--from-literal=([a-z-]+)", commands))
+    keys = set(re.findall(r"\.data\.([a-z-]+)", commands)), set(re.findall(r"--from-literal=([a-z-]+)=", commands))
     check(keys[0] < keys[1] == set(objects["Secret/orama-keys"]["data"]), f"keys {keys}")
     check("service/orama 6001:6001" in commands and container(objects, "orama"), "the port")
     check(objects["Service/orama"]["spec"]["ports"][0]["port"] == 6001, "the service's port")
@@ -513,6 +581,10 @@ def page() -> None:
     check(monitor["spec"]["selector"]["matchLabels"].items() <= labels.items(), "the monitor selects no pod")
     ports = {p["name"] for p in container(objects, "orama")["ports"]}
     check({e["port"] for e in monitor["spec"]["podMetricsEndpoints"]} <= ports, "the monitor's port")
+    for block, made in zip(blocks["yaml"][2:], ("Ingress/orama", "CronJob/orama-backup", "Job/orama-restore"), strict=True):
+        (more,) = to_objects("kind: Values\n" + block)
+        del more["kind"]
+        check(made in render(values=more, release="orama"), f"no {made} as on the page")
 
 
 def long_name() -> None:
@@ -540,6 +612,8 @@ texts_stay_texts()
 three_nodes()
 workers()
 extras()
+ways_in()
+commands()
 refusals()
 keys_are_kept()
 upgrades()

@@ -38,6 +38,9 @@ workers:
     # Another worker starts when they use more on average, in percent of what `resources` requests. 0: it does not matter.
     cpuPercent: 70
     memoryPercent: 0
+    # Or when more calls wait for a place on each. For this an adapter for custom metrics must offer
+    # orama_invocations_queued of the pods.
+    waitingCalls: 0
     # How fast their number may change, as in a HorizontalPodAutoscaler.
     behavior: {}
   # When empty, those of the other nodes.
@@ -50,6 +53,7 @@ podDisruptionBudget:
   enabled: true
 
 image:
+  # Without a tag.
   repository: orama
   # The chart's appVersion when empty.
   tag: ""
@@ -104,6 +108,50 @@ service:
   # SingleStack, PreferDualStack or RequireDualStack; the cluster's default when empty.
   ipFamilyPolicy: ""
   annotations: {}
+
+# The way in from outside. Both also take the hosts of the namespaces where baseDomain is set.
+# WebSockets need no setting: the nodes send a ping every 30 s, so a proxy sees none as idle.
+ingress:
+  enabled: false
+  className: ""
+  hosts: []
+  # As in an Ingress.
+  tls: []
+  # The controller must let modules and files through, and wait as long as functions may run.
+  annotations: {}
+# The same for the Gateway API, 1.2 or newer.
+httpRoute:
+  enabled: false
+  # The Gateways, as in an HTTPRoute.
+  parentRefs: []
+  # All that the Gateway takes when empty.
+  hosts: []
+  # 0s is none: the nodes have limits of their own. The Gateway's default when empty.
+  requestTimeout: 0s
+  annotations: {}
+
+# A CronJob that runs `orama backup`, and then deletes old backups; see docs/kubernetes.md.
+backup:
+  enabled: false
+  schedule: "0 3 * * *"
+  timeZone: Etc/UTC
+  # How many stay.
+  keep: 14
+  # With metrics.rules: an alert when the last good one is older.
+  alertAfterHours: 26
+  # Where they are: s3://BUCKET/PREFIX, or else a PersistentVolumeClaim. A restore reads there too.
+  bucket: ""
+  existingClaim: ""
+  # A Secret whose keys become variables: ORAMA_BACKUP_KEY, and for a bucket AWS_ACCESS_KEY_ID,
+  # AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL.
+  existingSecret: ""
+  resources: {}
+
+# Fills a new release from the place that `backup` names. Only an installation does that, no upgrade.
+restore:
+  enabled: false
+  # A name from `orama backup list`; the newest backup when empty.
+  from: ""
 
 persistence:
   # Every database takes its size, a write-ahead log of 4 MiB or more, and up to three copies on

@@ -85,3 +85,25 @@ tests:
             exp_annotations:
               summary: The metadata has an even number of voters
               description: An even number survives no more than the next smaller odd one; add a node or let one leave.
+
+  # A node without a replica knows no backup, and one that is behind an older one.
+  - interval: 1m
+    input_series:
+      - series: orama_backup_age_seconds{cluster_id="a", instance="1"}
+        values: 93000+60x60
+      - series: orama_backup_age_seconds{cluster_id="a", instance="2"}
+        values: -1x60
+      - series: orama_backup_age_seconds{cluster_id="a", instance="3"}
+        values: 200000+60x60
+      - series: orama_backup_age_seconds{cluster_id="never", instance="4"}
+        values: -1x60
+    alert_rule_test:
+      - alertname: OramaBackupOld
+        eval_time: 10m
+      - alertname: OramaBackupOld
+        eval_time: 50m
+        exp_alerts:
+          - exp_labels: {severity: ticket, cluster_id: a}
+            exp_annotations:
+              summary: The last complete backup is 1d 2h 40m 0s old
+              description: Later ones did not run, or failed for a namespace. The output of `orama backup` says why.

@@ -324,3 +324,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has no place for more WebSockets"
           description: Clients are told to try again. More nodes help, or --max-connections, and --max-running for functions that have an instance for each client.
+
+  - name: orama-backups
+    rules:
+      # For a backup every night. A cluster that never had one says -1.
+      - alert: OramaBackupOld
+        expr: min by (cluster_id) (orama_backup_age_seconds >= 0) > 26 * 3600
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The last complete backup is {{ $value | humanizeDuration }} old"
+          description: Later ones did not run, or failed for a namespace. The output of `orama backup` says why.

@@ -78,6 +78,15 @@ spec:
         # A pod's name stays when its address changes.
         - name: ORAMA_MESH_ADVERTISE
           value: /dns/$(ORAMA_NODE_NAME).{{ include "orama.fullname" $ }}-headless.{{ $.Release.Namespace }}.svc.{{ .domain }}/tcp/4001
+        # Empty where Kubernetes does not copy this label from the machine to its pods: before 1.35.
+        - name: ORAMA_ZONE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.labels['topology.kubernetes.io/zone']
+        - name: ORAMA_MACHINE
+          valueFrom:
+            fieldRef:
+              fieldPath: spec.nodeName
         - name: ORAMA_STATEFULSET
           value: {{ include "orama.fullname" $ | quote }}
         - name: ORAMA_BOOTSTRAP_EXPECT
@@ -131,9 +140,9 @@ spec:
         httpGet:
           path: /readyz
           port: metrics
-        periodSeconds: 2
+        periodSeconds: 1
         timeoutSeconds: 2
-        failureThreshold: 2
+        failureThreshold: 3
       {{- with (.worker | ternary .Values.workers.resources dict) | default .Values.resources }}
       resources:
         {{- toYaml . | nindent 8 }}

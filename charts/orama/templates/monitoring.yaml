@@ -28,7 +28,20 @@ metadata:
     {{- toYaml . | nindent 4 }}
     {{- end }}
 spec:
-  {{- .Files.Get "files/rules.yaml" | nindent 2 }}
+  {{- $hours := int .Values.backup.alertAfterHours }}
+  {{- .Files.Get "files/rules.yaml" | replace "> 26 * 3600" (printf "> %d * 3600" $hours) | nindent 2 }}
+  {{- if .Values.backup.enabled }}
+    # Only the chart knows that there should be one.
+    - name: orama-first-backup
+      rules:
+        - alert: OramaBackupMissing
+          expr: max by (cluster_id) (orama_backup_age_seconds{namespace={{ .Release.Namespace | quote }}}) < 0
+          for: {{ $hours }}h
+          labels: {severity: ticket}
+          annotations:
+            summary: No backup has succeeded yet
+            description: The logs of the jobs of the CronJob {{ $name }}-backup say why.
+  {{- end }}
 {{- end }}
 {{- if .Values.metrics.dashboards.enabled }}
 {{- range $path, $_ := .Files.Glob "files/dashboards/*.json" }}

@@ -20,6 +20,10 @@ spec:
       port: {{ .Values.service.port }}
       targetPort: http
       protocol: TCP
+      {{- if .Values.httpRoute.enabled }}
+      # HTTP/1.1 that may become a WebSocket: some gateways let none through unless they are told.
+      appProtocol: kubernetes.io/ws
+      {{- end }}
 ---
 # Names of the single pods; also of those that are not ready: nodes must find
 # each other before they can be.

@@ -51,6 +51,15 @@ spec:
           averageUtilization: {{ $percent }}
     {{- end }}
     {{- end }}
+    {{- with $scaling.waitingCalls }}
+    - type: Pods
+      pods:
+        metric:
+          name: orama_invocations_queued
+        target:
+          type: AverageValue
+          averageValue: {{ int . | quote }}
+    {{- end }}
   {{- with $scaling.behavior }}
   behavior:
     {{- toYaml . | nindent 4 }}

@@ -1,0 +1,75 @@
+{{- $name := include "orama.fullname" . }}
+{{- /* The hosts of the namespaces come with the base domain. */}}
+{{- $namespaces := .Values.baseDomain | empty | ternary list (list (printf "*.%s" .Values.baseDomain)) }}
+{{- with .Values.ingress }}
+{{- if .enabled }}
+{{- $hosts := concat .hosts $namespaces | uniq }}
+{{- if not $hosts }}
+{{- fail "ingress.enabled needs ingress.hosts or baseDomain" }}
+{{- end }}
+apiVersion: networking.k8s.io/v1
+kind: Ingress
+metadata:
+  name: {{ $name | quote }}
+  labels:
+    {{- include "orama.labels" $ | nindent 4 }}
+  {{- with .annotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+spec:
+  {{- with .className }}
+  ingressClassName: {{ . | quote }}
+  {{- end }}
+  {{- with .tls }}
+  tls:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+  rules:
+    {{- range $hosts }}
+    - host: {{ . | quote }}
+      http:
+        paths:
+          - path: /
+            pathType: Prefix
+            backend:
+              service:
+                name: {{ $name | quote }}
+                port:
+                  name: http
+    {{- end }}
+{{- end }}
+{{- end }}
+{{- with .Values.httpRoute }}
+{{- if .enabled }}
+{{- if not .parentRefs }}
+{{- fail "httpRoute.enabled needs httpRoute.parentRefs, which names the Gateway" }}
+{{- end }}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata:
+  name: {{ $name | quote }}
+  labels:
+    {{- include "orama.labels" $ | nindent 4 }}
+  {{- with .annotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+spec:
+  parentRefs:
+    {{- toYaml .parentRefs | nindent 4 }}
+  {{- with .hosts }}
+  hostnames:
+    {{- concat . $namespaces | uniq | toYaml | nindent 4 }}
+  {{- end }}
+  rules:
+    - backendRefs:
+        - name: {{ $name | quote }}
+          port: {{ $.Values.service.port }}
+      {{- with .requestTimeout }}
+      timeouts:
+        request: {{ . | quote }}
+      {{- end }}
+{{- end }}
+{{- end }}

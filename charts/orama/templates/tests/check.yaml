@@ -1,0 +1,16 @@
+{{- $name := include "orama.fullname" . }}
+{{- $status := list "status" "cluster" "status" "--wait" }}
+{{- $each := printf "http://{name}.%s-headless.%s.svc.%s:6001" $name .Release.Namespace .Values.cluster.domain }}
+{{- $check := list "check" "cluster" "check" "--through" $each }}
+# `helm test`: every group has a leader, and a call, a row, a message and a socket work through each member.
+apiVersion: v1
+kind: Pod
+metadata:
+  name: {{ $name }}-test
+  labels:
+    {{- include "orama.commandLabels" . | nindent 4 }}
+  annotations:
+    helm.sh/hook: test
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  {{- include "orama.commandPod" (merge (dict "steps" (list $status $check)) .) | nindent 2 }}
