@@ -7,9 +7,9 @@ use tracing_subscriber::EnvFilter;
 use crate::config::{Config, LogFormat};
 
 /// Libraries whose level is lowered; the user's own filter has priority. openraft logs an error when a peer is
-/// away or when it was told to stop. The groups report themselves what matters of that.
-const QUIET: &str =
-    "openraft=off,sled=warn,actix_server=warn,actix_web=warn,wasmtime=warn,cranelift=warn";
+/// away or when it was told to stop. The groups report themselves what matters of that. actix-http logs an error
+/// when a function fails in the middle of its answer, which is in the function's log.
+const QUIET: &str = "openraft=off,actix_http::h1::dispatcher=off,sled=warn,actix_server=warn,actix_web=warn,wasmtime=warn,cranelift=warn";
 
 /// Starts logging, and answers in which format. Call once.
 ///

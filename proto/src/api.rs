@@ -10,6 +10,7 @@ pub mod host_call;
 pub mod node;
 pub mod people;
 pub mod push;
+pub mod sites;
 pub mod storage;
 
 use std::collections::BTreeMap;
@@ -79,6 +80,12 @@ pub struct DeployMetadata {
     /// Whether the function answers the requests to the namespace's own host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub site: Option<bool>,
+    /// Whether the function may send its answer while it runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stream: Option<bool>,
+    /// Whether the function answers `OPTIONS`, and says itself which other origins may read its answers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub own_cors: Option<bool>,
     /// With `false`, every call starts the program from its beginning.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot: Option<bool>,
@@ -106,6 +113,9 @@ pub struct DeployForm {
     /// The module as a file.
     #[schemars(extend("contentMediaType" = "application/wasm"))]
     pub wasm: String,
+    /// The static pages of the version: a tar archive of up to 32 MiB.
+    #[schemars(extend("contentMediaType" = "application/x-tar"))]
+    pub pages: Option<String>,
     /// The settings as JSON. Some settings can only be given here.
     pub metadata: Option<DeployMetadata>,
     /// The function's name; required here or in `metadata`.
@@ -195,6 +205,9 @@ pub struct Publication {
     /// What `POST /v1/modules` answered; not needed for a module that a function of the namespace has.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proof: Option<String>,
+    /// Its static pages, as `POST /v1/pages` answered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pages: Option<sites::PagesStored>,
     /// The version that must be the newest until then, 0 for a function that must not exist. Otherwise nothing is
     /// published.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -9,11 +9,11 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::command::ApiKeyRecord;
-use crate::function::FunctionVersion;
+use crate::function::{FunctionOptions, FunctionVersion};
 use crate::sealed::{SealedValue, WrappedKey};
 use crate::sql::SqlValue;
 use crate::trigger::TriggerRecord;
-use crate::{GroupId, Namespace, SecretName, Timestamp};
+use crate::{ContentId, GroupId, Namespace, SecretName, Timestamp};
 
 /// Version of the records in a backup.
 pub const BACKUP_VERSION: u8 = 1;
@@ -62,6 +62,14 @@ pub struct VersionRecord {
     pub version: FunctionVersion,
     /// Those settings: see [`crate::function::FunctionOptions::text`].
     pub options: String,
+}
+
+impl VersionRecord {
+    /// See [`FunctionVersion::blobs`].
+    pub fn blobs(&self) -> impl Iterator<Item = (ContentId, u64)> + use<> {
+        let options = FunctionOptions::read(self.options.clone());
+        self.version.blobs_with(&options)
+    }
 }
 
 /// Rows of tables that the platform keeps in a namespace's database.

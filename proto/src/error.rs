@@ -65,6 +65,24 @@ impl ErrorCode {
         }
     }
 
+    /// The code of a failure to which a function gave this status, from 400 to 599.
+    pub fn of_status(status: u16) -> Self {
+        match status {
+            401 => Self::Unauthorized,
+            403 => Self::Forbidden,
+            404 | 410 => Self::NotFound,
+            405 => Self::MethodNotAllowed,
+            409 => Self::Conflict,
+            413 => Self::PayloadTooLarge,
+            429 => Self::RateLimited,
+            ..500 => Self::ValidationFailed,
+            502 => Self::UpstreamFailed,
+            503 => Self::ServiceUnavailable,
+            504 => Self::Timeout,
+            _ => Self::FunctionExecutionFailed,
+        }
+    }
+
     /// Whether the same request may succeed later.
     pub fn retryable(self) -> bool {
         matches!(

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::ApiError;
 use crate::journal::FunctionCalls;
 use crate::limits::{self, MIB};
+use crate::pages::PagesArchive;
 use crate::topology::Release;
 use crate::trigger::TriggerSource;
 use crate::{ContentId, FunctionName, Namespace, Timestamp};
@@ -40,7 +41,8 @@ pub struct FunctionSpec {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct FunctionOptions {
     text: String,
-    known: KnownOptions,
+    /// Boxed, so that commands with a version in them do not grow with every setting.
+    known: Box<KnownOptions>,
 }
 
 /// The settings in [`FunctionOptions`] that this release knows.
@@ -61,6 +63,15 @@ pub struct KnownOptions {
     /// Whether the function answers the requests to the namespace's own host.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub site: bool,
+    /// Whether the function may send its answer while it runs.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub stream: bool,
+    /// Whether the function answers `OPTIONS`, and says itself which other origins may read its answers.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub own_cors: bool,
+    /// The static pages that are served in front of the function.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pages: Option<PagesArchive>,
     /// Where the version comes from. Releases before 0.2.7 did not note it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub origin: Option<Origin>,
@@ -173,6 +184,7 @@ impl KnownOptions {
     /// The release that every member must have before a version with these settings is deployed.
     pub fn since(&self) -> Release {
         match () {
+            () if self.stream || self.own_cors || self.pages.is_some() => Release::PAGES,
             () if self.site => Release::SITES,
             () if !self.sockets.ws_protocols.is_empty() => Release::SOCKET_KINDS,
             () => Release::EVENTS,
@@ -210,6 +222,12 @@ impl FunctionOptions {
         options.insert("origin".to_owned(), serde_json::json!(origin));
         Self::read(serde_json::Value::Object(options).to_string())
     }
+    /// The known options with these pages, for a version that is being deployed.
+    pub fn with_pages(&self, pages: PagesArchive) -> Self {
+        let mut known = KnownOptions::clone(&self.known);
+        known.pages = Some(pages);
+        known.into()
+    }
     /// The text that is stored. It is empty when all options have their defaults.
     pub fn text(&self) -> &str {
         &self.text
@@ -223,6 +241,7 @@ impl From<KnownOptions> for FunctionOptions {
             // A struct of texts and flags is always JSON.
             false => serde_json::to_string(&known).unwrap_or_default(),
         };
+        let known = Box::new(known);
         Self { text, known }
     }
 }
@@ -366,6 +385,22 @@ pub struct FunctionVersion {
     pub rolled_back_from: Option<u64>,
 }
 
+impl FunctionVersion {
+    /// The blobs that the version consists of, with their sizes: its module, and its pages if it has any.
+    pub fn blobs(&self) -> impl Iterator<Item = (ContentId, u64)> + use<> {
+        self.blobs_with(&self.spec.options)
+    }
+
+    /// The same where the options are kept apart from the version.
+    pub(crate) fn blobs_with(
+        &self,
+        options: &KnownOptions,
+    ) -> impl Iterator<Item = (ContentId, u64)> + use<> {
+        let pages = options.pages.map(|pages| (pages.cid, pages.bytes));
+        std::iter::once((self.wasm_cid, self.wasm_bytes)).chain(pages)
+    }
+}
+
 /// A version as the API shows it. It has the names of environment variables but not their values.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FunctionInfo {
@@ -404,6 +439,15 @@ pub struct FunctionInfo {
     /// Whether the function answers the requests to the namespace's own host.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub site: bool,
+    /// Whether the function may send its answer while it runs.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stream: bool,
+    /// Whether the function answers `OPTIONS`, and says itself which other origins may read its answers.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub own_cors: bool,
+    /// The content id of the archive with its static pages.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pages_cid: Option<String>,
     /// The settings for its WebSockets.
     #[serde(flatten)]
     pub sockets: SocketOptions,
@@ -500,6 +544,9 @@ impl From<&FunctionVersion> for FunctionInfo {
             dlq_topic: v.spec.options.dlq_topic.clone(),
             raw_http_response: v.spec.options.raw_http_response,
             site: v.spec.options.site,
+            stream: v.spec.options.stream,
+            own_cors: v.spec.options.own_cors,
+            pages_cid: v.spec.options.pages.map(|pages| pages.cid.to_string()),
             sockets: v.spec.options.sockets.clone(),
             env_keys: v.spec.env_vars.keys().cloned().collect(),
             settings: None,

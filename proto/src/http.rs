@@ -1,7 +1,5 @@
 //! The head of the HTTP request that started a function, and of the response that it chose.
 
-use std::collections::BTreeMap;
-
 use serde::{Deserialize, Serialize};
 
 /// Most headers that a function may set.
@@ -18,15 +16,15 @@ pub struct HttpHead {
 
 /// The head of the request that started a function. The function reads it as JSON.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct RequestHead<'a> {
+pub struct RequestHead<'a, Headers> {
     pub method: &'a str,
     /// The `Host` header, or that part of the address.
     pub host: &'a str,
     /// What follows the function's name, with its escapes; `/` when nothing does.
     pub path: &'a str,
     pub query: &'a str,
-    /// By names such as `Content-Type`, without the credential that the platform has checked.
-    pub headers: BTreeMap<String, Vec<String>>,
+    /// Lists of values by names such as `Content-Type`, without the credential that the platform has checked.
+    pub headers: Headers,
     /// The address that it came from.
     pub client: String,
 }

@@ -18,6 +18,12 @@ pub const SECRETS_PER_NAMESPACE: usize = 1_000;
 
 /// Largest WebAssembly module that may be deployed.
 pub const WASM_MAX_BYTES: usize = 32 * MIB;
+/// Largest archive of the pages of a version.
+pub const PAGES_MAX_BYTES: usize = 32 * MIB;
+/// Most files in such an archive.
+pub const PAGES_FILES_MAX: usize = 20_000;
+/// Longest path of a file in it.
+pub const PAGE_PATH_MAX_BYTES: usize = KIB;
 /// Largest text field of a deploy form; the metadata part may be this long.
 pub const DEPLOY_FIELD_MAX_BYTES: usize = 256 * KIB;
 /// Largest JSON body of an administrative or secrets call.
@@ -76,6 +82,10 @@ pub const NAMESPACES_MAX: usize = 10_000;
 pub const TRIGGERS_PER_NAMESPACE: usize = 1_000;
 /// Most settings that the platform keeps for a namespace, such as those of push.
 pub const SETTINGS_PER_NAMESPACE: usize = 100;
+/// Most domains of a namespace. Each is one of its settings.
+pub const DOMAINS_PER_NAMESPACE: usize = 20;
+/// Longest domain, in characters.
+pub const DOMAIN_MAX_CHARS: usize = 120;
 /// Most API keys of a namespace.
 pub const KEYS_PER_NAMESPACE: usize = 100;
 /// Most patterns of topics that a namespace opens to people. Each is one of its settings.

@@ -74,6 +74,8 @@ const KEYS: &[&str] = &[
     "dlq_topic",
     "raw_http_response",
     "site",
+    "stream",
+    "own_cors",
     "snapshot",
     "ws_persistent",
     "ws_idle_timeout_sec",
@@ -181,13 +183,15 @@ impl Manifest {
                 spec.env_vars.insert(key.clone(), text);
             }
         }
-        let raw = present(map, "raw_http_response");
-        let site = present(map, "site");
+        let is_set = |key| present(map, key).map_or(Ok(false), |value| flag(key, value));
         let snapshot = present(map, "snapshot");
         let options = KnownOptions {
             dlq_topic: text_of(map, "dlq_topic", "")?.map(str::to_owned),
-            raw_http_response: raw.map_or(Ok(false), |value| flag("raw_http_response", value))?,
-            site: site.map_or(Ok(false), |value| flag("site", value))?,
+            raw_http_response: is_set("raw_http_response")?,
+            site: is_set("site")?,
+            stream: is_set("stream")?,
+            own_cors: is_set("own_cors")?,
+            pages: None,
             snapshot: snapshot.map(|value| flag("snapshot", value)).transpose()?,
             sockets: sockets(map)?,
             origin: None,

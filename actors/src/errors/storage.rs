@@ -14,6 +14,7 @@ pub fn storage(error: StorageError) -> ApiError {
         StorageError::TooLarge => ApiError::new(ErrorCode::PayloadTooLarge, text),
         StorageError::Quota { .. } => ApiError::new(ErrorCode::StorageQuotaExceeded, text),
         StorageError::Name(_) => ApiError::validation(text),
+        StorageError::Address(_) => ApiError::new(ErrorCode::Forbidden, text),
         StorageError::Busy | StorageError::OlderRelease | StorageError::NoCopy => unavailable(text),
         StorageError::File(FileError::Missing) => unavailable(text),
         StorageError::File(FileError::Full) => disk_full(),

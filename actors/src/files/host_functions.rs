@@ -2,6 +2,7 @@
 
 use bytes::{Bytes, BytesMut};
 use futures::future::BoxFuture;
+use orama_proto::api::storage::FileUrlRequest;
 use orama_proto::limits::FILE_CALL_MAX_BYTES;
 
 use super::{Storage, StorageError};
@@ -77,6 +78,17 @@ impl FileStore for Storage {
                 Err(StorageError::NotFound(_)) => Ok(None),
                 Err(error) => Err(error.to_string()),
             }
+        })
+    }
+
+    fn url<'a>(
+        &'a self,
+        context: &'a CallerContext,
+        asked: FileUrlRequest,
+    ) -> BoxFuture<'a, Result<String, String>> {
+        Box::pin(async move {
+            let made = self.public_url(caller(context), asked).await;
+            made.map(|url| url.path).map_err(|error| error.to_string())
         })
     }
 

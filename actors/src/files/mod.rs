@@ -6,6 +6,7 @@
 
 mod host_functions;
 mod metrics;
+mod public;
 mod record;
 mod replication;
 mod sweep;
@@ -33,6 +34,8 @@ use crate::namespace_flag::NamespaceFlag;
 use crate::sql::{Sql, SqlCaller};
 use metrics::Metrics;
 
+pub use public::PublicAddress;
+pub(crate) use public::Signer;
 pub use record::FileRecord;
 
 /// Uploads that a node takes at once.
@@ -52,14 +55,17 @@ pub enum StorageError {
         "the files of the namespace may have {limit} bytes together, and this one does not fit"
     )]
     Quota { limit: u64 },
-    /// The name of the file is not valid.
+    /// The name of the file, or what was asked of its address, is not valid.
     #[error("{0}")]
     Name(String),
+    /// A public address was not made here, or has ended.
+    #[error("{0}")]
+    Address(&'static str),
     /// Too many uploads are in progress.
     #[error("this node takes {UPLOADS} uploads at once")]
     Busy,
-    /// Some nodes have an older release, which cannot store files.
-    #[error("a node of the cluster runs an older release, which has no storage yet")]
+    /// Some nodes have an older release, which cannot store files or answer at their public addresses.
+    #[error("a node of the cluster runs an older release; this works once all are upgraded")]
     OlderRelease,
     /// No second node took a copy.
     #[error("no other node could take a copy of the file: it was not stored")]
@@ -87,6 +93,7 @@ struct Inner {
     metrics: Metrics,
     uploads: Arc<Semaphore>,
     uses: Arc<Uses>,
+    signer: Signer,
     /// Whether the node's files are still needed, as last checked while it leaves.
     needed: tokio::sync::Mutex<Option<(Instant, Result<(), String>)>>,
 }
@@ -97,6 +104,7 @@ impl Storage {
         cluster: Cluster,
         sql: Sql,
         uses: Arc<Uses>,
+        signer: Signer,
         max_bytes: u64,
         registry: &Registry,
     ) -> Result<Self, prometheus::Error> {
@@ -108,6 +116,7 @@ impl Storage {
             metrics: Metrics::register(registry)?,
             uploads: Arc::new(Semaphore::new(UPLOADS)),
             uses,
+            signer,
             needed: tokio::sync::Mutex::default(),
         })))
     }

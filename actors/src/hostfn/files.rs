@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use orama_proto::api::storage::FileUrlRequest;
 use orama_proto::limits::FILE_CALL_MAX_BYTES;
 use wasmtime::Caller;
 
@@ -50,6 +51,16 @@ pub trait FileStore: Send + Sync + 'static {
         Box::pin(async { none() })
     }
 
+    /// An address at which everybody can read a file.
+    fn url<'a>(
+        &'a self,
+        context: &'a CallerContext,
+        asked: FileUrlRequest,
+    ) -> BoxFuture<'a, Result<String, String>> {
+        let _ = (context, asked);
+        Box::pin(async { none() })
+    }
+
     /// Removes a file, if it exists.
     fn delete<'a>(
         &'a self,
@@ -71,6 +82,7 @@ pub(super) const FAMILY: &[Import<Store>] = &[
     import!(bytes storage_put(name: u32, name_len: u32, content: u32, content_len: u32) = put(files)),
     import!(bytes storage_get(cid: u32, cid_len: u32, from: i64, length: i64) = get(files)),
     import!(async storage_size(cid: u32, cid_len: u32) -> i64 = size(files)),
+    import!(bytes storage_url(cid: u32, cid_len: u32, kind: u32, kind_len: u32, seconds: i64) = url(files)),
     import!(async storage_delete(cid: u32, cid_len: u32) -> u32 = delete(files)),
 ];
 
@@ -147,6 +159,41 @@ async fn size(
         Err(error) => {
             warn(&mut caller, &format!("storage_size: {error}"));
             Ok(NONE)
+        }
+    }
+}
+
+async fn url(
+    mut caller: Caller<'_, Guest>,
+    files: Store,
+    cid: u32,
+    cid_len: u32,
+    kind: u32,
+    kind_len: u32,
+    seconds: i64,
+) -> Result<u64, wasmtime::Error> {
+    let cid = name(&mut caller, "storage_url", cid, cid_len);
+    let kind = name(&mut caller, "storage_url", kind, kind_len);
+    let (Some(cid), Some(kind), Some(context)) = (cid, kind, CallerContext::of(caller.data()))
+    else {
+        return Ok(0);
+    };
+    let made = match u64::try_from(seconds) {
+        Ok(seconds) => {
+            let asked = FileUrlRequest {
+                cid,
+                content_type: Some(kind),
+                expires_in: Some(seconds),
+            };
+            slices::wait(&mut caller, files.url(&context, asked)).await
+        }
+        Err(_) => Err("the seconds cannot be negative".into()),
+    };
+    match made {
+        Ok(path) => give(&mut caller, path.as_bytes()).await,
+        Err(error) => {
+            warn(&mut caller, &format!("storage_url: {error}"));
+            Ok(0)
         }
     }
 }

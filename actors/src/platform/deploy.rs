@@ -8,6 +8,7 @@ use orama_proto::command::{MetaCommand, MetaResponse};
 use orama_proto::function::{FunctionSpec, FunctionVersion};
 use orama_proto::invocation::Principal;
 use orama_proto::limits::WASM_MAX_BYTES;
+use orama_proto::pages::{self, PagesArchive};
 use orama_proto::topology::Release;
 use orama_proto::{ApiError, ContentId, ErrorCode, Namespace, RequestId};
 use tokio::sync::{AcquireError, Semaphore, SemaphorePermit};
@@ -46,8 +47,9 @@ impl Inner {
     ) -> Result<Published, ApiError> {
         let Deploy {
             namespace,
-            function,
+            mut function,
             wasm,
+            pages,
             principal,
         } = deploy;
         // Makes a drain wait for the deploy.
@@ -61,6 +63,10 @@ impl Inner {
         // Held to the end, because deleting unused modules takes all permits. So it cannot happen between
         // storing a module and referring to it.
         let _turn = self.deploy_turn(&own).await?;
+        if let Some(pages) = pages {
+            let pages = self.store_pages(pages).await?;
+            function.spec.options = function.spec.options.with_pages(pages);
+        }
         let wasm_bytes = wasm.len() as u64;
         let module = self.store_module(wasm, Some(&function.spec)).await?;
         let (name, replaces) = (function.name.clone(), function.replaces);
@@ -95,15 +101,30 @@ impl Inner {
             .await
             .and_then(|module| spec.map_or(Ok(()), |spec| module.check(spec)))
             .map_err(errors::module_at_deploy)?;
-        let stored = self.blobs.store().put(wasm).await;
-        if stored.map_err(|e| errors::blob_at_deploy(&e))? != cid {
-            return Err(errors::unexpected("a blob was stored under another name"));
+        match self.store_blob(wasm).await? == cid {
+            true => Ok(cid),
+            false => Err(errors::unexpected("a blob was stored under another name")),
         }
+    }
+
+    /// Checks an archive of pages and stores it on a majority of the nodes.
+    pub(super) async fn store_pages(&self, archive: Bytes) -> Result<PagesArchive, ApiError> {
+        let (checked, bytes) = (archive.clone(), archive.len() as u64);
+        tokio::task::spawn_blocking(move || pages::index(&checked).map(drop))
+            .await
+            .map_err(|_| errors::unexpected("checking pages was interrupted"))??;
+        let cid = self.store_blob(archive).await?;
+        Ok(PagesArchive { cid, bytes })
+    }
+
+    async fn store_blob(&self, blob: Bytes) -> Result<ContentId, ApiError> {
+        let stored = self.blobs.store().put(blob).await;
+        let cid = stored.map_err(|e| errors::blob_at_deploy(&e))?;
         // The current voters count, and a node that was cut off may know older ones.
         if self.cluster.mesh().is_some() {
             self.confirm().await?;
         }
-        // The module must outlive any single node before the version is announced.
+        // The blob must outlive any single node before the version is announced.
         self.blobs
             .spread(cid, Instant::now() + SPREAD_TIMEOUT)
             .await

@@ -18,6 +18,7 @@ mod push;
 mod requests;
 mod restore;
 mod secrets;
+mod sites;
 mod snapshots;
 mod start;
 mod status;
@@ -85,6 +86,7 @@ struct Inner {
     sql: Sql,
     cache: Cache,
     storage: Storage,
+    pages: crate::pages::PageCache,
     clients: Clients,
     outbound: Arc<Outbound>,
     push: Arc<push::Push>,
@@ -264,19 +266,6 @@ impl Platform {
     ) -> Result<(), ApiError> {
         let found = self.invocable(principal, namespace, name, version);
         found.await.map(drop)
-    }
-
-    /// Whether a function may read the HTTP request that starts it. Most do not, and need none to be made.
-    pub fn reads_request(
-        &self,
-        namespace: &Namespace,
-        name: &FunctionName,
-        version: Option<u64>,
-    ) -> bool {
-        let inner = &self.inner;
-        let function = inner.meta.resolve(namespace, name, version);
-        let module = function.and_then(|found| inner.runtime.loaded(&found.wasm_cid));
-        module.is_none_or(|module| module.reads_request)
     }
 
     /// The version that an invocation runs, if the principal may invoke it now.

@@ -51,6 +51,8 @@ pub struct Deploy {
     pub namespace: Namespace,
     pub function: FunctionSettings,
     pub wasm: Bytes,
+    /// The archive of its static pages.
+    pub pages: Option<Bytes>,
     /// Who deploys.
     pub principal: Arc<Principal>,
 }
@@ -71,6 +73,8 @@ pub struct FunctionSettings {
 pub struct Publication {
     pub function: FunctionSettings,
     pub module: StoredModule,
+    /// The archive of its static pages, which was stored as a module is.
+    pub pages: Option<StoredModule>,
 }
 
 /// A module that a namespace has stored.
@@ -101,8 +105,8 @@ pub struct Invoke {
     pub trigger: Trigger,
     /// The chain of messages and calls that led to it.
     pub lineage: Lineage,
-    /// The HTTP request that started it, if the function may read that (see [`orama_proto::http::RequestHead`]).
-    pub http_request: Option<Arc<str>>,
+    /// The HTTP request that started it, if the function may read that or sends its answer in parts.
+    pub http_request: Option<Arc<crate::runtime::HttpExchange>>,
     /// The input, which the function reads from stdin.
     pub input: Bytes,
     /// Whether the caller gave an `Idempotency-Key`, so that it may safely run twice.

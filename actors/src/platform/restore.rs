@@ -9,6 +9,7 @@ use orama_cluster::{NamespaceEntry, ProposeError, restoring};
 use orama_proto::api::NamespaceState;
 use orama_proto::backup::{FunctionRecord, NamespaceRecord, OwnRows};
 use orama_proto::command::MetaCommand;
+use orama_proto::domain::Domain;
 use orama_proto::sealed::{SealedValue, WrappedKey};
 use orama_proto::sql::SqlOutcome;
 use orama_proto::topology::Release;
@@ -116,7 +117,9 @@ impl Platform {
             inner.restore(request_id, command).await?;
         }
         for (name, value) in record.settings {
-            if NamespaceFlag::pauses(&name) {
+            // A copy of a namespace takes no domain away from the original.
+            let is_taken = |domain: Domain| inner.meta.domain(domain.as_str()).is_some();
+            if NamespaceFlag::pauses(&name) || Domain::of_setting(&name).is_some_and(is_taken) {
                 continue;
             }
             let command = MetaCommand::PutSetting {
@@ -320,7 +323,8 @@ impl Inner {
 
     async fn have_modules(&self, functions: &[FunctionRecord]) -> Result<(), ApiError> {
         let versions = functions.iter().flat_map(|function| &function.versions);
-        let modules: BTreeSet<ContentId> = versions.map(|v| v.version.wasm_cid).collect();
+        let blobs = versions.flat_map(|version| version.blobs());
+        let modules: BTreeSet<ContentId> = blobs.map(|(cid, _)| cid).collect();
         for module in modules {
             self.blobs.ensure(module).await.map_err(|_| {
                 ApiError::validation(format!(

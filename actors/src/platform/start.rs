@@ -171,11 +171,13 @@ pub(super) async fn start(
         StartError::Other(format!("the files in {dir} cannot be used: {error}"))
     })?;
     let uses = Arc::new(Uses::default());
+    let signing = Arc::clone(&credentials);
     let storage = Storage::new(
         files,
         cluster.clone(),
         sql.clone(),
         Arc::clone(&uses),
+        Box::new(move |text| signing.now().hash(text)),
         options.storage_max_bytes,
         registry,
     )?;
@@ -228,6 +230,7 @@ pub(super) async fn start(
     let gather = Arc::new(Gather::new(journal.clone(), journal_store.clone()));
     gather.serve(&cluster);
     let blobs = BlobNet::start(blobs, cluster.clone(), registry)?;
+    let pages = crate::pages::PageCache::new(blobs.clone(), &budget, registry)?;
     let modules = Arc::new(Modules::new(runtime.clone(), blobs.clone()));
     let metrics = Arc::new(worker::Metrics::register(registry)?);
     let limits = Limits {
@@ -269,6 +272,7 @@ pub(super) async fn start(
         sql,
         cache,
         storage,
+        pages,
         clients,
         outbound,
         push,

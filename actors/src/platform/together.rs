@@ -41,6 +41,27 @@ impl Platform {
         })
     }
 
+    /// The same for an archive of pages.
+    ///
+    /// # Errors
+    /// An error for the client.
+    pub async fn store_pages(
+        &self,
+        namespace: &Namespace,
+        archive: Bytes,
+    ) -> Result<StoredModule, ApiError> {
+        let inner = &self.inner;
+        let _request = inner.invoker.admission.begin();
+        inner.namespace_confirmed(namespace).await?;
+        let own = inner.deploying.of(namespace);
+        let _turn = inner.deploy_turn(&own).await?;
+        let cid = inner.store_pages(archive).await?.cid;
+        Ok(StoredModule {
+            cid,
+            proof: Some(inner.proof(namespace, cid)),
+        })
+    }
+
     /// Publishes versions by one command. Functions that would stay the same keep their version, and are returned
     /// apart.
     ///
@@ -62,13 +83,23 @@ impl Platform {
         inner.namespace(namespace)?;
         let (mut names, mut modules) = (BTreeSet::new(), BTreeSet::new());
         let (mut expected, mut versions, mut unchanged) = (Vec::new(), Vec::new(), Vec::new());
-        for Publication { function, module } in publications {
+        for Publication {
+            mut function,
+            module,
+            pages,
+        } in publications
+        {
             let name = function.name.clone();
             if !names.insert(name.clone()) {
                 let twice = format!("function {name} is named twice");
                 return Err(ApiError::validation(twice));
             }
             inner.may_publish(namespace, &module)?;
+            if let Some(pages) = pages {
+                inner.may_publish(namespace, &pages)?;
+                let pages = inner.store_pages(inner.stored(pages.cid).await?).await?;
+                function.spec.options = function.spec.options.with_pages(pages);
+            }
             expected.extend(function.replaces.map(|newest| (name.clone(), newest)));
             if let Some(same) = inner.same(namespace, &function, module.cid) {
                 unchanged.push(same);
@@ -115,7 +146,7 @@ impl Inner {
         }
         let cid = module.cid;
         Err(ApiError::validation(format!(
-            "module {cid} is not one of this namespace: store it with POST /v1/modules, and send the proof that this answers"
+            "module {cid} is not one of this namespace: store it with POST /v1/modules, or pages with POST /v1/pages, and send the proof that this answers"
         )))
     }
 
@@ -142,6 +173,17 @@ impl Inner {
         same.then(|| FunctionVersion::clone(&newest))
     }
 
+    /// The bytes of a module or of an archive of pages that is to be published.
+    async fn stored(&self, module: ContentId) -> Result<Bytes, ApiError> {
+        self.blobs.get(module).await.map_err(|error| {
+            tracing::warn!(%module, %error, "a module that is to be published cannot be read");
+            ApiError::new(
+                ErrorCode::Conflict,
+                "its module or its archive of pages is not stored any more: store it again",
+            )
+        })
+    }
+
     async fn changed(
         &self,
         namespace: &Namespace,
@@ -149,13 +191,7 @@ impl Inner {
         function: FunctionSettings,
         module: ContentId,
     ) -> Result<MetaCommand, ApiError> {
-        let wasm = self.blobs.get(module).await.map_err(|error| {
-            tracing::warn!(%module, %error, "a module that is to be published cannot be read");
-            ApiError::new(
-                ErrorCode::Conflict,
-                "its module is not stored any more: store it again",
-            )
-        })?;
+        let wasm = self.stored(module).await?;
         let bytes = wasm.len() as u64;
         self.store_module(wasm, Some(&function.spec)).await?;
         self.new_version(namespace, principal, function, module, bytes)

@@ -82,7 +82,7 @@ impl Platform {
         let versions = functions.filter_map(|function| meta.versions(namespace, &function.name));
         let modules: HashMap<_, _> = versions
             .flatten()
-            .map(|version| (version.wasm_cid, version.wasm_bytes))
+            .flat_map(|version| version.blobs())
             .collect();
         modules.values().sum()
     }

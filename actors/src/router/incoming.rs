@@ -20,6 +20,7 @@ use tokio::sync::oneshot;
 use super::Shared;
 use super::metrics::ReceivedResult;
 use crate::platform::Completed;
+use crate::runtime::HttpExchange;
 use crate::worker::{InFlight, Invoker, NoRoom, Place, Request, Share};
 
 /// Modules that are loaded at once because a peer asked for them.
@@ -183,7 +184,7 @@ impl Shared {
             principal: Arc::new(head.principal),
             trigger: head.trigger,
             lineage: head.lineage,
-            http_request: head.http_request,
+            http_request: head.http_request.map(HttpExchange::new),
             input_size: input.len() as u64,
             in_callers_place: false,
             memory,

@@ -217,7 +217,7 @@ fn encode(shared: &Shared, offer: &Offer<'_>) -> Result<Bytes, ApiError> {
         trigger: *trigger,
         hops: NEXT_HOP,
         lineage: *lineage,
-        http_request: http_request.clone(),
+        http_request: http_request.as_ref().map(|http| http.request.clone()),
     };
     head.encode(offer.input)
         .map(Bytes::from)

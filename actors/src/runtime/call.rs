@@ -10,6 +10,7 @@ use orama_proto::http::HttpHead;
 use orama_proto::invocation::{Lineage, LogLine, Principal, Trigger};
 use orama_proto::{RequestId, Timestamp};
 
+use super::HttpExchange;
 use super::slices::SlowLane;
 use crate::budget::Reservation;
 
@@ -23,7 +24,7 @@ pub struct Call {
     /// The chain of messages and calls that led to it.
     pub lineage: Lineage,
     /// The HTTP request that started it, for guests that read it.
-    pub http_request: Option<Arc<str>>,
+    pub http_request: Option<Arc<HttpExchange>>,
     /// The input, which the guest reads from stdin.
     pub input: Bytes,
     /// Memory that is reserved for the guest. Without it, only the function's own limit counts.
@@ -42,7 +43,7 @@ pub enum GuestError {
     #[error("the function exited with code {code}{}", followed(detail))]
     Exit {
         code: i32,
-        /// The end of its stderr, or else of its stdout.
+        /// The end of its stderr, or else of its stdout. Of an expected failure, the message.
         detail: String,
     },
     /// The guest trapped. The text has the reason and the end of stderr.
@@ -64,6 +65,22 @@ pub enum GuestError {
     /// The node could not create an instance.
     #[error("no instance could be made: {0}")]
     Instance(String),
+}
+
+/// A guest that exits with one of these codes has a failure that it expected. The code is the HTTP status, and the
+/// last line of its stderr is the message for its caller. So every language can do this without a host function.
+pub(super) const EXPECTED_FAILURES: std::ops::Range<i32> = 400..600;
+
+impl GuestError {
+    /// Status and message, if the guest expected this failure.
+    pub(crate) fn expected(&self) -> Option<(u16, &str)> {
+        match self {
+            Self::Exit { code, detail } if EXPECTED_FAILURES.contains(code) => {
+                Some((u16::try_from(*code).ok()?, detail))
+            }
+            _ => None,
+        }
+    }
 }
 
 fn followed(detail: &str) -> String {

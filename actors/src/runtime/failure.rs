@@ -6,7 +6,7 @@ use orama_proto::invocation::LogLevel;
 use orama_proto::limits::OUTPUT_MAX_BYTES;
 use wasmtime::{PoolConcurrencyLimitError, Trap};
 
-use super::call::GuestError;
+use super::call::{EXPECTED_FAILURES, GuestError};
 use super::guest::{Guest, Stdout};
 use super::output::{DETAIL_MAX_BYTES, LineStream, panic_text, tail_text};
 
@@ -79,6 +79,7 @@ pub(crate) fn judge(failure: Failure, guest: &mut Guest) -> Result<(), GuestErro
                 code: *code,
                 detail: match *code {
                     GO_GAVE_UP => last_words(guest),
+                    code if EXPECTED_FAILURES.contains(&code) => guest.stderr.last_line(),
                     _ => end_of_output(guest),
                 },
             });

@@ -16,6 +16,7 @@ use orama_proto::invocation::{Lineage, LogLevel, Principal};
 use wasmtime::{Memory, ModuleExport, TypedFunc};
 
 use super::call::Call;
+use super::exchange::HttpExchange;
 use super::headroom::Headroom;
 use super::limiter::MemoryAccount;
 use super::output::{LineStream, Log, Output};
@@ -45,6 +46,8 @@ pub(crate) enum Stdout {
 pub(crate) struct HttpAnswer {
     pub(crate) head: HttpHead,
     pub(crate) body: Vec<u8>,
+    /// Bytes of the body that were sent while the guest ran.
+    pub(crate) sent: u64,
 }
 
 /// How the guest allocates memory for bytes from the host.
@@ -87,7 +90,7 @@ pub(crate) struct Guest {
     /// The chain of messages and calls that led to this call. Whatever the guest publishes or calls continues
     /// it.
     pub(crate) lineage: Lineage,
-    pub(crate) http_request: Option<Arc<str>>,
+    pub(crate) http_request: Option<Arc<HttpExchange>>,
     /// False while a reactor initialises, because there is no caller then.
     pub(crate) in_call: bool,
     /// Whether this is no call, but the start-up that a snapshot is taken of.

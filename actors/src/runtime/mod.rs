@@ -5,6 +5,7 @@ mod call;
 mod compiler;
 mod engine;
 mod error;
+mod exchange;
 mod failure;
 pub(crate) mod guest;
 mod headroom;
@@ -38,6 +39,7 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 pub use call::{BoxFuture, Call, GuestError, Outcome, PartialOutcome};
+pub use exchange::{HttpExchange, ResponsePart};
 pub(crate) use limiter::GUEST_BYTES;
 
 pub use compiler::{COMPILE_ARGUMENT, Compiler, compile_stdin};

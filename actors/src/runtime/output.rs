@@ -163,6 +163,13 @@ impl LineStream {
         tail_text(&self.tail)
     }
 
+    /// The last line of the stream, also when it is empty.
+    pub(crate) fn last_line(&self) -> String {
+        let lines = self.tail.strip_suffix(b"\n").unwrap_or(&self.tail);
+        let last = lines.rsplit(|byte| *byte == b'\n').next();
+        tail_text(last.unwrap_or_default())
+    }
+
     fn extend(&mut self, bytes: &[u8]) {
         // One byte over the limit is kept, so that the log knows the line was cut.
         let room = (LOG_LINE_MAX_BYTES + 1).saturating_sub(self.partial.len());

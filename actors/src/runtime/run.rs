@@ -218,7 +218,7 @@ pub(super) fn finish(guest: &mut Guest, ended: Result<Option<Vec<u8>>, Failure>)
     };
     let (output, output_size, http) = match guest.http.take() {
         Some(answer) => {
-            let size = answer.body.len() as u64;
+            let size = answer.sent + answer.body.len() as u64;
             (answer.body, size, Some(answer.head))
         }
         None => (output, output_size, None),

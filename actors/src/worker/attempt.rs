@@ -18,7 +18,7 @@ use super::metrics::Metrics;
 use super::refusal::Refusal;
 use super::retry;
 use crate::budget::Reservation;
-use crate::runtime::{GuestError, Outcome, PartialOutcome};
+use crate::runtime::{GuestError, HttpExchange, Outcome, PartialOutcome};
 
 /// Longest error in a record.
 const ERROR_MAX_BYTES: usize = 8 * 1024;
@@ -31,7 +31,7 @@ pub(crate) struct Request {
     pub(crate) principal: Arc<Principal>,
     pub(crate) trigger: Trigger,
     pub(crate) lineage: Lineage,
-    pub(crate) http_request: Option<Arc<str>>,
+    pub(crate) http_request: Option<Arc<HttpExchange>>,
     pub(crate) input_size: u64,
     /// Whether another guest calls the function, which then runs in that guest's place.
     pub(crate) in_callers_place: bool,
@@ -40,6 +40,13 @@ pub(crate) struct Request {
 }
 
 impl Request {
+    /// Whether a part of the answer was sent. Then there can be neither another attempt nor another answer.
+    pub(super) fn has_begun_to_answer(&self) -> bool {
+        self.http_request
+            .as_ref()
+            .is_some_and(|http| http.has_begun())
+    }
+
     /// The record of an attempt on another node that never answered. Only that node knows more, and it may not
     /// come back.
     pub(super) fn lost(
@@ -176,7 +183,8 @@ impl Attempts<'_> {
                     }
                 }
             };
-            if number == last || !retry::worth_another(&error) {
+            if number == last || !retry::worth_another(&error) || self.request.has_begun_to_answer()
+            {
                 return Err(Failure::Guest(error));
             }
             let pause = retry::pause(&function.spec, number - first, retry::random());

@@ -14,6 +14,7 @@ use super::admission::{Admission, Place};
 use super::attempt::{Attempts, Failure, Request};
 use super::bodies::BodyMemory;
 use super::confirm::{CONFIRM_TIMEOUT, Confirmations};
+use super::failures;
 use super::metrics::Metrics;
 use super::modules::Modules;
 use super::resolve::{self, Catalog};
@@ -124,18 +125,25 @@ impl Invoker {
             .admission
             .try_place(&request.function.namespace, request.memory);
         let (input, repeatable) = (&invoke.input, invoke.repeatable);
+        // Parts of an answer do not travel between nodes.
+        let streams = request
+            .http_request
+            .as_ref()
+            .is_some_and(|http| http.streams());
         let elsewhere = match place {
+            _ if streams => OfferResult::Here,
             _ if !self.router.has_peers() || self.admission.is_closed() => OfferResult::Here,
             None => Box::pin(self.offer_for_room(&request, input, repeatable)).await,
             Some(_) if self.has_module(&request) => OfferResult::Here,
             // The invocation keeps its place, which limits how many wait for modules.
             Some(_) => Box::pin(self.offer_while_loading(&request, input, repeatable)).await,
         };
-        match elsewhere {
+        let result = match elsewhere {
             OfferResult::Here => self.run_here(&request, invoke.input, place).await,
             OfferResult::Ran(completed) => Ok(completed),
             OfferResult::Failed(error) => Err(error),
-        }
+        };
+        result.map_err(|error| failures::for_caller(error, &request))
     }
 
     /// Runs a function that a guest of its namespace calls, for the same caller. It runs in the guest's place,
@@ -209,12 +217,13 @@ impl Invoker {
                 http_request: request
                     .http_request
                     .clone()
-                    .filter(|_| module.reads_request),
+                    .filter(|_| module.reads_request || function.spec.options.stream),
                 input: input.clone(),
                 memory,
                 slow_lane: Arc::clone(&worker.slow_lane),
             };
-            let outcome = self.runtime.run_leaving(&module, call, &left).await;
+            let mut outcome = self.runtime.run_leaving(&module, call, &left).await;
+            failures::answer_expected(&mut outcome, request);
             worker.took(outcome.duration);
             Ok(outcome)
         };
@@ -233,7 +242,10 @@ impl Invoker {
     pub(super) fn client_error(&self, failure: Failure, request: &Request) -> ApiError {
         let function = &request.function;
         match failure {
-            Failure::Guest(error) => errors::guest(&error, &request.id, &function.name),
+            Failure::Guest(error) => match failures::expected(&error, request) {
+                Some((_, expected)) => expected,
+                None => errors::guest(&error, &request.id, &function.name),
+            },
             Failure::Refused(refusal) => {
                 refusal.error(&function.namespace, self.admission.limits())
             }

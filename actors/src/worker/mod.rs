@@ -5,6 +5,7 @@ mod attempt;
 mod bodies;
 mod confirm;
 mod conversation;
+mod failures;
 mod forward;
 mod invoke;
 mod metrics;

@@ -14,7 +14,8 @@ const OVERHEAD_TIMEOUT: Duration = Duration::from_secs(10);
 /// repeated, nor are timeouts.
 pub(super) fn worth_another(error: &GuestError) -> bool {
     match error {
-        GuestError::Exit { .. } | GuestError::Trap(_) | GuestError::Instance(_) => true,
+        GuestError::Exit { .. } => error.expected().is_none(),
+        GuestError::Trap(_) | GuestError::Instance(_) => true,
         GuestError::Timeout { .. }
         | GuestError::Memory { .. }
         | GuestError::NodeMemory

@@ -167,6 +167,7 @@ impl Node {
         spec: FunctionSpec,
     ) -> Result<FunctionVersion, ApiError> {
         let deploy = Deploy {
+            pages: None,
             namespace: ns(namespace),
             function: FunctionSettings {
                 name: function(name),

@@ -328,7 +328,8 @@ impl Step<'_> {
                     limit("settings of a namespace", count, most)?;
                 }
                 let key = keys::setting(&namespace, &name);
-                space.settings.insert(name, Arc::new(value.clone()));
+                space.settings.insert(name.clone(), Arc::new(value.clone()));
+                self.catalog.setting_changed(&name);
                 put(self.changes, key, &value)?;
                 Ok(MetaResponse::Done)
             }
@@ -336,6 +337,7 @@ impl Step<'_> {
                 if self.space(&namespace)?.settings.remove(&name).is_none() {
                     return Ok(MetaResponse::Unchanged);
                 }
+                self.catalog.setting_changed(&name);
                 remove(self.changes, keys::setting(&namespace, &name));
                 Ok(MetaResponse::Done)
             }

@@ -96,6 +96,8 @@ pub(super) struct Catalog {
     /// older birth than one of its name that was deleted, and be taken for that one.
     pub(super) newest_gone: Timestamp,
     pub(super) keys_by_hash: HashMap<[u8; 32], Arc<ApiKeyRecord>>,
+    /// The namespace of each domain. It follows from the settings.
+    pub(super) domains: BTreeMap<String, Namespace>,
     /// Replaced as a whole when it changes, so that readers share one value.
     pub(super) topology: Arc<Topology>,
 }
@@ -140,6 +142,7 @@ impl Catalog {
         for item in later {
             catalog.place(item)?;
         }
+        catalog.index_domains();
         Ok(catalog)
     }
 

@@ -6,6 +6,7 @@
 
 mod apply;
 mod catalog;
+mod domains;
 #[cfg(test)]
 mod golden_tests;
 mod keys;

@@ -65,6 +65,7 @@ impl Step<'_> {
         }
         for name in space.settings.keys() {
             remove(self.changes, keys::setting(namespace, name));
+            self.catalog.setting_changed(name);
         }
         for (id, key) in &space.keys {
             self.catalog.keys_by_hash.remove(&key.hash);

@@ -418,12 +418,13 @@ impl MetaStore {
         self.read(|c| c.platform.clone())
     }
 
-    /// Whether a function of a namespace has a version with this module.
+    /// Whether a function of a namespace has a version with this module, or with this archive of pages.
     pub fn has_module(&self, namespace: &Namespace, module: ContentId) -> bool {
         self.read(|c| {
             let space = c.spaces.get(namespace);
             let mut functions = space.into_iter().flat_map(|s| s.functions.values());
-            functions.any(|f| f.versions.values().any(|v| v.wasm_cid == module))
+            let has = |v: &Arc<FunctionVersion>| v.blobs().any(|(cid, _)| cid == module);
+            functions.any(|f| f.versions.values().any(has))
         })
     }
 
@@ -434,7 +435,7 @@ impl MetaStore {
                 .values()
                 .flat_map(|s| s.functions.values())
                 .flat_map(|f| f.versions.values())
-                .map(|v| v.wasm_cid)
+                .flat_map(|v| v.blobs().map(|(cid, _)| cid))
                 .collect()
         })
     }

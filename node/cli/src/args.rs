@@ -18,6 +18,7 @@ pub use self::function::{
 pub use self::operator::{ClusterCommand, KeyCommand, NamespaceCommand};
 use super::backup::{BackupArgs, RestoreArgs};
 use super::cache::CacheCommand;
+use super::domain::DomainCommand;
 use super::logs::{LogsCommand, TraceArgs};
 use super::push::PushCommand;
 use super::storage::StorageCommand;
@@ -113,6 +114,9 @@ pub enum Command {
     /// Manage API keys and the master key (needs the operator's token)
     #[command(subcommand, arg_required_else_help = true)]
     Key(KeyCommand),
+    /// Lead domains to the sites of namespaces (needs the operator's token)
+    #[command(subcommand, arg_required_else_help = true)]
+    Domain(DomainCommand),
     /// Query and change the SQL database of a namespace
     #[command(subcommand, arg_required_else_help = true)]
     Db(DbCommand),

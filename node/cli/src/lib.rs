@@ -14,6 +14,7 @@ mod cluster;
 mod credentials;
 mod db;
 pub mod development;
+mod domain;
 mod env;
 mod environments;
 mod error;
@@ -194,6 +195,7 @@ async fn dispatch(app: &mut App, command: Command) -> Result<(), CliError> {
         Command::Push(command) => push::run(app, command).await,
         Command::Namespace(command) => admin::namespace(app, command).await,
         Command::Key(command) => admin::key(app, command).await,
+        Command::Domain(command) => domain::run(app, command).await,
         Command::Cluster(command) => cluster::run(app, command).await,
         Command::Backup(args) => backup::run(app, args).await,
         Command::Restore(args) => backup::restore(app, args).await,

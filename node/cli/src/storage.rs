@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use clap::Subcommand;
 use futures::stream;
-use orama_proto::api::storage::{FileList, FileStatus, PinRequest, Uploaded};
+use orama_proto::api::storage::{
+    FileList, FileStatus, FileUrl, FileUrlRequest, PinRequest, Uploaded,
+};
 use orama_proto::limits::FILES_LISTED;
 use reqwest::multipart::{Form, Part as FormPart};
 use reqwest::{Body, Method};
@@ -18,6 +20,7 @@ use super::interrupt::Interrupt;
 use super::logs::missing;
 use super::new_file::{PartialFile, Target, synced};
 use super::output::{last_used, short_time};
+use super::quantities::parse_duration;
 use super::table::Table;
 
 /// Means stdin or stdout in place of a file.
@@ -50,6 +53,17 @@ pub enum StorageCommand {
         /// Replace FILE if it exists
         #[arg(long, short)]
         force: bool,
+    },
+    /// Print an address at which everybody can read a file
+    Url {
+        /// Its content id
+        cid: String,
+        /// Its media type, such as image/png, if that is not to follow from its name
+        #[arg(long = "type", value_name = "TYPE")]
+        content_type: Option<String>,
+        /// How long the address works, such as 1h or 7d; without this, as long as the file is there
+        #[arg(long, value_name = "TIME", value_parser = whole_seconds)]
+        lives: Option<u64>,
     },
     /// List the files of the namespace
     #[command(visible_alias = "ls")]
@@ -85,6 +99,23 @@ pub async fn run(app: &mut App, command: StorageCommand) -> Result<(), CliError>
             temporary,
         } => put(app, &file, name, !temporary).await,
         StorageCommand::Get { cid, file, force } => get(app, &cid, &file, force).await,
+        StorageCommand::Url {
+            cid,
+            content_type,
+            lives,
+        } => {
+            let client = app.client()?;
+            let body = FileUrlRequest {
+                cid,
+                content_type,
+                expires_in: lives,
+            };
+            let answer = client
+                .json(Method::POST, &["storage", "url"], &body)
+                .await?;
+            let made: FileUrl = answer.parse()?;
+            done(app, &answer.body, &format!("{}{}", client.url(), made.path))
+        }
         StorageCommand::List => list(app).await,
         StorageCommand::Status { cid } => {
             let answer = app.client()?.get(&["storage", "status", &cid], &[]).await?;
@@ -112,6 +143,13 @@ pub async fn run(app: &mut App, command: StorageCommand) -> Result<(), CliError>
             done(app, &answer.body, "Removed.")
         }
     }
+}
+
+fn whole_seconds(text: &str) -> Result<u64, &'static str> {
+    let seconds = parse_duration(text).map(|time| time.as_secs());
+    seconds
+        .filter(|seconds| *seconds > 0)
+        .ok_or("a second or more, such as 90s, 1h or 7d")
 }
 
 fn done(app: &mut App, answer: &[u8], text: &str) -> Result<(), CliError> {

@@ -83,7 +83,7 @@ pub(super) async fn prepare(
     writeln!(text, "  Namespace  {NAMESPACE}")?;
     writeln!(
         text,
-        "  Site       http://ns-{NAMESPACE}.{base_domain}:{}",
+        "  Site       http://ns-{NAMESPACE}.{base_domain}:{}/",
         addr.port()
     )?;
     writeln!(text, "  API key    {key_text}")?;

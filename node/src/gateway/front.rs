@@ -23,6 +23,7 @@ use super::credential::{self, Credentials, forbidden, unauthorized};
 use super::headers::{ALLOW, TRACEPARENT, X_REQUEST_ID};
 use super::health::Health;
 use super::metrics::Metrics;
+use super::path::FunctionRef;
 use super::respond;
 use super::routes::{Endpoint, Policy, ROUTES, Route, RouteMatch, Table, UNMATCHED};
 use super::sockets;
@@ -97,6 +98,14 @@ pub(crate) trait Backend: 'static {
     async fn authenticate_confirmed(&self, credential: &str) -> Result<Principal, ApiError> {
         self.authenticate(credential)
     }
+    /// The namespace that a domain was added for.
+    fn domain(&self, _name: &str) -> Option<Namespace> {
+        None
+    }
+    /// Whether a function answers `OPTIONS` itself; without a name, the namespace's site.
+    fn answers_options(&self, _namespace: &Namespace, _function: Option<FunctionRef>) -> bool {
+        false
+    }
     async fn call(&self, call: Call) -> Result<HttpResponse, ApiError>;
 }
 
@@ -143,7 +152,8 @@ impl<B: Backend> Front<B> {
             route: None,
             pattern: UNMATCHED,
         };
-        let mut response = if request.method() == Method::OPTIONS {
+        let mut response = if request.method() == Method::OPTIONS && !self.is_for_function(&request)
+        {
             respond::preflight()
         } else {
             let routed = self.route(request, body, &request_id, &mut place);
@@ -154,7 +164,7 @@ impl<B: Backend> Front<B> {
                 Err(_) => respond::error(panicked(&request_id), &request_id),
             }
         };
-        respond::finish(response.headers_mut(), &request_id, head.path());
+        respond::finish(&mut response, &request_id, head.path());
         let socket = response.status() == StatusCode::SWITCHING_PROTOCOLS;
         // After a request for another protocol the connection is not used again, which a client must know.
         let upgrades = head.head().connection_type() == ConnectionType::Upgrade;
@@ -186,14 +196,7 @@ impl<B: Backend> Front<B> {
         if endless {
             std::mem::swap(&mut frames, &mut body);
         }
-        let found = match self.table.find(request.method(), request.uri().path()) {
-            // On a namespace's own host, whatever is no endpoint belongs to its site.
-            RouteMatch::Nothing if matches!(self.host_namespace(&request), Ok(Some(_))) => {
-                self.table.site(request.method())
-            }
-            found => found,
-        };
-        let (index, captures) = match found {
+        let (index, captures) = match self.find(&request) {
             RouteMatch::Route(index, captures) => (index, captures),
             RouteMatch::Method(pattern, allow) => {
                 place.pattern = pattern;
@@ -210,7 +213,14 @@ impl<B: Backend> Front<B> {
             }
             RouteMatch::Nothing => {
                 body::drain(&mut body).await;
-                return Err(ApiError::not_found("no such endpoint"));
+                return Err(ApiError::not_found(
+                    match request.path().starts_with("/v1/") {
+                        true => "no such endpoint",
+                        false => {
+                            "no such endpoint, and this host leads to no site: the operator adds one with `orama domain add`"
+                        }
+                    },
+                ));
             }
         };
         let route = &ROUTES[index];
@@ -294,7 +304,41 @@ impl<B: Backend> Front<B> {
 impl<B: Backend> Front<B> {
     /// The namespace that the host name selects.
     fn host_namespace(&self, request: &HttpRequest) -> Result<Option<Namespace>, ApiError> {
-        credential::host_namespace(host(request), self.options.base_domain.as_deref())
+        let host = host(request);
+        let own = credential::host_namespace(host, self.options.base_domain.as_deref())?;
+        let name = host.split_once(':').map_or(host, |(name, _)| name);
+        Ok(own.or_else(|| self.backend.domain(name.trim_end_matches('.'))))
+    }
+
+    /// The route of a request. An `OPTIONS` that comes so far is for a function, and takes its route for GET.
+    fn find(&self, request: &HttpRequest) -> RouteMatch {
+        let method = match request.method() {
+            &Method::OPTIONS => &Method::GET,
+            method => method,
+        };
+        match self.table.find(method, request.uri().path()) {
+            // On a namespace's own host, whatever is no endpoint belongs to its site.
+            RouteMatch::Nothing if matches!(self.host_namespace(request), Ok(Some(_))) => {
+                self.table.site(method)
+            }
+            found => found,
+        }
+    }
+
+    /// Whether an `OPTIONS` is for a function that answers it itself.
+    fn is_for_function(&self, request: &HttpRequest) -> bool {
+        let RouteMatch::Route(index, Ok(captures)) = self.find(request) else {
+            return false;
+        };
+        let (namespace, function) = match (ROUTES[index].endpoint, captures.as_slice()) {
+            (Endpoint::Site, _) => (self.host_namespace(request).ok().flatten(), None),
+            (Endpoint::InvokeIn, [namespace, function]) => match FunctionRef::parse(function) {
+                Ok(function) => (Namespace::parse(namespace).ok(), Some(function)),
+                Err(_) => return false,
+            },
+            _ => return false,
+        };
+        namespace.is_some_and(|namespace| self.backend.answers_options(&namespace, function))
     }
 
     /// Checks refused credentials again, since another node may have just created one.

@@ -8,6 +8,7 @@ mod body;
 mod connection;
 mod credential;
 mod deploy;
+mod download;
 mod front;
 mod headers;
 pub mod health;

@@ -1,10 +1,11 @@
 //! The head of an HTTP request, for the function that it starts.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use actix_web::HttpRequest;
+use actix_web::http::header::{HeaderMap, HeaderName};
 use orama_proto::http::RequestHead;
+use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use super::front::host;
 use super::headers::{AUTHORIZATION, X_API_KEY};
@@ -12,34 +13,59 @@ use super::routes::Endpoint;
 
 /// The slashes in `/v1/invoke/{namespace}/{function}`, behind which a function's own path begins.
 const SLASHES_ABOVE: usize = 4;
+/// The heads of most requests have less as JSON.
+const USUAL_BYTES: usize = 1024;
 
 /// The head as JSON. Credentials are left out: the platform has checked them, and a caller from another namespace
 /// gives its key to the platform and not to the function.
 pub(super) fn of(request: &HttpRequest, endpoint: Endpoint) -> Option<Arc<str>> {
-    let mut headers: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for (name, value) in request.headers() {
-        if *name != AUTHORIZATION && *name != X_API_KEY {
-            let value = String::from_utf8_lossy(value.as_bytes()).into_owned();
-            let values = headers.entry(canonical(name.as_str())).or_default();
-            values.push(value);
-        }
-    }
     let head = RequestHead {
         method: request.method().as_str(),
         host: host(request),
         path: own_path(request.uri().path(), endpoint),
         query: request.query_string(),
-        headers,
+        headers: Headers(request.headers()),
         client: request
             .peer_addr()
             .map_or_else(String::new, |peer| peer.ip().to_string()),
     };
     // Texts always are JSON.
-    serde_json::to_string(&head).ok().map(Arc::from)
+    let mut json = Vec::with_capacity(USUAL_BYTES);
+    serde_json::to_writer(&mut json, &head).ok()?;
+    std::str::from_utf8(&json).ok().map(Arc::from)
+}
+
+/// Headers are written from where they are, since this is on the way of every call that reads its request.
+struct Headers<'a>(&'a HeaderMap);
+
+/// The values of one header.
+struct Values<'a>(&'a HeaderMap, &'a HeaderName);
+
+impl Serialize for Headers<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let (mut map, mut written) = (serializer.serialize_map(None)?, String::with_capacity(64));
+        for name in self
+            .0
+            .keys()
+            .filter(|name| **name != AUTHORIZATION && **name != X_API_KEY)
+        {
+            written.clear();
+            written.extend(canonical(name.as_str()));
+            map.serialize_entry(&written, &Values(self.0, name))?;
+        }
+        map.end()
+    }
+}
+
+impl Serialize for Values<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let values = self.0.get_all(self.1);
+        serializer.collect_seq(values.map(|value| String::from_utf8_lossy(value.as_bytes())))
+    }
 }
 
 /// The part of a path that belongs to the function.
-fn own_path(path: &str, endpoint: Endpoint) -> &str {
+pub(super) fn own_path(path: &str, endpoint: Endpoint) -> &str {
     match endpoint {
         Endpoint::Site => path,
         Endpoint::InvokeIn => {
@@ -52,17 +78,16 @@ fn own_path(path: &str, endpoint: Endpoint) -> &str {
 }
 
 /// `content-type` as `Content-Type`.
-fn canonical(name: &str) -> String {
+fn canonical(name: &str) -> impl Iterator<Item = char> {
     let mut is_first = true;
-    let letters = name.chars().map(|letter| {
+    name.chars().map(move |letter| {
         let written = match is_first {
             true => letter.to_ascii_uppercase(),
             false => letter,
         };
         is_first = letter == '-';
         written
-    });
-    letters.collect()
+    })
 }
 
 #[cfg(test)]

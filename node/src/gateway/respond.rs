@@ -6,7 +6,7 @@ use actix_web::HttpResponse;
 use actix_web::body::SizedStream;
 use actix_web::http::StatusCode;
 use actix_web::http::header::{
-    self, CACHE_CONTROL, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, WWW_AUTHENTICATE,
+    self, CACHE_CONTROL, CONTENT_TYPE, HeaderName, HeaderValue, WWW_AUTHENTICATE,
 };
 use bytes::Bytes;
 use futures::stream;
@@ -119,8 +119,13 @@ pub(crate) fn preflight() -> HttpResponse {
     response
 }
 
+/// Marks the response of a function that says itself which other origins may read it.
+pub(crate) struct OwnCors;
+
 /// Adds the common headers. Those that a function or a handler has set stay.
-pub(crate) fn finish(headers: &mut HeaderMap, request_id: &RequestId, path: &str) {
+pub(crate) fn finish(response: &mut HttpResponse, request_id: &RequestId, path: &str) {
+    let own_cors = response.extensions().contains::<OwnCors>();
+    let headers = response.headers_mut();
     if let Ok(value) = HeaderValue::from_str(request_id.as_str()) {
         headers.insert(X_REQUEST_ID, value);
     }
@@ -130,7 +135,9 @@ pub(crate) fn finish(headers: &mut HeaderMap, request_id: &RequestId, path: &str
         }
     };
     let text = HeaderValue::from_static;
-    default(header::ACCESS_CONTROL_ALLOW_ORIGIN, text("*"));
+    if !own_cors {
+        default(header::ACCESS_CONTROL_ALLOW_ORIGIN, text("*"));
+    }
     default(header::ACCESS_CONTROL_EXPOSE_HEADERS, SEEN_BY_CLIENTS);
     default(header::X_CONTENT_TYPE_OPTIONS, text("nosniff"));
     default(header::X_FRAME_OPTIONS, text("DENY"));

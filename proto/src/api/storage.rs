@@ -110,3 +110,29 @@ pub struct Unpinned {
     /// The file's content id.
     pub cid: String,
 }
+
+/// The body of `POST /v1/storage/url`.
+#[derive(Debug, Default, Deserialize, Serialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct FileUrlRequest {
+    /// The file's content id.
+    pub cid: String,
+    /// The media type that readers are told, such as `image/png`. When absent, it follows from the file's name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub content_type: Option<String>,
+    /// Seconds until the address ends. When absent or 0, it lasts as long as the file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires_in: Option<u64>,
+}
+
+/// An address at which everybody can read a file.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+pub struct FileUrl {
+    /// Path and query. They are the same on every host of the cluster.
+    pub path: String,
+    /// The media type that readers are told.
+    pub content_type: String,
+    /// When the address ends.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires_at: Option<Timestamp>,
+}

@@ -1,6 +1,9 @@
 package fn
 
-import "errors"
+import (
+	"errors"
+	"strings"
+)
 
 // Error is a call that the platform refused or could not carry out.
 type Error struct {
@@ -45,4 +48,29 @@ func done(call string, success uint32) error {
 		return nil
 	}
 	return &Error{Call: call, Message: "refused; the log has the reason"}
+}
+
+// Fail is an error that the caller is told: it gets this status, from 400 to 599, and the message. It counts when a
+// handler of Run or Handle returns it, also wrapped.
+//
+//	return item{}, fn.Fail(404, "no such item")
+func Fail(status int, message string) error { return &failure{status: status, message: message} }
+
+type failure struct {
+	status  int
+	message string
+	cause   error
+}
+
+func (f *failure) Error() string { return f.message }
+func (f *failure) Unwrap() error { return f.cause }
+
+// ending is how the program tells the platform of an error: its exit code, and its last line on stderr.
+func ending(err error) (code int, line string) {
+	for inner := err; inner != nil; inner = errors.Unwrap(inner) {
+		if f, ok := inner.(*failure); ok && f.status >= 400 && f.status <= 599 {
+			return f.status, strings.ReplaceAll(f.message, "\n", " ")
+		}
+	}
+	return 1, "error: " + err.Error()
 }

@@ -18,7 +18,6 @@ package fn
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -26,18 +25,20 @@ import (
 
 // Run gives the whole input to handler, and what it returns to the caller. Both are raw bytes.
 //
-// An error of handler is a failed invocation: its text is in the log and in the caller's error
-// message, and nothing of the output is sent.
+// An error of handler is a failed invocation: its text is in the log, and nothing of the output
+// is sent. Callers are told the text of an error of Fail; of any other, only those who may read the log.
 func Run(handler func(input []byte) ([]byte, error)) {
 	if err := run(os.Stdin, os.Stdout, handler); err != nil {
-		fmt.Fprintln(os.Stderr, "error:", err)
-		os.Exit(1)
+		code, line := ending(err)
+		// The line before may be unfinished.
+		fmt.Fprintln(os.Stderr, "\n"+line)
+		os.Exit(code)
 	}
 }
 
 // Handle is Run for values. The input is decoded from JSON as encoding/json does it, and the answer
 // becomes JSON; a []byte or a string is taken and given as it is. Without any input the handler gets
-// the zero value.
+// the zero value. Input that cannot be decoded is answered with 400.
 func Handle[In, Out any](handler func(In) (Out, error)) {
 	prepare[In]()
 	prepare[Out]()
@@ -48,7 +49,7 @@ func handled[In, Out any](input []byte, handler func(In) (Out, error)) ([]byte, 
 	var in In
 	if len(input) > 0 {
 		if err := decode(input, &in); err != nil {
-			return nil, fmt.Errorf("the input is not the JSON that is expected: %w", err)
+			return nil, unreadable(err)
 		}
 	}
 	out, err := handler(in)
@@ -82,13 +83,18 @@ func JSON(value any) ([]byte, error) {
 	return output, nil
 }
 
-// ParseJSON decodes the input into what a pointer points to, for handlers of Run.
+// ParseJSON decodes the input into what a pointer points to, for handlers of Run. Its errors are those of
+// Fail, with status 400.
 func ParseJSON(input []byte, into any) error {
 	if len(input) == 0 {
-		return errors.New("the input is empty, expected JSON")
+		return Fail(400, "the input is empty, expected JSON")
 	}
 	if err := json.Unmarshal(input, into); err != nil {
-		return fmt.Errorf("the input is not the JSON that is expected: %w", err)
+		return unreadable(err)
 	}
 	return nil
+}
+
+func unreadable(err error) error {
+	return &failure{400, "the input is not the JSON that is expected: " + err.Error(), err}
 }

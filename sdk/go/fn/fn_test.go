@@ -45,3 +45,15 @@ func TestACodeIsFoundInWrappedErrors(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestOnlyAnExpectedFailureEndsWithItsStatus(t *testing.T) {
+	for err, wanted := range map[error]string{
+		fmt.Errorf("row 7: %w", Fail(404, "no such\nitem")): "404 no such item",
+		Fail(200, "fine"):  "1 error: fine",
+		errors.New("boom"): "1 error: boom",
+	} {
+		if code, line := ending(err); fmt.Sprint(code, " ", line) != wanted {
+			t.Errorf("got %d %q, wanted %q", code, line, wanted)
+		}
+	}
+}

@@ -38,6 +38,7 @@ func cacheAddFor(unsafe.Pointer, uint32, int64, int64) int64                    
 func storagePut(unsafe.Pointer, uint32, unsafe.Pointer, uint32) uint64              { return 0 }
 func storageGet(unsafe.Pointer, uint32, int64, int64) uint64                        { return 0 }
 func storageSize(unsafe.Pointer, uint32) int64                                      { return -1 }
+func storageURL(unsafe.Pointer, uint32, unsafe.Pointer, uint32, int64) uint64       { return 0 }
 func storageDelete(unsafe.Pointer, uint32) uint32                                   { return 0 }
 func getWSClientID() uint64                                                         { return 0 }
 func wsSend(unsafe.Pointer, uint32, unsafe.Pointer, uint32) uint32                  { return 0 }
@@ -54,6 +55,7 @@ func httpFetch(unsafe.Pointer, uint32, unsafe.Pointer, uint32, unsafe.Pointer, u
 	return 0
 }
 func setHTTPResponse(int32, unsafe.Pointer, uint32, unsafe.Pointer, uint32) uint32 { return 0 }
+func streamHTTPResponse(unsafe.Pointer, uint32) uint32                             { return 0 }
 func issueToken(unsafe.Pointer, uint32) uint64                                     { return 0 }
 func hashPassword(unsafe.Pointer, uint32) uint64                                   { return 0 }
 func checkPassword(unsafe.Pointer, uint32, unsafe.Pointer, uint32) uint32          { return 0 }

@@ -88,6 +88,9 @@ func storageGet(cid unsafe.Pointer, cidLen uint32, from int64, length int64) uin
 //go:wasmimport env storage_size
 func storageSize(cid unsafe.Pointer, cidLen uint32) int64
 
+//go:wasmimport env storage_url
+func storageURL(cid unsafe.Pointer, cidLen uint32, kind unsafe.Pointer, kindLen uint32, seconds int64) uint64
+
 //go:wasmimport env storage_delete
 func storageDelete(cid unsafe.Pointer, cidLen uint32) uint32
 
@@ -123,6 +126,9 @@ func httpFetch(method unsafe.Pointer, methodLen uint32, url unsafe.Pointer, urlL
 
 //go:wasmimport env set_http_response
 func setHTTPResponse(status int32, headers unsafe.Pointer, headersLen uint32, body unsafe.Pointer, bodyLen uint32) uint32
+
+//go:wasmimport env stream_http_response
+func streamHTTPResponse(data unsafe.Pointer, dataLen uint32) uint32
 
 //go:wasmimport env issue_token
 func issueToken(asked unsafe.Pointer, askedLen uint32) uint64

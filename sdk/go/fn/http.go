@@ -93,6 +93,10 @@ func SetResponseHeaders(status int, headers map[string][]string, body any) error
 	return setResponse(status, headers, body)
 }
 
+// Stream adds to the body of the answer that SetResponse began. With `stream: true` in function.yaml the caller gets
+// it at once, and the function waits while the caller does not read.
+func Stream(data []byte) error { return done("stream", streamHTTPResponse(raw(data))) }
+
 func setResponse[Value any](status int, headers map[string]Value, body any) error {
 	list, content, err := message(headers, body)
 	if err != nil {

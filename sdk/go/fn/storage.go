@@ -1,5 +1,7 @@
 package fn
 
+import "time"
+
 // StoragePut stores a file of the namespace and answers its content id, by which everybody in the
 // namespace can read it. The name is for people.
 func StoragePut(name string, content []byte) (string, error) {
@@ -36,6 +38,19 @@ func StorageSize(cid string) (int64, error) {
 		return 0, &Error{Call: "storage size", Message: "no such file; the log has the reason if something failed"}
 	}
 	return size, nil
+}
+
+// StorageURL is an address at which everybody can read a file, such as a page with <img src>. It has no host, and
+// works on all of the platform's. An empty contentType follows from the file's name. With 0 for lives it lasts as
+// long as the file.
+func StorageURL(cid, contentType string, lives time.Duration) (string, error) {
+	id, idLen := text(cid)
+	kind, kindLen := text(contentType)
+	path := taken(turn(), storageURL(id, idLen, kind, kindLen, seconds(lives)))
+	if len(path) == 0 {
+		return "", &Error{Call: "storage url", Message: "refused; the log has the reason"}
+	}
+	return string(path), nil
 }
 
 // StorageDelete removes a file from the namespace. One that is not there is no error.

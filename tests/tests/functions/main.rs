@@ -1,6 +1,7 @@
 //! Functions from outside: what they are made of, what starts them, what they reach and how they end.
 
 mod accounts;
+mod answers;
 mod bad_input;
 mod builds;
 mod callers_leave;
@@ -13,6 +14,7 @@ mod lifecycle;
 mod modules;
 mod outbound;
 mod packages;
+mod pages;
 mod projects;
 mod push;
 mod sites;

@@ -1,23 +1,60 @@
 //! Functions that read their request and answer a whole site, below their name and on a host of their own. They are
 //! those of `docs/sites.md`.
 
-use orama_tests::{Deploy, Node, Orama, Tenant, guests};
+use orama_proto::ErrorCode;
+use orama_tests::{Deploy, Node, Orama, Tenant, guests, orama_binary};
 use reqwest::header::HeaderMap;
 use reqwest::{Client, Method};
 
 const PAGE: &str = include_str!("../../../docs/sites.md");
 
-/// The page's program in a language.
-fn program(language: &str) -> &'static str {
-    let (_, code) = PAGE.split_once(&format!("```{language}\n")).unwrap();
-    code.split_once("```").unwrap().0
+/// The page's blocks in a language.
+fn blocks(language: &str) -> Vec<&'static str> {
+    let fence = format!("```{language}\n");
+    let begins = PAGE.split(&fence).skip(1);
+    begins
+        .map(|code| code.split_once("```").unwrap().0)
+        .collect()
+}
+
+/// Runs the commands that the page shows for the function at `$SHOP`, and compares what they print.
+async fn transcripts_hold(tenant: &Tenant, orama: &Orama) {
+    let mut transcripts = blocks("text");
+    transcripts.retain(|block| block.contains("$SHOP"));
+    assert_eq!(transcripts.len(), 2);
+    for transcript in transcripts {
+        let commands = transcript
+            .lines()
+            .filter_map(|line| line.strip_prefix("$ "));
+        let script = commands.collect::<Vec<_>>().join("\n");
+        let output = tokio::process::Command::new("bash")
+            .args(["-ec", &format!("orama() {{ \"$0\" \"$@\"; }}\n{script}")])
+            .arg(orama_binary())
+            .env("ORAMA_HOME", orama.home())
+            .env("ORAMA_API_URL", tenant.url())
+            .env("ORAMA_TOKEN", &tenant.credential)
+            .env("SHOP", format!("{}/v1/invoke/shop/page", tenant.url()))
+            .env("no_proxy", "*")
+            .output();
+        let output = output.await.unwrap();
+        let printed = String::from_utf8_lossy(&output.stdout);
+        let expected = transcript.lines().filter(|line| !line.starts_with("$ "));
+        assert!(printed.lines().eq(expected), "{transcript}{output:?}");
+    }
 }
 
 async fn deploy(orama: &Orama, name: &str, language: &str, file: &str, yaml: &str) {
     let init = ["function", "init", name, "--language", language];
     orama.ok(&init).await;
     let dir = orama.home().join(name);
-    std::fs::write(dir.join(file), program(language)).unwrap();
+    // The blocks are files of one program.
+    for (number, code) in blocks(language).into_iter().enumerate() {
+        let file = match number {
+            0 => file.to_owned(),
+            _ => format!("part{number}.go"),
+        };
+        std::fs::write(dir.join(file), code).unwrap();
+    }
     let yaml = format!("name: {name}\npublic: true\n{yaml}");
     std::fs::write(dir.join("function.yaml"), yaml).unwrap();
     orama.ok_in(&dir, &["function", "deploy"]).await;
@@ -53,7 +90,9 @@ async fn a_program_for_net_http_is_a_site() {
     let none = ask(&tenant, Method::GET, own, "/").await;
     assert!(none.status == 404 && none.body.contains("site: true"));
     let orama = Orama::of(&tenant);
-    deploy(&orama, "page", "go", "function.go", "site: true\n").await;
+    let settings = "site: true\nstream: true\nown_cors: true\n";
+    deploy(&orama, "page", "go", "function.go", settings).await;
+    transcripts_hold(&tenant, &orama).await;
 
     for (host, above) in [(own, ""), ("other", "/v1/invoke/shop/page")] {
         let ask = async |method: Method, path: &str| {
@@ -74,6 +113,20 @@ async fn a_program_for_net_http_is_a_site() {
         let expected = "404 page not found\n";
         assert_eq!((missing.status, &*missing.body), (404, expected));
         assert_eq!(ask(Method::DELETE, "/items/7").await.status, 405);
+        let events = ask(Method::GET, "/countdown").await;
+        assert_eq!(events.body, "data: 3\n\ndata: 2\n\ndata: 1\n\n");
+        assert_eq!(events.headers["transfer-encoding"], "chunked");
+        // The function names no origin here, and the platform adds none.
+        let preflight = ask(Method::OPTIONS, "/basket").await;
+        assert_eq!(
+            (preflight.status, &preflight.headers["vary"]),
+            (204, &"Origin".parse().unwrap())
+        );
+        assert!(
+            !preflight
+                .headers
+                .contains_key("access-control-allow-origin")
+        );
     }
     // Endpoints of the platform stay what they are, and so does the site when others are deployed.
     let health = ask(&tenant, Method::GET, own, "/health").await;
@@ -100,4 +153,6 @@ async fn a_function_in_rust_reads_its_request() {
     let told = answer(request.header("x-signature", "s").body("{ }")).await;
     let expected = "POST /github from 127.0.0.1: 3 bytes, signed \"s\"\n";
     assert_eq!((told.status, &*told.body), (202, expected));
+    let unsigned = tenant.call(Method::POST, path, "").await;
+    unsigned.expect_error(ErrorCode::Unauthorized, &["the signature is missing"]);
 }

@@ -54,6 +54,8 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("actix-multipart", &["orama-node"]),
     ("reqwest", &["orama-actors", "orama-cli", "orama-node"]),
     ("clap", &["orama-cli"]),
+    ("tar", &["orama-proto"]),
+    ("mime_guess", &["orama-actors"]),
     ("wasmtime", &["orama-actors"]),
     (
         "tokio",
@@ -96,7 +98,11 @@ const ROOMS: &[(&str, &[&str])] = &[
     ("hostfn", &["runtime", "sql", "outbound"]),
     ("namespace_flag", &[]),
     ("cache", &["sql", "hostfn"]),
-    ("files", &["sql", "hostfn", "last_uses", "namespace_flag"]),
+    ("media_type", &[]),
+    (
+        "files",
+        &["sql", "hostfn", "last_uses", "namespace_flag", "media_type"],
+    ),
     (
         "errors",
         &["runtime", "log_limiter", "vault", "cache", "files"],

@@ -13,6 +13,7 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ("into", "Rust answers the rows"),
     ("code", "a field in Rust"),
     ("error", "`Display` in Rust"),
+    ("unwrap", "`source` of errors in Rust"),
     ("parse_json", "`Json::parse` in Rust"),
     ("log", "a macro in Rust"),
     ("log_info", "`Log` in Go"),

@@ -76,16 +76,14 @@ impl std::fmt::Display for Content<'_> {
     }
 }
 
-/// The modules of a namespace, each once.
+/// The modules of a namespace and its archives of pages, which are stored as modules are, each once.
 pub fn modules(backup: &NamespaceBackup) -> Vec<Content<'static>> {
     let versions = backup
         .record
         .functions
         .iter()
         .flat_map(|function| &function.versions);
-    let mut modules: Vec<(ContentId, u64)> = versions
-        .map(|v| (v.version.wasm_cid, v.version.wasm_bytes))
-        .collect();
+    let mut modules: Vec<(ContentId, u64)> = versions.flat_map(|version| version.blobs()).collect();
     modules.sort_unstable();
     modules.dedup();
     let module = |(cid, bytes)| Content::module(cid, bytes);

@@ -23,6 +23,7 @@ use super::super::error::{ApiFailure, CliError};
 use super::super::interrupt::Interrupt;
 use super::super::output::{printable, seconds};
 use super::build::{BuildLock, MARK, Record, build, sources_elsewhere};
+use super::pages;
 use super::project::{Freshness, Project, WASM, read_wasm};
 use super::toolchain::{Finder, Tool};
 
@@ -119,6 +120,11 @@ fn tell(app: &mut App, gateway: &str, function: &FunctionInfo) -> Result<(), Cli
         function.version, function.wasm_bytes
     ))?;
     app.out.line(format!("  CID:     {}", function.wasm_cid))?;
+    if function.pages_cid.is_some() {
+        app.out.line(format!(
+            "  Pages:   {gateway}/v1/invoke/{namespace}/{name}/"
+        ))?;
+    }
     if function.sockets.ws_persistent {
         app.out.line(format!(
             "  URL:     {gateway}/v1/functions/{name}/ws (a WebSocket)"
@@ -147,6 +153,13 @@ pub(super) fn interrupted_in_time() -> CliError {
     CliError::Interrupted("interrupted; nothing was deployed".into())
 }
 
+/// What a version is made of, besides its settings.
+#[derive(Clone)]
+struct Files {
+    wasm: Bytes,
+    pages: Option<Bytes>,
+}
+
 /// Repeats the upload while the gateway is busy. It then says when to try again, and has done nothing yet.
 async fn in_turn(
     app: &mut App,
@@ -156,11 +169,15 @@ async fn in_turn(
     replaces: Option<u64>,
     interrupt: &mut Interrupt,
 ) -> Result<(Response, bool), CliError> {
-    let wasm = Bytes::from(wasm);
+    let files = Files {
+        wasm: wasm.into(),
+        // Read after the build, which may have made them.
+        pages: pages::archive(project)?,
+    };
     let mut tries = 0;
     loop {
         tries += 1;
-        let uploaded = upload(app, client, project, wasm.clone(), replaces, interrupt).await;
+        let uploaded = upload(app, client, project, files.clone(), replaces, interrupt).await;
         let failure = match uploaded {
             Err(CliError::Api(failure)) => failure,
             ended => return ended,
@@ -202,7 +219,7 @@ async fn upload(
     app: &mut App,
     client: &Client,
     project: &Project,
-    wasm: Bytes,
+    files: Files,
     replaces: Option<u64>,
     interrupt: &mut Interrupt,
 ) -> Result<(Response, bool), CliError> {
@@ -210,11 +227,11 @@ async fn upload(
     app.out.progress(format_args!(
         "Deploying {name} to {} ({} bytes)...",
         client.url(),
-        wasm.len()
+        files.wasm.len() + files.pages.as_ref().map_or(0, Bytes::len)
     ));
     let begun = Instant::now();
     let sent = Arc::new(AtomicBool::new(false));
-    let form = form(&project.manifest, wasm, sent.clone())?;
+    let form = form(&project.manifest, files, sent.clone())?;
     let replaces = replaces.map(|version| version.to_string());
     let query: Vec<_> = replaces
         .iter()
@@ -265,6 +282,9 @@ pub(super) async fn up_to_date(
     project: &Project,
     args: &DeployArgs,
 ) -> Result<Vec<u8>, CliError> {
+    if pages::are_all_of(project) {
+        return Ok(pages::NOT_FOUND_MODULE.to_vec());
+    }
     if args.no_build {
         return match project.wasm().is_file() {
             true => read_wasm(&project.wasm()),
@@ -378,6 +398,8 @@ fn settings_without_field(manifest: &Manifest) -> DeployMetadata {
         dlq_topic: spec.options.dlq_topic.clone(),
         raw_http_response: spec.options.raw_http_response.then_some(true),
         site: spec.options.site.then_some(true),
+        stream: spec.options.stream.then_some(true),
+        own_cors: spec.options.own_cors.then_some(true),
         snapshot: spec.options.snapshot,
         ws_persistent: sockets.ws_persistent.then_some(true),
         ws_idle_timeout_sec: given(sockets.ws_idle_timeout_sec),
@@ -388,8 +410,8 @@ fn settings_without_field(manifest: &Manifest) -> DeployMetadata {
     }
 }
 
-/// The form: the settings, `metadata`, and last the module. `sent` becomes true with its last piece.
-fn form(manifest: &Manifest, wasm: Bytes, sent: Arc<AtomicBool>) -> Result<Form, CliError> {
+/// The form: the settings, `metadata`, the pages, and last the module. `sent` becomes true with its last piece.
+fn form(manifest: &Manifest, files: Files, sent: Arc<AtomicBool>) -> Result<Form, CliError> {
     let spec = &manifest.spec;
     let failed = |e: &dyn std::fmt::Display| CliError::Failed(format!("cannot make the form: {e}"));
     let mut form = Form::new()
@@ -403,6 +425,10 @@ fn form(manifest: &Manifest, wasm: Bytes, sent: Arc<AtomicBool>) -> Result<Form,
     let text = serde_json::to_string(&metadata).map_err(|e| failed(&e))?;
     if text != "{}" {
         form = form.text("metadata", text);
+    }
+    let Files { wasm, pages } = files;
+    if let Some(pages) = pages {
+        form = form.part("pages", Part::stream(pages).file_name("public.tar"));
     }
     let bytes = wasm.len() as u64;
     let pieces = stream::unfold(wasm, move |mut left| {

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use bytes::Bytes;
 use orama_proto::ContentId;
+use orama_proto::api::sites::PagesStored;
 use orama_proto::api::{
     FunctionList, ModuleStored, NewVersion, Publication, PublishTogetherRequest,
     PublishTogetherResponse,
@@ -12,11 +14,13 @@ use orama_proto::function::FunctionInfo;
 use orama_proto::manifest::FILE_NAME;
 use reqwest::Method;
 use reqwest::header::CONTENT_TYPE;
+use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::deploy::{
     DEPLOY_TIMEOUT, all_settings, interrupted_in_time, pause_after, tell_late, up_to_date,
 };
+use super::pages;
 use super::project::{Project, SKIPPED};
 use crate::App;
 use crate::args::{DeployAllArgs, DeployArgs, MigrateArgs};
@@ -26,6 +30,9 @@ use crate::error::CliError;
 use crate::interrupt::Interrupt;
 
 const MIGRATIONS: &str = "migrations";
+/// Where modules and archives of pages are stored, and their media types.
+const MODULE: (&str, &str) = ("modules", "application/wasm");
+const PAGES: (&str, &str) = ("pages", "application/x-tar");
 /// How many levels of directories are searched for projects.
 const DEPTH_MAX: usize = 5;
 
@@ -85,7 +92,7 @@ pub async fn run(
     Ok(())
 }
 
-/// Builds all functions, and stores the modules that the gateway does not have.
+/// Builds all functions, and stores the modules and pages that the gateway does not have.
 async fn stored(
     app: &mut App,
     client: &Client,
@@ -114,38 +121,53 @@ async fn stored(
         let newest = present.get(name);
         let proof = match newest.is_some_and(|newest| newest.wasm_cid == wasm_cid) {
             true => None,
-            false => Some(store(app, client, name, wasm).await?.proof),
+            false => {
+                let stored: ModuleStored = store(app, client, name, MODULE, wasm.into()).await?;
+                Some(stored.proof)
+            }
         };
+        let mut pages = None;
+        if let Some(archive) = pages::archive(project)? {
+            let cid = ContentId::of(&archive).to_string();
+            let is_there = newest.is_some_and(|newest| newest.pages_cid.as_ref() == Some(&cid));
+            pages = Some(match is_there {
+                true => PagesStored { cid, proof: None },
+                false => {
+                    store(app, client, &format!("the pages of {name}"), PAGES, archive).await?
+                }
+            });
+        }
         functions.push(Publication {
             metadata: all_settings(&project.manifest),
             wasm_cid,
             proof,
+            pages,
             if_version: Some(newest.map_or(0, |newest| newest.version)),
         });
     }
     Ok(PublishTogetherRequest { functions })
 }
 
-async fn store(
+async fn store<Stored: DeserializeOwned>(
     app: &mut App,
     client: &Client,
     name: &str,
-    wasm: Vec<u8>,
-) -> Result<ModuleStored, CliError> {
-    let wasm = bytes::Bytes::from(wasm);
+    (path, kind): (&str, &str),
+    content: Bytes,
+) -> Result<Stored, CliError> {
     app.out.progress(format_args!(
         "Storing {name} ({} bytes) at {}...",
-        wasm.len(),
+        content.len(),
         client.url()
     ));
     let mut tries = 0;
     loop {
         tries += 1;
         let request = client
-            .asking(Method::POST, &["modules"], &[])?
-            .header(CONTENT_TYPE, "application/wasm")
+            .asking(Method::POST, &[path], &[])?
+            .header(CONTENT_TYPE, kind)
             .timeout(DEPLOY_TIMEOUT)
-            .body(wasm.clone());
+            .body(content.clone());
         match client.send(request).await {
             Err(CliError::Api(failure)) => {
                 let pause = pause_after(app, failure, tries)?;

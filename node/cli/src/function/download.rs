@@ -1,4 +1,4 @@
-//! `orama function download`: the module of a version, and a function.yaml that deploys it again.
+//! `orama function download`: the module of a version, its pages, and a function.yaml that deploys it again.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -11,6 +11,7 @@ use serde_json::json;
 
 use super::addressed;
 use super::deploy::DEPLOY_TIMEOUT;
+use super::pages::{PUBLIC, unpack};
 use super::project::WASM;
 use crate::App;
 use crate::error::CliError;
@@ -33,9 +34,17 @@ pub async fn run(app: &mut App, name: &str, dir: Option<PathBuf>) -> Result<(), 
         Target::of(&yaml, false, FILE_NAME)?,
         Target::of(&wasm, false, WASM)?,
     );
+    let version = format!("{}@{}", function.name, function.version);
+    if function.pages_cid.is_some() {
+        let (mut archive, public) = (Vec::new(), dir.join(PUBLIC));
+        let path = ["functions", &version, "pages"];
+        client
+            .download(&path, &mut archive, &public, DEPLOY_TIMEOUT)
+            .await?;
+        unpack(&archive, &public)?;
+    }
     write(&targets.0, &yaml, manifest(&function).as_bytes())?;
     let (part, mut file) = PartialFile::create(&targets.1, "part")?;
-    let version = format!("{}@{}", function.name, function.version);
     let path = ["functions", &version, "module"];
     let bytes = client.download(&path, &mut file, &wasm, DEPLOY_TIMEOUT);
     let bytes = bytes.await?;
@@ -77,6 +86,8 @@ fn manifest(of: &FunctionInfo) -> String {
         ("internal", of.is_internal),
         ("raw_http_response", of.raw_http_response),
         ("site", of.site),
+        ("stream", of.stream),
+        ("own_cors", of.own_cors),
         ("ws_persistent", of.sockets.ws_persistent),
     ];
     for (key, _) in flags.into_iter().filter(|(_, set)| *set) {

@@ -10,6 +10,7 @@ mod init;
 mod invoke;
 mod logs;
 mod manage;
+mod pages;
 mod project;
 mod toolchain;
 mod triggers;

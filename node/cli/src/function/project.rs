@@ -188,7 +188,9 @@ fn newer_source(
             .file_type()
             .map_err(CliError::file("cannot read", &path))?;
         if kind.is_dir() {
-            if !SKIPPED.contains(&name) {
+            // Pages are deployed as they are.
+            let is_pages = depth == DEPTH_MAX && name == super::pages::PUBLIC;
+            if !SKIPPED.contains(&name) && !is_pages {
                 match newer_source(&path, built, depth - 1, left)? {
                     Freshness::Fresh => {}
                     found => return Ok(found),
@@ -284,6 +286,7 @@ mod tests {
         at(&dir.path().join("README.md"), 300);
         at(&dir.path().join("target/debug/x.rs"), 300);
         at(&dir.path().join(".git/x.go"), 300);
+        at(&dir.path().join("public/index.html"), 300);
         assert_eq!(project.freshness().unwrap(), Freshness::Fresh);
         for source in [
             "go.sum",

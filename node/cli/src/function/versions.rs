@@ -61,6 +61,9 @@ fn changes(before: &FunctionInfo, after: &FunctionInfo, values: bool) -> Vec<Str
     if before.wasm_cid != after.wasm_cid {
         changes.push("code".to_owned());
     }
+    if before.pages_cid != after.pages_cid {
+        changes.push("pages".to_owned());
+    }
     let (old, new) = (settings(before), settings(after));
     for name in old.keys().chain(new.keys()).collect::<BTreeSet<_>>() {
         let (was, is) = (old.get(name), new.get(name));
@@ -94,6 +97,8 @@ fn settings(of: &FunctionInfo) -> BTreeMap<String, String> {
         ("dlq_topic", of.dlq_topic.clone()),
         ("raw_http_response", flag(of.raw_http_response)),
         ("site", flag(of.site)),
+        ("stream", flag(of.stream)),
+        ("own_cors", flag(of.own_cors)),
         ("snapshot", flag(more.snapshot != Some(false))),
         ("ws_persistent", flag(sockets.ws_persistent)),
         ("ws_idle_timeout_sec", number(sockets.ws_idle_timeout_sec)),

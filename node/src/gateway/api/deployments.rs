@@ -3,9 +3,12 @@
 use actix_web::HttpResponse;
 use actix_web::http::StatusCode;
 use orama_actors::platform::{FunctionSettings, Publication, StoredModule};
+use orama_proto::api::sites::PagesStored;
 use orama_proto::api::{ModuleStored, NewVersion, PublishTogetherRequest, PublishTogetherResponse};
 use orama_proto::function::FunctionInfo;
-use orama_proto::limits::{JSON_BODY_MAX_BYTES, PUBLISHED_TOGETHER_MAX, WASM_MAX_BYTES};
+use orama_proto::limits::{
+    JSON_BODY_MAX_BYTES, PAGES_MAX_BYTES, PUBLISHED_TOGETHER_MAX, WASM_MAX_BYTES,
+};
 use orama_proto::{ApiError, ContentId};
 
 use super::Api;
@@ -27,6 +30,18 @@ impl Api {
         respond::json(StatusCode::CREATED, &answer)
     }
 
+    pub(super) async fn store_pages(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+        let namespace = call.namespace()?;
+        let read = self.large_body(&mut call, PAGES_MAX_BYTES, namespace.as_str());
+        let (archive, _share) = read.await?;
+        let stored = self.platform.store_pages(&namespace, archive).await?;
+        let answer = PagesStored {
+            cid: stored.cid.to_string(),
+            proof: stored.proof,
+        };
+        respond::json(StatusCode::CREATED, &answer)
+    }
+
     pub(super) async fn publish_together(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let namespace = call.namespace()?;
         body::refuse_encoding(call.request.headers())?;
@@ -39,17 +54,16 @@ impl Api {
             )));
         }
         let publication = |wanted: orama_proto::api::Publication| {
-            let cid = ContentId::parse(&wanted.wasm_cid);
-            let cid = cid.map_err(|error| ApiError::validation(format!("wasm_cid: {error}")))?;
+            let pages = wanted
+                .pages
+                .map(|pages| stored("pages.cid", &pages.cid, pages.proof));
             Ok(Publication {
                 function: FunctionSettings {
                     replaces: wanted.if_version,
                     ..deploy::settings(wanted.metadata, &namespace)?
                 },
-                module: StoredModule {
-                    cid,
-                    proof: wanted.proof,
-                },
+                module: stored("wasm_cid", &wanted.wasm_cid, wanted.proof)?,
+                pages: pages.transpose()?,
             })
         };
         let publications = wanted.functions.into_iter().map(publication);
@@ -72,4 +86,11 @@ impl Api {
             late_nodes: made.late_nodes,
         })
     }
+}
+
+/// What a field of a publication names.
+fn stored(field: &str, cid: &str, proof: Option<String>) -> Result<StoredModule, ApiError> {
+    let cid = ContentId::parse(cid);
+    let cid = cid.map_err(|error| ApiError::validation(format!("{field}: {error}")))?;
+    Ok(StoredModule { cid, proof })
 }

@@ -15,7 +15,7 @@ use orama_proto::api::events::{
 };
 use orama_proto::limits::{JSON_BODY_MAX_BYTES, MESSAGES_PER_BATCH, MIB};
 use orama_proto::trigger::TriggerSource;
-use orama_proto::{ApiError, FunctionName, Timestamp, Topic};
+use orama_proto::{ApiError, FunctionName, Scope, Timestamp, Topic};
 
 use super::Api;
 use crate::gateway::body::{self, parse_json};
@@ -235,7 +235,12 @@ impl Api {
 
     pub(super) async fn invocation(&self, call: &Call) -> Result<HttpResponse, ApiError> {
         let namespace = call.namespace()?;
-        respond::ok(&self.platform.invoked(&namespace, call.capture(0)).await?)
+        let mut state = self.platform.invoked(&namespace, call.capture(0)).await?;
+        // The program's words are for those who may read its log.
+        if state.error.is_some() && !call.principal.has_scope(Scope::Read) {
+            state.error = Some("the call failed; a key with the scope `read` is told why".into());
+        }
+        respond::ok(&state)
     }
 
     /// The function in the path, if it exists.

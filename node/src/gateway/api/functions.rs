@@ -82,6 +82,7 @@ impl Api {
                 ..form.function
             },
             wasm: form.wasm,
+            pages: form.pages,
             principal: call.principal,
         };
         let deployed = self.platform.deploy(&call.request_id, deploy).await?;
@@ -107,14 +108,26 @@ impl Api {
         })
     }
 
-    pub(super) async fn get_module(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+    /// The version that the path names.
+    async fn named_version(&self, call: &Call) -> Result<Arc<FunctionVersion>, ApiError> {
         let wanted = FunctionRef::parse(call.capture(0))?;
         self.fresh(call).await?;
         let meta = self.platform.meta();
         let found = meta.function(&call.namespace()?, &wanted.name, wanted.version);
-        let found = found.ok_or_else(|| not_found(&wanted.name, wanted.version))?;
+        found.ok_or_else(|| not_found(&wanted.name, wanted.version))
+    }
+
+    pub(super) async fn get_module(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+        let found = self.named_version(call).await?;
         let module = self.platform.backup_module(found.wasm_cid).await?;
         Ok(respond::bytes("application/wasm", module))
+    }
+
+    pub(super) async fn get_pages(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+        let pages = self.named_version(call).await?.spec.options.pages;
+        let pages = pages.ok_or_else(|| ApiError::not_found("this version has no pages"))?;
+        let archive = self.platform.backup_module(pages.cid).await?;
+        Ok(respond::bytes("application/x-tar", archive))
     }
 
     pub(super) async fn delete_function(&self, call: &Call) -> Result<HttpResponse, ApiError> {

@@ -1,16 +1,20 @@
 //! Invokes functions. Every invocation over HTTP passes here, so input and output are not copied.
 
+use std::sync::Arc;
+
 use actix_web::HttpResponse;
-use actix_web::http::StatusCode;
 use actix_web::http::header::{HeaderMap, HeaderName, HeaderValue};
+use actix_web::http::{Method, StatusCode};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use orama_actors::outbound::belongs_to_connection;
-use orama_actors::platform::Invoke;
+use orama_actors::platform::{Completed, Invoke};
+use orama_actors::runtime::HttpExchange;
 use orama_actors::worker::UNCOUNTED_BYTES;
 use orama_proto::api::InvokeText;
 use orama_proto::api::events::InvocationAccepted;
+use orama_proto::function::FunctionVersion;
 use orama_proto::http::HttpHead;
 use orama_proto::invocation::{Lineage, Trigger};
 use orama_proto::{ApiError, Namespace, RequestId};
@@ -46,6 +50,48 @@ impl Api {
             }
         };
         let (namespace, function) = target;
+        let (name, version) = (&function.name, function.version);
+        let mut known = self.platform.meta().resolve(&namespace, name, version);
+        let mut site = None;
+        let reads = matches!(*call.request.method(), Method::GET | Method::HEAD);
+        if reads
+            && known
+                .as_ref()
+                .is_none_or(|known| known.spec.options.pages.is_some())
+        {
+            // Pages are for those who may invoke their function.
+            let found = self
+                .platform
+                .invocable(&call.principal, &namespace, name, version);
+            let found = found.await?;
+            site = self.site_of(&found).await?;
+            known = Some(found);
+        }
+        if let Some(site) = &site
+            && let Some(page) = site.answer(&call).await
+        {
+            return Ok(page);
+        }
+        let mut response = self
+            .run(&mut call, namespace, function, known.as_deref())
+            .await?;
+        if known.is_some_and(|known| known.spec.options.own_cors) {
+            response.extensions_mut().insert(respond::OwnCors);
+        }
+        Ok(match site {
+            Some(site) => site.or_not_found(&call, response),
+            None => response,
+        })
+    }
+
+    /// `known` is the version that will run, as far as this node knows without asking.
+    async fn run(
+        &self,
+        call: &mut Call,
+        namespace: Namespace,
+        function: FunctionRef,
+        known: Option<&FunctionVersion>,
+    ) -> Result<HttpResponse, ApiError> {
         if body::expected(call.request.headers(), self.body_max_bytes) > UNCOUNTED_BYTES {
             // Memory for large bodies is given only to callers that may invoke the function.
             let allowed = self.platform.may_invoke(
@@ -64,21 +110,22 @@ impl Api {
         // The query of a site is the function's own.
         let later =
             call.endpoint != Endpoint::Site && path::flag(call.request.query_string(), "async")?;
-        let (input, _share) = call.read_counted(self.body_max_bytes, bodies).await?;
-        let (name, version) = (&function.name, function.version);
-        let http_request = match self.platform.reads_request(&namespace, name, version) {
+        let (input, share) = call.read_counted(self.body_max_bytes, bodies).await?;
+        let streams = known.is_some_and(|known| known.spec.options.stream);
+        let request = match streams || known.is_none_or(|known| self.platform.reads_request(known))
+        {
             true => request_head::of(&call.request, call.endpoint),
             false => None,
         };
-        let invoke = Invoke {
+        let mut invoke = Invoke {
             request_id: call.request_id.clone(),
             namespace,
             name: function.name,
             version: function.version,
-            principal: call.principal,
+            principal: Arc::clone(&call.principal),
             trigger: Trigger::Http,
             lineage: Lineage::default(),
-            http_request,
+            http_request: None,
             input,
             repeatable,
         };
@@ -89,19 +136,34 @@ impl Api {
             };
             return respond::json(StatusCode::ACCEPTED, &accepted);
         }
-        let completed = self.platform.invoke(invoke).await?;
-        let mut response = match completed.http {
-            Some(head) => chosen(head, completed.output),
-            None => answer(completed.output, completed.duration_ms, &call.request_id)?,
-        };
-        response
-            .headers_mut()
-            .insert(X_DURATION_MS, HeaderValue::from(completed.duration_ms));
-        // A name that is no header value is left out: the answer matters more.
-        if let Ok(node) = HeaderValue::from_bytes(completed.node.as_bytes()) {
-            response.headers_mut().insert(X_ORAMA_NODE, node);
+        match request {
+            Some(request) if streams => {
+                let wants_body = call.request.method() != Method::HEAD;
+                self.invoke_streaming(invoke, request, share, wants_body)
+                    .await
+            }
+            request => {
+                invoke.http_request = request.map(HttpExchange::new);
+                completed(self.platform.invoke(invoke).await?, &call.request_id)
+            }
         }
-        Ok(response)
+    }
+
+    /// Whether a function answers `OPTIONS` itself; without a name, the namespace's site. Browsers send no credential
+    /// with it, so only a public function can.
+    pub(super) fn has_own_cors(
+        &self,
+        namespace: &Namespace,
+        function: Option<FunctionRef>,
+    ) -> bool {
+        let meta = self.platform.meta();
+        let found = match function {
+            Some(FunctionRef { name, version }) => meta.resolve(namespace, &name, version),
+            None => meta
+                .site(namespace)
+                .and_then(|name| meta.resolve(namespace, &name, None)),
+        };
+        found.is_some_and(|found| found.spec.options.own_cors && found.spec.is_public)
     }
 
     fn called(&self, call: &Call) -> Result<(Namespace, FunctionRef), ApiError> {
@@ -156,8 +218,27 @@ pub(super) fn target(call: &Call) -> Result<(Namespace, FunctionRef), ApiError> 
     }
 }
 
+/// The response of an invocation that has ended.
+pub(super) fn completed(
+    completed: Completed,
+    request_id: &RequestId,
+) -> Result<HttpResponse, ApiError> {
+    let mut response = match completed.http {
+        Some(head) => chosen(head, completed.output),
+        None => answer(completed.output, completed.duration_ms, request_id)?,
+    };
+    response
+        .headers_mut()
+        .insert(X_DURATION_MS, HeaderValue::from(completed.duration_ms));
+    // A name that is no header value is left out: the answer matters more.
+    if let Ok(node) = HeaderValue::from_bytes(completed.node.as_bytes()) {
+        response.headers_mut().insert(X_ORAMA_NODE, node);
+    }
+    Ok(response)
+}
+
 /// The response that the function chose. It cannot change the platform's own headers.
-fn chosen(head: HttpHead, body: Bytes) -> HttpResponse {
+pub(super) fn chosen(head: HttpHead, body: Bytes) -> HttpResponse {
     let status = StatusCode::from_u16(head.status).unwrap_or(StatusCode::OK);
     // Responses with these statuses have no body. A client would take one for the next response.
     let has_body = !matches!(status, StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED);

@@ -6,6 +6,7 @@ mod cache;
 mod cluster;
 mod database;
 mod deployments;
+mod domains;
 mod events;
 mod fresh;
 mod function_socket;
@@ -13,10 +14,13 @@ mod functions;
 mod identity;
 mod invoke;
 mod logs;
+mod pages;
+mod public_files;
 mod push;
 mod secrets;
 mod status;
 mod storage;
+mod streams;
 mod subscribe;
 
 use std::sync::Arc;
@@ -25,12 +29,13 @@ use actix_web::HttpResponse;
 use actix_web::http::StatusCode;
 use orama_actors::Platform;
 use orama_actors::worker::BodyMemory;
-use orama_proto::ApiError;
 use orama_proto::api::node::NodeFacts;
 use orama_proto::invocation::Principal;
+use orama_proto::{ApiError, Namespace};
 
 use super::front::{Backend, Call};
 use super::health::Health;
+use super::path::FunctionRef;
 use super::respond;
 use super::routes::openapi;
 use super::sockets::Sockets;
@@ -76,6 +81,14 @@ impl Backend for Api {
         self.platform.authenticate_confirmed(credential).await
     }
 
+    fn domain(&self, name: &str) -> Option<Namespace> {
+        self.platform.meta().domain(name)
+    }
+
+    fn answers_options(&self, namespace: &Namespace, function: Option<FunctionRef>) -> bool {
+        self.has_own_cors(namespace, function)
+    }
+
     async fn call(&self, call: Call) -> Result<HttpResponse, ApiError> {
         handle(self, call).await
     }
@@ -108,12 +121,14 @@ endpoints! { |api, call|
     GetFunction => api.get_function(&call).await,
     DeleteFunction => api.delete_function(&call).await,
     GetModule => api.get_module(&call).await,
+    GetPages => api.get_pages(&call).await,
     Versions => api.versions(&call).await,
     Logs => api.function_logs(&call).await,
     Enable => api.set_enabled(&call, true).await,
     Disable => api.set_enabled(&call, false).await,
     Rollback => api.rollback(call).await,
     StoreModule => api.store_module(call).await,
+    StorePages => api.store_pages(call).await,
     PublishTogether => api.publish_together(call).await,
 
     SearchLogs => api.search_logs(&call).await,
@@ -151,6 +166,8 @@ endpoints! { |api, call|
     ListFiles => api.list_files(&call).await,
     Pin => api.pin(call).await,
     Unpin => api.unpin(&call).await,
+    FileUrl => api.file_url(call).await,
+    PublicFile => api.public_file(&call).await,
 
     PushConfig => api.push_config(&call).await,
     SetPushConfig => api.set_push_config(call).await,
@@ -170,6 +187,9 @@ endpoints! { |api, call|
     CreateKey => api.create_key(call).await,
     RevokeKey => api.revoke_key(&call).await,
     CreateToken => api.create_token(call).await,
+    ListDomains => api.list_domains(&call).await,
+    AddDomain => api.add_domain(call).await,
+    RemoveDomain => api.remove_domain(&call).await,
     MasterKeyStatus => api.master_key_status(&call).await,
     RotateMasterKey => api.rotate_master_key(&call).await,
     Actors => api.actors().await,

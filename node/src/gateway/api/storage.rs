@@ -4,11 +4,6 @@ use std::time::Instant;
 
 use actix_multipart::{Field, Multipart};
 use actix_web::HttpResponse;
-use actix_web::body::SizedStream;
-use actix_web::http::StatusCode;
-use actix_web::http::header::{
-    ACCEPT_RANGES, CACHE_CONTROL, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue,
-};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -26,10 +21,9 @@ use orama_proto::limits::{JSON_BODY_MAX_BYTES, KIB, MIB};
 
 use super::Api;
 use crate::gateway::body::{self, parse_json};
+use crate::gateway::download::{self, Download};
 use crate::gateway::front::Call;
-use crate::gateway::headers::{
-    CONTENT_DISPOSITION, CONTENT_RANGE, ETAG, IF_MATCH, IF_NONE_MATCH, IF_RANGE, RANGE,
-};
+use crate::gateway::headers::CONTENT_DISPOSITION;
 use crate::gateway::multipart::{Source, is_form, step};
 use crate::gateway::{path, respond};
 
@@ -39,13 +33,6 @@ const JSON_UPLOAD_MAX_BYTES: usize = 16 * MIB;
 const FORM_BYTES: u64 = 4 * KIB as u64;
 /// Pieces that are read in advance for a client. This limits the memory for slow clients.
 const AHEAD: usize = 2;
-
-/// A part of a file.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct ByteRange {
-    from: u64,
-    until: u64,
-}
 
 impl Api {
     pub(super) async fn upload(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
@@ -139,52 +126,12 @@ impl Api {
         if is_use {
             storage.note_read(&namespace, &record);
         }
-        let tag = format!("\"{}\"", record.cid);
-        let asked = |header: HeaderName| call.request.headers().get(header)?.to_str().ok();
-        if asked(IF_MATCH).is_some_and(|tags| !names(tags, &tag)) {
-            return Ok(another(call));
-        }
-        if asked(IF_NONE_MATCH).is_some_and(|tags| names(tags, &tag)) {
-            let mut response = HttpResponse::new(StatusCode::NOT_MODIFIED);
-            tell_tag(response.headers_mut(), &tag);
-            return Ok(response);
-        }
-        // A part of another file is of no use: then the client gets this one whole.
-        let range = asked(RANGE).filter(|_| asked(IF_RANGE).is_none_or(|of| of.trim() == tag));
-        let part = match range {
-            Some(range) => match parse_range(range, file.bytes()) {
-                Ok(part) => part,
-                Err(()) => return Ok(outside(call, file.bytes())),
-            },
-            None => None,
-        };
-        let status = match part {
-            Some(_) => StatusCode::PARTIAL_CONTENT,
-            None => StatusCode::OK,
-        };
-        let ByteRange { from, until } = part.unwrap_or(ByteRange {
-            from: 0,
-            until: file.bytes(),
-        });
-        let bytes = file.bytes();
-        let body = SizedStream::new(until - from, pieces(file, from, until));
-        let mut response = HttpResponse::new(status)
-            .set_body(body)
-            .map_into_boxed_body();
-        let headers = response.headers_mut();
-        tell_tag(headers, &tag);
-        let mut set = |name: HeaderName, value: String| {
-            if let Ok(value) = HeaderValue::from_str(&value) {
-                headers.insert(name, value);
-            }
-        };
-        set(CONTENT_TYPE, "application/octet-stream".into());
-        set(ACCEPT_RANGES, "bytes".into());
-        set(CONTENT_DISPOSITION, attachment(&record.name));
-        if part.is_some() {
-            set(CONTENT_RANGE, format!("bytes {from}-{}/{bytes}", until - 1));
-        }
-        Ok(response)
+        // A file never changes under its content id. It is for those alone who may read it.
+        let (kind, kept) = (
+            "application/octet-stream",
+            "private, max-age=31536000, immutable",
+        );
+        Ok(answer(call, &record, file, kind, kept, "attachment"))
     }
 
     pub(super) async fn file_status(&self, call: &Call) -> Result<HttpResponse, ApiError> {
@@ -269,7 +216,7 @@ impl Api {
     }
 }
 
-fn caller<'a>(call: &'a Call, namespace: &'a orama_proto::Namespace) -> SqlCaller<'a> {
+pub(super) fn caller<'a>(call: &'a Call, namespace: &'a orama_proto::Namespace) -> SqlCaller<'a> {
     SqlCaller {
         namespace,
         request_id: &call.request_id,
@@ -326,6 +273,32 @@ async fn flag(mut field: Field) -> Result<bool, ApiError> {
     }
 }
 
+/// The response with a file. `shown` is `attachment` or `inline`.
+pub(super) fn answer(
+    call: &Call,
+    record: &FileRecord,
+    file: OpenFile,
+    content_type: &str,
+    cache_control: &str,
+    shown: &str,
+) -> HttpResponse {
+    let download = Download {
+        tag: &format!("\"{}\"", record.cid),
+        bytes: file.bytes(),
+        content_type,
+        cache_control,
+    };
+    let mut response = download.answer(call, move |from, until| pieces(file, from, until));
+    if response.status().is_success() {
+        download::set(
+            &mut response,
+            CONTENT_DISPOSITION,
+            &disposition(shown, &record.name),
+        );
+    }
+    response
+}
+
 /// Reads the bytes between two positions of a file.
 fn pieces(
     file: OpenFile,
@@ -343,75 +316,10 @@ fn pieces(
     stream::iter(read).buffered(AHEAD)
 }
 
-/// The part that a `Range` header requests. `None` means the whole file, also when several parts are requested.
-/// `Err` means that the file has no such part.
-fn parse_range(range: &str, bytes: u64) -> Result<Option<ByteRange>, ()> {
-    let Some((first, last)) = range
-        .trim()
-        .strip_prefix("bytes=")
-        .and_then(|range| range.split_once('-'))
-    else {
-        return Ok(None);
-    };
-    let (first, last) = (first.trim(), last.trim());
-    let part = match (first.parse::<u64>(), last.parse::<u64>()) {
-        (Ok(from), Ok(last)) if from <= last => ByteRange {
-            from,
-            until: last.saturating_add(1).min(bytes),
-        },
-        (Ok(from), Err(_)) if last.is_empty() => ByteRange { from, until: bytes },
-        (Err(_), Ok(length)) if first.is_empty() => ByteRange {
-            from: bytes.saturating_sub(length),
-            until: if length == 0 { 0 } else { bytes },
-        },
-        _ => return Ok(None),
-    };
-    match part.from < part.until {
-        true => Ok(Some(part)),
-        false => Err(()),
-    }
-}
-
-/// Whether a list of entity tags names this one.
-fn names(tags: &str, tag: &str) -> bool {
-    let mut tags = tags.split(',').map(str::trim);
-    tags.any(|one| one == "*" || one.trim_start_matches("W/") == tag)
-}
-
-/// A file never changes under its content id, so clients may keep it for good. It is for those alone who may read it.
-fn tell_tag(headers: &mut HeaderMap, tag: &str) {
-    if let Ok(tag) = HeaderValue::from_str(tag) {
-        headers.insert(ETAG, tag);
-    }
-    let for_good = HeaderValue::from_static("private, max-age=31536000, immutable");
-    headers.insert(CACHE_CONTROL, for_good);
-}
-
-/// The response when the client wants none but another file.
-fn another(call: &Call) -> HttpResponse {
-    let error = ApiError::validation("the file has none of the tags in If-Match");
-    let mut response = respond::error(error, &call.request_id);
-    *response.status_mut() = StatusCode::PRECONDITION_FAILED;
-    response
-}
-
-/// The response when the file does not have the requested part.
-fn outside(call: &Call, bytes: u64) -> HttpResponse {
-    let error = ApiError::validation(format!(
-        "the file has {bytes} bytes, none of them in this range"
-    ));
-    let mut response = respond::error(error, &call.request_id);
-    *response.status_mut() = StatusCode::RANGE_NOT_SATISFIABLE;
-    if let Ok(value) = HeaderValue::from_str(&format!("bytes */{bytes}")) {
-        response.headers_mut().insert(CONTENT_RANGE, value);
-    }
-    response
-}
-
 /// Makes clients save the file under its name, whatever characters it has (RFC 6266). Some, such as curl, read only
 /// the plain form.
-fn attachment(name: &str) -> String {
-    let mut text = "attachment".to_owned();
+fn disposition(shown: &str, name: &str) -> String {
+    let mut text = shown.to_owned();
     if !name.is_empty() {
         let plain = |c: char| match c {
             ' '..='~' if c != '"' && c != '\\' => c,
@@ -437,41 +345,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ranges_are_those_of_http() {
-        let of = |from, until| Ok(Some(ByteRange { from, until }));
-        for (range, expected) in [
-            ("bytes=0-0", of(0, 1)),
-            ("bytes=2-", of(2, 10)),
-            ("bytes=-3", of(7, 10)),
-            ("bytes=-30", of(0, 10)),
-            ("bytes=5-99", of(5, 10)),
-            ("bytes=10-", Err(())),
-            ("bytes=-0", Err(())),
-            // What is no range, or several, is answered with the whole file.
-            ("bytes=5-2", Ok(None)),
-            ("bytes=0-1,3-4", Ok(None)),
-            ("lines=0-1", Ok(None)),
-            ("bytes=a-b", Ok(None)),
-        ] {
-            assert_eq!(parse_range(range, 10), expected, "{range}");
-        }
-        assert_eq!(parse_range("bytes=0-", 0), Err(()));
-    }
-
-    #[test]
-    fn a_tag_is_found_in_every_list_of_tags() {
-        for tags in ["*", "\"a\"", "W/\"a\"", "\"b\", \"a\""] {
-            assert!(names(tags, "\"a\""), "{tags}");
-        }
-        for tags in ["", "a", "\"ab\"", "\"b\", \"c\""] {
-            assert!(!names(tags, "\"a\""), "{tags}");
-        }
-    }
-
-    #[test]
     fn names_survive_in_headers() {
-        assert_eq!(attachment(""), "attachment");
+        assert_eq!(disposition("attachment", ""), "attachment");
         let expected = "attachment; filename=\"Gr__e ___.txt\"; filename*=UTF-8''Gr%C3%BC%C3%9Fe%20%22%0D%0A.txt";
-        assert_eq!(attachment("Grüße \"\r\n.txt"), expected);
+        assert_eq!(disposition("attachment", "Grüße \"\r\n.txt"), expected);
     }
 }

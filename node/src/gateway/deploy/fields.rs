@@ -139,6 +139,9 @@ impl Fields {
                 dlq_topic: meta.dlq_topic.filter(|topic| !topic.is_empty()),
                 raw_http_response: meta.raw_http_response.unwrap_or(false),
                 site: meta.site.unwrap_or(false),
+                stream: meta.stream.unwrap_or(false),
+                own_cors: meta.own_cors.unwrap_or(false),
+                pages: None,
                 snapshot: meta.snapshot,
                 sockets: SocketOptions {
                     ws_persistent: meta.ws_persistent.unwrap_or(false),

@@ -10,7 +10,7 @@ use bytes::{Bytes, BytesMut};
 use futures::{Stream, StreamExt, TryStreamExt};
 use orama_actors::platform::FunctionSettings;
 use orama_actors::worker::{BodyMemory, Share};
-use orama_proto::limits::{DEPLOY_FIELD_MAX_BYTES, KIB, MIB, WASM_MAX_BYTES};
+use orama_proto::limits::{DEPLOY_FIELD_MAX_BYTES, KIB, MIB, PAGES_MAX_BYTES, WASM_MAX_BYTES};
 use orama_proto::{ApiError, Namespace};
 use tokio::time::timeout;
 
@@ -18,7 +18,7 @@ use super::fields::Fields;
 use crate::gateway::body;
 use crate::gateway::multipart::{STALL_TIMEOUT, Source, is_form, step};
 
-/// Most bytes of all parts besides the module.
+/// Most bytes of all parts besides the module and the pages.
 const REST_MAX_BYTES: usize = 2 * MIB;
 /// How long an upload may take.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(300);
@@ -28,6 +28,8 @@ pub(crate) struct Form {
     pub(crate) function: FunctionSettings,
     /// The module's bytes, which are not checked yet.
     pub(crate) wasm: Bytes,
+    /// The archive of the static pages, which is not checked yet.
+    pub(crate) pages: Option<Bytes>,
     /// The memory for these bytes.
     pub(crate) _share: Option<Share>,
 }
@@ -74,22 +76,36 @@ where
     let announced = body::announced(request.headers());
     let size = announced
         .unwrap_or(usize::MAX)
-        .min(WASM_MAX_BYTES + REST_MAX_BYTES);
+        .min(WASM_MAX_BYTES + PAGES_MAX_BYTES + REST_MAX_BYTES);
     let share = memory.of(namespace).take(size).await?;
 
     let mut parts = Multipart::new(request.headers(), source.clone());
     let mut fields = Fields::default();
-    let mut wasm = None;
+    let (mut wasm, mut pages): (Option<Bytes>, Option<Bytes>) = (None, None);
     while let Some(field) = step(parts.try_next()).await? {
         let name = field.name().unwrap_or_default().to_owned();
-        if name == "wasm" {
-            if wasm.is_some() {
-                return Err(ApiError::validation(
-                    "Failed to parse form: the part 'wasm' is given twice",
-                ));
+        let taken: usize = wasm.iter().chain(&pages).map(Bytes::len).sum();
+        let file = match name.as_str() {
+            "wasm" => Some((
+                &mut wasm,
+                "the WebAssembly module (part 'wasm')",
+                WASM_MAX_BYTES,
+            )),
+            "pages" => Some((
+                &mut pages,
+                "the archive of pages (part 'pages')",
+                PAGES_MAX_BYTES,
+            )),
+            _ => None,
+        };
+        if let Some((file, what, limit)) = file {
+            if file.is_some() {
+                return Err(ApiError::validation(format!(
+                    "Failed to parse form: the part '{name}' is given twice"
+                )));
             }
-            let what = "the WebAssembly module (part 'wasm')";
-            wasm = Some(part(field, what, WASM_MAX_BYTES, announced).await?);
+            let left = announced.map(|bytes| bytes.saturating_sub(taken));
+            *file = Some(part(field, what, limit, left).await?);
         } else {
             let known = fields.admit(&name)?;
             let what = format!("the part '{known}'");
@@ -107,6 +123,7 @@ where
     Ok(Form {
         function,
         wasm,
+        pages,
         _share: share,
     })
 }

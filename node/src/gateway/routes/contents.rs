@@ -61,3 +61,8 @@ pub(super) fn content(_: &mut SchemaGenerator) -> Value {
 pub(super) fn module(_: &mut SchemaGenerator) -> Value {
     json!({"application/wasm": {}})
 }
+
+/// An archive of static pages.
+pub(super) fn archive(_: &mut SchemaGenerator) -> Value {
+    json!({"application/x-tar": {}})
+}

@@ -17,6 +17,7 @@ const ABOUT: &str = "Every answer has an `X-Request-ID` header, and every failur
 /// Descriptions of the parameters in paths.
 const CAPTURES: &[(&str, &str)] = &[
     ("cid", "A file's content id."),
+    ("domain", "The name of a host."),
     ("event", "The event's id, as the function has seen it."),
     (
         "function",

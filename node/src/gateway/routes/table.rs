@@ -21,8 +21,10 @@ use orama_proto::api::push::{
     DeviceList, PushConfig, PushStatus, RegisterDeviceRequest, RegisterDeviceResponse,
     SendPushRequest, SetPushConfigRequest,
 };
+use orama_proto::api::sites::{DomainInfo, DomainList, PagesStored};
 use orama_proto::api::storage::{
-    FileList, FileStatus, PinRequest, Pinned, Unpinned, UploadForm, Uploaded,
+    FileList, FileStatus, FileUrl, FileUrlRequest, PinRequest, Pinned, Unpinned, UploadForm,
+    Uploaded,
 };
 use orama_proto::api::{
     ActorList, ClusterStatus, CreateKeyRequest, CreateKeyResponse, CreateNamespaceRequest,
@@ -37,7 +39,7 @@ use orama_proto::function::FunctionInfo;
 use serde_json::Value;
 
 use super::Policy::{self, Admin, AnyCredential, Key, Optional, Owner, Public, Topic, User};
-use super::contents::{content, database, form, input, json, module, output, socket};
+use super::contents::{archive, content, database, form, input, json, module, output, socket};
 use super::{DELETE, Endpoint, GET, PATCH, POST, PUT, Parameter, Route, on, query};
 
 const ANY_KEY: Policy = Key(&Scope::ALL);
@@ -149,6 +151,14 @@ const AFTER: Parameter = query(
     "after",
     "Only files behind this content id: the last one of the answer before.",
 );
+const OF_PUBLIC_FILE: &[Parameter] = &[
+    query("type", "The media type of the answer."),
+    query("until", "When the address ends, in seconds since 1970."),
+    query(
+        "signature",
+        "Shows that the namespace has made this address.",
+    ),
+];
 const USED: Parameter = query("used", "1 says when each was last used.");
 const BACKUP_KEY: Parameter = Parameter {
     place: "header",
@@ -233,6 +243,8 @@ pub(crate) const ROUTES: &[Route] = &[
         .returns("Deletes a function, or one version of it.", &[(200, json::<Message>)]),
     on(GET, "/v1/functions/{function}/module", READ, Endpoint::GetModule)
         .returns("The module of a function, or of one version of it.", &[(200, module)]),
+    on(GET, "/v1/functions/{function}/pages", READ, Endpoint::GetPages)
+        .returns("The archive with the static pages of a function, or of one version of it.", &[(200, archive)]),
     on(GET, "/v1/functions/{function}/versions", DEPLOY_OR_READ, Endpoint::Versions)
         .with(&[SETTINGS])
         .returns("All versions of a function.", &[(200, json::<VersionList>)]),
@@ -242,6 +254,9 @@ pub(crate) const ROUTES: &[Route] = &[
     on(POST, "/v1/modules", DEPLOY, Endpoint::StoreModule)
         .takes(module)
         .returns("Stores a module for `/v1/deployments`. Without a function that has it, it is deleted after an hour.", &[(201, json::<ModuleStored>)]),
+    on(POST, "/v1/pages", DEPLOY, Endpoint::StorePages)
+        .takes(archive)
+        .returns("The same for an archive of static pages.", &[(201, json::<PagesStored>)]),
     on(POST, "/v1/deployments", DEPLOY, Endpoint::PublishTogether)
         .takes(json::<PublishTogetherRequest>)
         .returns("Publishes versions of several functions at the same moment: all, or none.", &[(200, json::<PublishTogetherResponse>)]),
@@ -302,7 +317,7 @@ pub(crate) const ROUTES: &[Route] = &[
         .takes(input)
         .returns("The same.", &[(200, output)]),
     on(GET, "/{path}", Optional, Endpoint::Site)
-        .returns("On the host `ns-NAMESPACE.DOMAIN`: runs the function of the namespace that has `site: true`, with any path that is no endpoint of this page.", &[(200, output)]),
+        .returns("On the host `ns-NAMESPACE.DOMAIN` and on its domains: a page of the function that has `site: true`, or else its answer, for any path that is no endpoint of this page.", &[(200, output)]),
     on(POST, "/{path}", Optional, Endpoint::Site)
         .takes(input)
         .returns("The same.", &[(200, output)]),
@@ -393,6 +408,12 @@ pub(crate) const ROUTES: &[Route] = &[
         .returns("Keeps a file until it is unpinned.", &[(200, json::<Pinned>)]),
     on(DELETE, "/v1/storage/unpin/{cid}", Owner, Endpoint::Unpin)
         .returns("Removes a file from the namespace.", &[(200, json::<Unpinned>)]),
+    on(POST, "/v1/storage/url", Owner, Endpoint::FileUrl)
+        .takes(json::<FileUrlRequest>)
+        .returns("An address at which everybody can read a file, for ever or for a while.", &[(200, json::<FileUrl>)]),
+    on(GET, "/v1/files/{namespace}/{cid}", AnyCredential, Endpoint::PublicFile)
+        .with(OF_PUBLIC_FILE)
+        .returns("A file at such an address, with `Range` and `ETag` as above.", &[(200, content), (206, content)]),
 
     on(GET, "/v1/push/config", Owner, Endpoint::PushConfig)
         .returns("Which push services the namespace uses. Credentials are never answered.", &[(200, json::<PushConfig>)]),
@@ -438,6 +459,13 @@ pub(crate) const ROUTES: &[Route] = &[
     on(POST, "/v1/admin/namespaces/{namespace}/tokens", Admin, Endpoint::CreateToken)
         .takes(json::<CreateTokenRequest>)
         .returns("Makes a token for an end user of the namespace.", &[(201, json::<TokenResponse>)]),
+    on(GET, "/v1/admin/domains", Admin, Endpoint::ListDomains)
+        .returns("The domains that lead to sites.", &[(200, json::<DomainList>)]),
+    on(POST, "/v1/admin/domains", Admin, Endpoint::AddDomain)
+        .takes(json::<DomainInfo>)
+        .returns("Leads a domain to the site of a namespace.", &[(200, json::<Message>)]),
+    on(DELETE, "/v1/admin/domains/{domain}", Admin, Endpoint::RemoveDomain)
+        .returns("Removes a domain.", &[(200, json::<Message>)]),
     on(GET, "/v1/admin/master-key", Admin, Endpoint::MasterKeyStatus)
         .returns("Which master keys are in use.", &[(200, json::<MasterKeyStatus>)]),
     on(POST, "/v1/admin/master-key/rotate", Admin, Endpoint::RotateMasterKey)

@@ -5,7 +5,8 @@
 //		web.Serve(http.DefaultServeMux)
 //	}
 //
-// Paths begin behind the function's name. It needs the compiler of Go; TinyGo has not all of net/http.
+// Paths begin behind the function's name. With `stream: true` in function.yaml, http.Flusher sends what was
+// written so far. It needs the compiler of Go; TinyGo has not all of net/http.
 package web
 
 import (
@@ -27,10 +28,13 @@ func Serve(handler http.Handler) {
 		}
 		request, err := asRequest(told, body)
 		if err != nil {
-			return nil, err
+			return nil, fn.Fail(http.StatusBadRequest, "the path is not valid")
 		}
 		answer := response{headers: http.Header{}}
 		handler.ServeHTTP(&answer, request)
+		if answer.flushed {
+			return nil, answer.FlushError()
+		}
 		answer.WriteHeader(http.StatusOK)
 		return nil, fn.SetResponseHeaders(answer.status, answer.sent, answer.body.Bytes())
 	})
@@ -66,13 +70,20 @@ func asRequest(told fn.IncomingRequest, body []byte) (*http.Request, error) {
 	}, nil
 }
 
-// response keeps what a handler writes.
+// Once an answer has begun, no more than this waits for the next Flush.
+const buffered = 32 << 10
+
+// response keeps what a handler writes, until it is flushed or the handler returns.
 type response struct {
 	headers http.Header
 	status  int
 	// sent are the headers when the body began, as later changes do not count.
 	sent http.Header
 	body bytes.Buffer
+	// flushed tells that the platform has status and headers.
+	flushed bool
+	// broken is why nothing more can be sent.
+	broken error
 }
 
 func (r *response) Header() http.Header { return r.headers }
@@ -89,5 +100,28 @@ func (r *response) Write(data []byte) (int, error) {
 		r.headers.Set("Content-Type", http.DetectContentType(data))
 	}
 	r.WriteHeader(http.StatusOK)
-	return r.body.Write(data)
+	if r.broken != nil {
+		return 0, r.broken
+	}
+	r.body.Write(data)
+	if r.flushed && r.body.Len() >= buffered {
+		return len(data), r.FlushError()
+	}
+	return len(data), nil
+}
+
+// Flush is that of http.Flusher.
+func (r *response) Flush() { r.FlushError() }
+
+// FlushError is what http.ResponseController calls.
+func (r *response) FlushError() error {
+	r.WriteHeader(http.StatusOK)
+	if !r.flushed {
+		r.flushed, r.broken = true, fn.SetResponseHeaders(r.status, r.sent, nil)
+	}
+	if r.broken == nil {
+		r.broken = fn.Stream(r.body.Bytes())
+	}
+	r.body.Reset()
+	return r.broken
 }

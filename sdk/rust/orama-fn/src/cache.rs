@@ -37,7 +37,7 @@ pub fn cache_set_if_absent(
 }
 
 /// Whole seconds, so that nothing ends too early.
-fn seconds(lives: Option<Duration>) -> i64 {
+pub(crate) fn seconds(lives: Option<Duration>) -> i64 {
     lives.map_or(0, |lives| lives.as_secs_f64().ceil().max(1.0) as i64)
 }
 

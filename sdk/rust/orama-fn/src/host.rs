@@ -50,6 +50,7 @@ host_functions! {
     fn storage_put(name: *const u8, name_len: usize, content: *const u8, content_len: usize) -> u64;
     fn storage_get(cid: *const u8, cid_len: usize, from: i64, length: i64) -> u64;
     fn storage_size(cid: *const u8, cid_len: usize) -> i64;
+    fn storage_url(cid: *const u8, cid_len: usize, kind: *const u8, kind_len: usize, seconds: i64) -> u64;
     fn storage_delete(cid: *const u8, cid_len: usize) -> u32;
     fn get_ws_client_id() -> u64;
     fn ws_send(client: *const u8, client_len: usize, data: *const u8, data_len: usize) -> u32;
@@ -62,6 +63,7 @@ host_functions! {
     fn ephemeral_state_list(topic: *const u8, topic_len: usize) -> u64;
     fn http_fetch(method: *const u8, method_len: usize, url: *const u8, url_len: usize, headers: *const u8, headers_len: usize, body: *const u8, body_len: usize) -> u64;
     fn set_http_response(status: i32, headers: *const u8, headers_len: usize, body: *const u8, body_len: usize) -> u32;
+    fn stream_http_response(data: *const u8, data_len: usize) -> u32;
     fn issue_token(asked: *const u8, asked_len: usize) -> u64;
     fn hash_password(password: *const u8, password_len: usize) -> u64;
     fn check_password(password: *const u8, password_len: usize, hash: *const u8, hash_len: usize) -> u32;

@@ -145,6 +145,13 @@ pub fn set_response(status: u16, headers: &[(&str, &str)], body: impl AsRef<[u8]
     done("set response", set)
 }
 
+/// Adds to the body of the answer that [`set_response`] began. With `stream: true` in function.yaml the caller gets it at
+/// once, and the function waits while the caller does not read.
+pub fn stream(data: impl AsRef<[u8]>) -> Result<()> {
+    let data = data.as_ref();
+    done("stream", call!(stream_http_response(data)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -44,8 +44,8 @@ pub use cache::{
     cache_add, cache_add_for, cache_delete, cache_get, cache_set, cache_set_if_absent,
 };
 pub use context::{caller, claim, env, log_error, log_info, request_id, secret, subject};
-pub use error::{Error, Result};
-pub use http::{fetch, set_response, Request, Response};
+pub use error::{fail, Error, Failure, Result};
+pub use http::{fetch, set_response, stream, Request, Response};
 pub use json::Json;
 pub use messages::{invoke, invoke_async, publish, publish_batch, push, Event};
 pub use people::{check_password, hash_password, issue_token};
@@ -54,12 +54,14 @@ pub use sockets::{
     bridge, broadcast, clear_state, send, send_binary, send_text, set_state, socket_client,
     socket_protocol, states, unbridge, Close, Connection, Socket, State,
 };
-pub use storage::{storage_delete, storage_get, storage_put, storage_read, storage_size};
+pub use storage::{
+    storage_delete, storage_get, storage_put, storage_read, storage_size, storage_url,
+};
 
 /// Gives the whole input to `handler`, and what it answers to the caller. Both are raw bytes.
 ///
-/// An error is a failed invocation: its text is in the log and in the caller's error message, and
-/// nothing of the output is sent.
+/// An error is a failed invocation: its text is in the log, and nothing of the output is sent. Callers
+/// are told the text of an error of [`fail`]; of any other, only those who may read the log.
 pub fn run<E: Display>(handler: impl FnOnce(Vec<u8>) -> std::result::Result<Vec<u8>, E>) {
     let mut input = Vec::new();
     let done = std::io::stdin()
@@ -73,19 +75,23 @@ pub fn run<E: Display>(handler: impl FnOnce(Vec<u8>) -> std::result::Result<Vec<
             written.map_err(|e| format!("writing the output: {e}"))
         });
     if let Err(problem) = done {
-        eprintln!("error: {problem}");
+        let (code, line) = error::ending(&problem);
+        // The line before may be unfinished.
+        eprintln!("\n{line}");
         // Nothing is left that would have to be dropped.
         #[allow(clippy::disallowed_methods)]
-        std::process::exit(1);
+        std::process::exit(code);
     }
 }
 
-/// [`run`] for JSON. Without any input the handler gets [`Json::Null`].
+/// [`run`] for JSON. Without any input the handler gets [`Json::Null`]. Other input than JSON is answered with 400.
 pub fn handle<E: Display>(handler: impl FnOnce(Json) -> std::result::Result<Json, E>) {
     run(|input| {
         let input = match input.is_empty() {
             true => Json::Null,
-            false => Json::parse(&input).map_err(|e| format!("the input is no JSON: {e}"))?,
+            false => {
+                Json::parse(&input).map_err(|e| fail(400, format!("the input is no JSON: {e}")))?
+            }
         };
         let output = handler(input).map_err(|e| format!("{e:#}"))?;
         Ok::<_, String>(output.to_string().into_bytes())

@@ -1,3 +1,6 @@
+use std::time::Duration;
+
+use crate::cache::seconds;
 use crate::host::{call, done, taken};
 use crate::{Error, Result};
 
@@ -41,6 +44,20 @@ pub fn storage_size(cid: &str) -> Result<u64> {
             "no such file; the log has the reason if something failed",
         )
     })
+}
+
+/// An address at which everybody can read a file, such as a page with `<img src>`. It has no host, and works on all of
+/// the platform's. Without a type, that follows from the file's name. Without `lives` it lasts as long as the file.
+pub fn storage_url(
+    cid: &str,
+    content_type: Option<&str>,
+    lives: Option<Duration>,
+) -> Result<String> {
+    let kind = content_type.unwrap_or_default();
+    match String::from_utf8(taken(call!(storage_url(cid, kind; seconds(lives))))) {
+        Ok(path) if !path.is_empty() => Ok(path),
+        _ => Err(Error::new("storage url", "refused; the log has the reason")),
+    }
 }
 
 /// Removes a file from the namespace. One that is not there is no error.

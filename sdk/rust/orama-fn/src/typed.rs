@@ -64,7 +64,12 @@ where
             true => serde_json::from_str("null").or_else(|_| serde_json::from_str("{}")),
             false => decoded(&input),
         };
-        let input = read.map_err(|e| format!("the input is not the JSON that is expected: {e}"))?;
+        let input = read.map_err(|e| {
+            crate::fail(
+                400,
+                format!("the input is not the JSON that is expected: {e}"),
+            )
+        })?;
         let output = handler(input).map_err(|e| format!("{e:#}"))?;
         encoded("output", &output).map_err(|e| e.to_string())
     });

@@ -1,0 +1,43 @@
+//! Media types of pages and of public files.
+
+/// Longest type (RFC 6838, section 4.2).
+const TYPE_MAX_BYTES: usize = 255;
+
+/// The type that the ending of a file's name stands for.
+pub(crate) fn of_name(name: &str) -> &'static str {
+    let found = mime_guess::from_path(name).first_raw();
+    found.unwrap_or("application/octet-stream")
+}
+
+/// A type without parameters, in lower case. A list is none: browsers would take its last entry.
+pub(crate) fn parse(text: &str) -> Option<String> {
+    let is_name = |name: &str| {
+        let is_letter = |b: u8| b.is_ascii_alphanumeric() || b"+-._".contains(&b);
+        !name.is_empty() && name.bytes().all(is_letter)
+    };
+    let (kind, subtype) = text.split_once('/')?;
+    let valid = text.len() <= TYPE_MAX_BYTES && is_name(kind) && is_name(subtype);
+    valid.then(|| text.to_ascii_lowercase())
+}
+
+/// The value of `Content-Type`. Texts are taken to be UTF-8.
+pub fn header(kind: &str) -> String {
+    match kind.starts_with("text/") {
+        true => format!("{kind}; charset=utf-8"),
+        false => kind.to_owned(),
+    }
+}
+
+/// Whether a browser shows a file of this type without running scripts in it.
+pub fn is_passive(kind: &str) -> bool {
+    let families = ["image/", "audio/", "video/", "font/"];
+    let is_media = families.iter().any(|family| kind.starts_with(family));
+    (is_media && !kind.ends_with("xml"))
+        || matches!(kind, "text/plain" | "application/json" | "application/pdf")
+}
+
+/// Whether files of this type are usually not compressed in themselves.
+pub(crate) fn is_compressible(kind: &str) -> bool {
+    let endings = ["json", "xml", "javascript", "wasm", "ttf", "otf", "icon"];
+    kind.starts_with("text/") || endings.iter().any(|ending| kind.ends_with(ending))
+}

@@ -1,0 +1,62 @@
+//! What callers learn of a function that failed.
+//!
+//! A failure that the function expected is its answer, with its own status and words. The words of any other failure
+//! may have SQL, addresses or secrets in them, so they are for those who may read the function's log.
+
+use orama_proto::error::ErrorEnvelope;
+use orama_proto::http::HttpHead;
+use orama_proto::invocation::{Principal, Trigger};
+use orama_proto::{ApiError, ErrorCode, Scope};
+
+use super::attempt::Request;
+use crate::runtime::{GuestError, Outcome};
+
+/// The error of an expected failure for a client that waits for it. For events and for other functions it is a failure
+/// like any other.
+pub(super) fn expected(error: &GuestError, request: &Request) -> Option<(u16, ApiError)> {
+    let (status, message) = error.expected()?;
+    let is_client = matches!(request.trigger, Trigger::Http | Trigger::Websocket);
+    if !is_client || request.lineage.attempt > 0 || request.has_begun_to_answer() {
+        return None;
+    }
+    let message = match message {
+        "" => format!("the function answers with status {status}"),
+        message => message.to_owned(),
+    };
+    Some((status, ApiError::new(ErrorCode::of_status(status), message)))
+}
+
+/// Turns an expected failure into the response that the function chose. So it can have any status, travels between
+/// nodes as other responses do, and does not count as an error of the function.
+pub(super) fn answer_expected(outcome: &mut Outcome, request: &Request) {
+    let failure = outcome.result.as_ref().err();
+    let failure = failure.filter(|_| request.trigger == Trigger::Http);
+    let Some((status, mut error)) = failure.and_then(|error| expected(error, request)) else {
+        return;
+    };
+    error.request_id = Some(request.id.to_string());
+    // Texts always are JSON.
+    let body = serde_json::to_vec(&ErrorEnvelope::from(error)).unwrap_or_default();
+    outcome.result = Ok(body.into());
+    outcome.http = Some(HttpHead {
+        status,
+        headers: vec![("Content-Type".into(), "application/json".into())],
+    });
+}
+
+/// Takes the program's words out of an error, unless the caller may read them in the log.
+pub(super) fn for_caller(mut error: ApiError, request: &Request) -> ApiError {
+    let function = &request.function;
+    let principal = &*request.principal;
+    // Events keep their errors for the owner. A caller from another namespace is anonymous here.
+    let reads_log = request.lineage.attempt > 0
+        || matches!(principal, Principal::Admin | Principal::System)
+        || principal.has_scope(Scope::Read);
+    if error.code == ErrorCode::FunctionExecutionFailed && !reads_log {
+        error.message = format!(
+            "function '{}' failed; its log has the reason under request {}",
+            function.name, request.id
+        );
+    }
+    error
+}

@@ -1,0 +1,42 @@
+//! Finds the namespace of a domain. Domains are stored as settings (see [`Domain`]); the catalog has an index of them.
+
+use orama_proto::domain::Domain;
+use orama_proto::{Namespace, SecretName};
+
+use super::MetaStore;
+use super::catalog::Catalog;
+
+impl Catalog {
+    pub(super) fn setting_changed(&mut self, name: &SecretName) {
+        if Domain::of_setting(name).is_some() {
+            self.index_domains();
+        }
+    }
+
+    /// Makes the index anew. When two namespaces were given one domain at the same moment, every node takes the
+    /// first by name.
+    pub(super) fn index_domains(&mut self) {
+        self.domains.clear();
+        for (namespace, space) in &self.spaces {
+            for domain in space.settings.keys().filter_map(Domain::of_setting) {
+                let entry = self.domains.entry(domain.to_string());
+                entry.or_insert_with(|| namespace.clone());
+            }
+        }
+    }
+}
+
+impl MetaStore {
+    /// The namespace that a domain leads to. The name has no port, and its letter case makes no difference.
+    pub fn domain(&self, name: &str) -> Option<Namespace> {
+        self.read(|catalog| match catalog.domains.is_empty() {
+            true => None,
+            false => catalog.domains.get(&name.to_ascii_lowercase()).cloned(),
+        })
+    }
+
+    /// All domains with their namespaces, by name.
+    pub fn domains(&self) -> Vec<(String, Namespace)> {
+        self.read(|catalog| catalog.domains.clone().into_iter().collect())
+    }
+}

@@ -1,0 +1,72 @@
+//! `orama domain …`: the operator leads domains to the sites of namespaces.
+
+use clap::Subcommand;
+use orama_proto::api::sites::{DomainInfo, DomainList};
+use orama_proto::domain::Domain;
+use reqwest::Method;
+
+use super::App;
+use super::admin::{done, operator};
+use super::error::CliError;
+use super::table::Table;
+
+/// `orama domain …`
+#[derive(Debug, Subcommand)]
+pub enum DomainCommand {
+    /// Lead a domain to the site of the namespace that --namespace names
+    Add {
+        /// The name of the host, such as shop.example
+        domain: String,
+    },
+    /// List all domains
+    #[command(visible_alias = "ls")]
+    List,
+    /// Remove a domain
+    #[command(visible_alias = "rm")]
+    Remove {
+        /// The name of the host
+        domain: String,
+    },
+}
+
+fn checked(domain: &str) -> Result<String, CliError> {
+    let domain = Domain::parse(domain).map_err(|error| CliError::Usage(error.message))?;
+    Ok(domain.to_string())
+}
+
+/// # Errors
+/// See [`CliError`].
+pub async fn run(app: &mut App, command: DomainCommand) -> Result<(), CliError> {
+    let (_, client) = operator(app)?;
+    match command {
+        DomainCommand::Add { domain } => {
+            let domain = checked(&domain)?;
+            let Some(namespace) = app.global.namespace.clone() else {
+                let text = format!("say whose it is: `orama domain add {domain} --namespace NAME`");
+                return Err(CliError::Usage(text));
+            };
+            let body = DomainInfo { domain, namespace };
+            let answer = client
+                .json(Method::POST, &["admin", "domains"], &body)
+                .await?;
+            done(app, &answer, "Added.".into())
+        }
+        DomainCommand::List => {
+            let answer = client.get(&["admin", "domains"], &[]).await?;
+            if app.out.json() {
+                return app.out.raw(&answer.body);
+            }
+            let mut table = Table::new(&["DOMAIN", "NAMESPACE"]);
+            for DomainInfo { domain, namespace } in answer.parse::<DomainList>()?.domains {
+                table.row([domain, namespace]);
+            }
+            app.out.table(&table, "No domains.")
+        }
+        DomainCommand::Remove { domain } => {
+            let answer = client
+                .delete(&["admin", "domains", &checked(&domain)?])
+                .await?;
+            done(app, &answer, "Removed.".into())
+        }
+    }
+}

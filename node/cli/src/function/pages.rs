@@ -1,0 +1,118 @@
+//! A project's folder `public/`: the static pages that are deployed with its function.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+use bytes::Bytes;
+use orama_proto::limits::PAGES_MAX_BYTES;
+use orama_proto::manifest::FILE_NAME;
+use orama_proto::pages::{self, PagesError};
+
+use super::project::Project;
+use crate::error::CliError;
+use crate::prompt::file_bytes;
+
+/// The folder's name.
+pub const PUBLIC: &str = "public";
+/// The only name with a dot in front that is published (RFC 8615). Others, such as `.env`, are left out.
+const WELL_KNOWN: &str = ".well-known";
+
+/// The function of a project that has pages and no code. It answers 404 to whatever is no page.
+pub const NOT_FOUND_MODULE: &[u8] = b"\0asm\x01\0\0\0\
+    \x01\x08\x02\x60\x01\x7f\0\x60\0\0\
+    \x02\x24\x01\x16wasi_snapshot_preview1\x09proc_exit\0\0\
+    \x03\x02\x01\x01\
+    \x05\x03\x01\0\x01\
+    \x07\x13\x02\x06memory\x02\0\x06_start\0\x01\
+    \x0a\x09\x01\x07\0\x41\x94\x03\x10\0\x0b";
+
+/// Whether the project has pages, and nothing from which a function could be made.
+pub fn are_all_of(project: &Project) -> bool {
+    let is_no_code = |name: &str| {
+        [PUBLIC, FILE_NAME, "migrations"].contains(&name)
+            || name.starts_with('.')
+            || name.ends_with(".md")
+    };
+    let only = |mut entries: fs::ReadDir| {
+        entries
+            .all(|entry| entry.is_ok_and(|entry| is_no_code(&entry.file_name().to_string_lossy())))
+    };
+    project.manifest.build.command.is_none()
+        && project.dir.join(PUBLIC).is_dir()
+        && fs::read_dir(&project.dir).is_ok_and(only)
+}
+
+/// The archive of the project's pages, if it has any.
+///
+/// # Errors
+/// When they cannot be read, or are over a limit.
+pub fn archive(project: &Project) -> Result<Option<Bytes>, CliError> {
+    let dir = project.dir.join(PUBLIC);
+    let (mut files, mut left) = (BTreeMap::new(), PAGES_MAX_BYTES as u64);
+    if dir.is_dir() {
+        collect(&dir, "", &mut files, &mut left)?;
+    }
+    if files.is_empty() {
+        return Ok(None);
+    }
+    let archive = pages::pack(&files).map_err(|error| refused(&dir, &error))?;
+    Ok(Some(archive.into()))
+}
+
+fn refused(path: &Path, error: &PagesError) -> CliError {
+    CliError::Failed(format!("{}: {error}", path.display()))
+}
+
+/// Reads the files of a directory, as long as they have no more than `left` bytes.
+fn collect(
+    dir: &Path,
+    above: &str,
+    files: &mut BTreeMap<String, Vec<u8>>,
+    left: &mut u64,
+) -> Result<(), CliError> {
+    for entry in fs::read_dir(dir).map_err(CliError::file("cannot read", dir))? {
+        let entry = entry.map_err(CliError::file("cannot read", dir))?;
+        let (path, name) = (entry.path(), entry.file_name());
+        let name = name.to_string_lossy();
+        if name.starts_with('.') && name != WELL_KNOWN {
+            continue;
+        }
+        let found = entry
+            .metadata()
+            .map_err(CliError::file("cannot read", &path))?;
+        if found.is_dir() {
+            collect(&path, &format!("{above}{name}/"), files, left)?;
+        } else if found.is_file() {
+            let rest = left.checked_sub(found.len());
+            *left = rest.ok_or_else(|| refused(&path, &PagesError::TooLarge))?;
+            files.insert(
+                format!("{above}{name}"),
+                file_bytes(&path, PAGES_MAX_BYTES)?,
+            );
+        } else {
+            return Err(CliError::Failed(format!(
+                "{} is a link or a device. It could publish what is outside of {PUBLIC}/, so put a copy in its place",
+                path.display()
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Writes the files of an archive into a folder, which must not exist.
+///
+/// # Errors
+/// When it exists, or a file cannot be written.
+pub fn unpack(archive: &[u8], dir: &Path) -> Result<(), CliError> {
+    let files = pages::index(archive).map_err(|error| refused(dir, &error))?;
+    fs::create_dir(dir).map_err(CliError::file("cannot make directory", dir))?;
+    for (name, place) in files {
+        let path = dir.join(name);
+        path.parent()
+            .map_or(Ok(()), fs::create_dir_all)
+            .and_then(|()| fs::write(&path, &archive[place]))
+            .map_err(CliError::file("cannot write", &path))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,49 @@
+//! `/v1/admin/domains`: which domains lead to the sites of namespaces.
+
+use actix_web::HttpResponse;
+use orama_proto::api::Message;
+use orama_proto::api::sites::{DomainInfo, DomainList};
+use orama_proto::domain::Domain;
+use orama_proto::limits::JSON_BODY_MAX_BYTES;
+use orama_proto::{ApiError, Namespace};
+
+use super::Api;
+use crate::gateway::body::parse_json;
+use crate::gateway::front::Call;
+use crate::gateway::respond;
+
+impl Api {
+    pub(super) async fn list_domains(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+        self.fresh(call).await?;
+        let domains = self.platform.meta().domains().into_iter();
+        let domains = domains.map(|(domain, namespace)| DomainInfo {
+            domain,
+            namespace: namespace.into(),
+        });
+        respond::ok(&DomainList {
+            count: domains.len(),
+            domains: domains.collect(),
+        })
+    }
+
+    pub(super) async fn add_domain(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+        let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
+        let asked: DomainInfo = parse_json("domain", &body)?;
+        let domain = Domain::parse(&asked.domain)?;
+        let namespace = Namespace::parse(&asked.namespace)?;
+        self.platform
+            .add_domain(&call.request_id, &domain, &namespace)
+            .await?;
+        let message = format!("{domain} leads to the site of namespace {namespace}");
+        respond::ok(&Message { message })
+    }
+
+    pub(super) async fn remove_domain(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+        let domain = Domain::parse(call.capture(0))?;
+        self.platform
+            .remove_domain(&call.request_id, &domain)
+            .await?;
+        let message = format!("Domain {domain} removed");
+        respond::ok(&Message { message })
+    }
+}

@@ -1,0 +1,70 @@
+//! Addresses at which everybody can read a stored file.
+
+use actix_web::HttpResponse;
+use actix_web::http::header::CONTENT_SECURITY_POLICY;
+use orama_actors::files::PublicAddress;
+use orama_actors::{errors, media_type};
+use orama_proto::api::storage::FileUrlRequest;
+use orama_proto::limits::JSON_BODY_MAX_BYTES;
+use orama_proto::{ApiError, Namespace, Timestamp};
+
+use super::Api;
+use super::storage::{answer, caller};
+use crate::gateway::body::parse_json;
+use crate::gateway::front::Call;
+use crate::gateway::{download, path, respond};
+
+impl Api {
+    pub(super) async fn file_url(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+        let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
+        let asked: FileUrlRequest = parse_json("url", &body)?;
+        let namespace = call.namespace()?;
+        let made = self
+            .platform
+            .storage()
+            .public_url(caller(&call, &namespace), asked);
+        respond::ok(&made.await.map_err(errors::storage)?)
+    }
+
+    pub(super) async fn public_file(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+        let (namespace, cid) = (Namespace::parse(call.capture(0))?, call.capture(1));
+        let query = call.request.query_string();
+        let kind = path::query(query, "type")?.unwrap_or_default();
+        let signature = path::query(query, "signature")?.unwrap_or_default();
+        let until = path::number(query, "until")?;
+        let address = PublicAddress {
+            namespace: &namespace,
+            cid,
+            content_type: &kind,
+            until,
+        };
+        let storage = self.platform.storage();
+        storage
+            .check_address(address, &signature)
+            .map_err(errors::storage)?;
+        let opened = storage.open(caller(call, &namespace), cid).await;
+        let (record, file) = opened.map_err(errors::storage)?;
+        storage.note_read(&namespace, &record);
+
+        let kept = match until.map(|until| until.saturating_sub(Timestamp::now().secs())) {
+            None => "public, max-age=31536000, immutable".to_owned(),
+            Some(left) => format!("private, max-age={left}, immutable"),
+        };
+        // On any other host, scripts in the file would run in an origin that belongs to others too.
+        let is_shown =
+            media_type::is_passive(&kind) || call.host_namespace.as_ref() == Some(&namespace);
+        let shown = if is_shown { "inline" } else { "attachment" };
+        let mut response = answer(
+            call,
+            &record,
+            file,
+            &media_type::header(&kind),
+            &kept,
+            shown,
+        );
+        if !is_shown {
+            download::set(&mut response, CONTENT_SECURITY_POLICY, "sandbox");
+        }
+        Ok(response)
+    }
+}

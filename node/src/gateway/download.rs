@@ -1,0 +1,175 @@
+//! Answers bytes that have an entity tag, as HTTP has it: conditions and ranges. Stored files and pages use it.
+
+use actix_web::HttpResponse;
+use actix_web::body::SizedStream;
+use actix_web::http::StatusCode;
+use actix_web::http::header::{
+    ACCEPT_RANGES, CACHE_CONTROL, CONTENT_TYPE, HeaderName, HeaderValue,
+};
+use bytes::Bytes;
+use futures::Stream;
+use orama_proto::ApiError;
+
+use super::front::Call;
+use super::headers::{CONTENT_RANGE, ETAG, IF_MATCH, IF_NONE_MATCH, IF_RANGE, RANGE};
+use super::respond;
+
+/// A part of a file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct ByteRange {
+    from: u64,
+    until: u64,
+}
+
+/// What is said of the bytes.
+pub(super) struct Download<'a> {
+    /// The entity tag, with its quotes.
+    pub(super) tag: &'a str,
+    pub(super) bytes: u64,
+    pub(super) content_type: &'a str,
+    pub(super) cache_control: &'a str,
+}
+
+impl Download<'_> {
+    /// The response that the request's headers ask for. `read` gives the bytes between two positions.
+    pub(super) fn answer<S>(&self, call: &Call, read: impl FnOnce(u64, u64) -> S) -> HttpResponse
+    where
+        S: Stream<Item = Result<Bytes, ApiError>> + 'static,
+    {
+        let Self { tag, bytes, .. } = *self;
+        let asked = |header: HeaderName| call.request.headers().get(header)?.to_str().ok();
+        if asked(IF_MATCH).is_some_and(|tags| !names(tags, tag)) {
+            return another(call);
+        }
+        if asked(IF_NONE_MATCH).is_some_and(|tags| names(tags, tag)) {
+            return self.tagged(HttpResponse::new(StatusCode::NOT_MODIFIED));
+        }
+        // A part of another file is of no use: then the client gets this one whole.
+        let range = asked(RANGE).filter(|_| asked(IF_RANGE).is_none_or(|of| of.trim() == tag));
+        let Ok(part) = range.map_or(Ok(None), |range| parse_range(range, bytes)) else {
+            return outside(call, bytes);
+        };
+        let (status, from, until) = match part {
+            Some(ByteRange { from, until }) => (StatusCode::PARTIAL_CONTENT, from, until),
+            None => (StatusCode::OK, 0, bytes),
+        };
+        let body = SizedStream::new(until - from, read(from, until));
+        let mut response = HttpResponse::with_body(status, body).map_into_boxed_body();
+        set(&mut response, CONTENT_TYPE, self.content_type);
+        set(&mut response, ACCEPT_RANGES, "bytes");
+        if part.is_some() {
+            set(
+                &mut response,
+                CONTENT_RANGE,
+                &format!("bytes {from}-{}/{bytes}", until - 1),
+            );
+        }
+        self.tagged(response)
+    }
+
+    fn tagged(&self, mut response: HttpResponse) -> HttpResponse {
+        set(&mut response, ETAG, self.tag);
+        set(&mut response, CACHE_CONTROL, self.cache_control);
+        response
+    }
+}
+
+/// Sets a header, unless the text is no value for one.
+pub(super) fn set(response: &mut HttpResponse, name: HeaderName, value: &str) {
+    if let Ok(value) = HeaderValue::from_str(value) {
+        response.headers_mut().insert(name, value);
+    }
+}
+
+/// The part that a `Range` header requests. `None` means the whole file, also when several parts are requested.
+/// `Err` means that the file has no such part.
+fn parse_range(range: &str, bytes: u64) -> Result<Option<ByteRange>, ()> {
+    let Some((first, last)) = range
+        .trim()
+        .strip_prefix("bytes=")
+        .and_then(|range| range.split_once('-'))
+    else {
+        return Ok(None);
+    };
+    let (first, last) = (first.trim(), last.trim());
+    let part = match (first.parse::<u64>(), last.parse::<u64>()) {
+        (Ok(from), Ok(last)) if from <= last => ByteRange {
+            from,
+            until: last.saturating_add(1).min(bytes),
+        },
+        (Ok(from), Err(_)) if last.is_empty() => ByteRange { from, until: bytes },
+        (Err(_), Ok(length)) if first.is_empty() => ByteRange {
+            from: bytes.saturating_sub(length),
+            until: if length == 0 { 0 } else { bytes },
+        },
+        _ => return Ok(None),
+    };
+    match part.from < part.until {
+        true => Ok(Some(part)),
+        false => Err(()),
+    }
+}
+
+/// Whether a list of entity tags names this one.
+fn names(tags: &str, tag: &str) -> bool {
+    let mut tags = tags.split(',').map(str::trim);
+    tags.any(|one| one == "*" || one.trim_start_matches("W/") == tag)
+}
+
+/// The response when the client wants none but another file.
+fn another(call: &Call) -> HttpResponse {
+    let error = ApiError::validation("the file has none of the tags in If-Match");
+    let mut response = respond::error(error, &call.request_id);
+    *response.status_mut() = StatusCode::PRECONDITION_FAILED;
+    response
+}
+
+/// The response when the file does not have the requested part.
+fn outside(call: &Call, bytes: u64) -> HttpResponse {
+    let error = ApiError::validation(format!(
+        "the file has {bytes} bytes, none of them in this range"
+    ));
+    let mut response = respond::error(error, &call.request_id);
+    *response.status_mut() = StatusCode::RANGE_NOT_SATISFIABLE;
+    if let Ok(value) = HeaderValue::from_str(&format!("bytes */{bytes}")) {
+        response.headers_mut().insert(CONTENT_RANGE, value);
+    }
+    response
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ranges_are_those_of_http() {
+        let of = |from, until| Ok(Some(ByteRange { from, until }));
+        for (range, expected) in [
+            ("bytes=0-0", of(0, 1)),
+            ("bytes=2-", of(2, 10)),
+            ("bytes=-3", of(7, 10)),
+            ("bytes=-30", of(0, 10)),
+            ("bytes=5-99", of(5, 10)),
+            ("bytes=10-", Err(())),
+            ("bytes=-0", Err(())),
+            // What is no range, or several, is answered with the whole file.
+            ("bytes=5-2", Ok(None)),
+            ("bytes=0-1,3-4", Ok(None)),
+            ("lines=0-1", Ok(None)),
+            ("bytes=a-b", Ok(None)),
+        ] {
+            assert_eq!(parse_range(range, 10), expected, "{range}");
+        }
+        assert_eq!(parse_range("bytes=0-", 0), Err(()));
+    }
+
+    #[test]
+    fn a_tag_is_found_in_every_list_of_tags() {
+        for tags in ["*", "\"a\"", "W/\"a\"", "\"b\", \"a\""] {
+            assert!(names(tags, "\"a\""), "{tags}");
+        }
+        for tags in ["", "a", "\"ab\"", "\"b\", \"c\""] {
+            assert!(!names(tags, "\"a\""), "{tags}");
+        }
+    }
+}

@@ -1,0 +1,66 @@
+//! Domains that the operator leads to the site of a namespace.
+//!
+//! A domain is a setting of its namespace, named `domain.HOST` and without a value. So it is deleted, backed up and
+//! restored with the namespace.
+
+use std::fmt;
+
+use crate::limits::DOMAIN_MAX_CHARS;
+use crate::{ApiError, SecretName};
+
+/// How the names of such settings begin.
+const SETTING: &str = "domain.";
+/// Longest part of a name in DNS.
+const LABEL_MAX_CHARS: usize = 63;
+
+/// A host name in lower case, such as `shop.example`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Domain(SecretName);
+
+impl Domain {
+    /// # Errors
+    /// A 400 that names the rule.
+    pub fn parse(text: &str) -> Result<Self, ApiError> {
+        let host = text.strip_suffix('.').unwrap_or(text).to_ascii_lowercase();
+        let is_label = |label: &str| {
+            (1..=LABEL_MAX_CHARS).contains(&label.len())
+                && label.trim_matches('-') == label
+                && label
+                    .bytes()
+                    .all(|b| b.is_ascii_alphanumeric() || b == b'-')
+        };
+        // Digits at the end would make it an address.
+        let last = host.rsplit_once('.').map(|(_, last)| last);
+        let is_name = last.is_some_and(|last| !last.bytes().all(|b| b.is_ascii_digit()));
+        let valid = is_name && host.len() <= DOMAIN_MAX_CHARS && host.split('.').all(is_label);
+        match SecretName::parse(&format!("{SETTING}{host}")) {
+            Ok(setting) if valid => Ok(Self(setting)),
+            _ => Err(ApiError::validation(format!(
+                "{:?} is no domain: write it like shop.example, without scheme, port or `*`, in ASCII (xn--…), \
+                 with at most {DOMAIN_MAX_CHARS} characters",
+                text.chars().take(DOMAIN_MAX_CHARS).collect::<String>()
+            ))),
+        }
+    }
+
+    /// The domain that a setting stands for, if it is one.
+    pub fn of_setting(name: &SecretName) -> Option<Self> {
+        let is_domain = name.as_str().starts_with(SETTING);
+        is_domain.then(|| Self(name.clone()))
+    }
+
+    /// The name of its setting.
+    pub fn setting(&self) -> &SecretName {
+        &self.0
+    }
+
+    pub fn as_str(&self) -> &str {
+        self.0.as_str().strip_prefix(SETTING).unwrap_or_default()
+    }
+}
+
+impl fmt::Display for Domain {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}

@@ -1,0 +1,105 @@
+//! The static pages of a version: a project's folder `public/` as one tar archive, which is stored as a module is.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+
+use crate::limits::{PAGE_PATH_MAX_BYTES, PAGES_FILES_MAX, PAGES_MAX_BYTES};
+use crate::{ApiError, ContentId, ErrorCode};
+
+/// Names the archive of a version.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PagesArchive {
+    pub cid: ContentId,
+    pub bytes: u64,
+}
+
+/// An archive cannot be made or used.
+#[derive(Debug, thiserror::Error)]
+pub enum PagesError {
+    #[error("the pages are no tar archive (a compressed one is not taken): {0}")]
+    Format(#[from] std::io::Error),
+    #[error("the archive of the pages has more than {PAGES_MAX_BYTES} bytes")]
+    TooLarge,
+    #[error("the pages have more than {PAGES_FILES_MAX} files")]
+    TooMany,
+    #[error("the pages have {path:?}, which {problem}")]
+    Entry { path: String, problem: &'static str },
+}
+
+impl From<PagesError> for ApiError {
+    fn from(error: PagesError) -> Self {
+        let code = match error {
+            PagesError::TooLarge | PagesError::TooMany => ErrorCode::PayloadTooLarge,
+            PagesError::Format(_) | PagesError::Entry { .. } => ErrorCode::ValidationFailed,
+        };
+        // The library quotes what it could not read.
+        Self::new(code, error.to_string().replace(char::is_control, ""))
+    }
+}
+
+/// Makes the archive of these files. It has no times and no owners, so the same files make the same archive.
+///
+/// # Errors
+/// See [`PagesError`].
+pub fn pack(files: &BTreeMap<String, Vec<u8>>) -> Result<Vec<u8>, PagesError> {
+    let mut archive = tar::Builder::new(Vec::new());
+    for (path, content) in files {
+        let mut header = tar::Header::new_gnu();
+        header.set_size(content.len() as u64);
+        header.set_mode(0o644);
+        archive.append_data(&mut header, path, content.as_slice())?;
+    }
+    let archive = archive.into_inner()?;
+    index(&archive)?;
+    Ok(archive)
+}
+
+/// Where each file is in an archive, by paths such as `css/site.css`. No path leads out of the folder.
+///
+/// # Errors
+/// See [`PagesError`].
+pub fn index(archive: &[u8]) -> Result<BTreeMap<String, Range<usize>>, PagesError> {
+    if archive.len() > PAGES_MAX_BYTES {
+        return Err(PagesError::TooLarge);
+    }
+    let mut files = BTreeMap::new();
+    let mut reader = tar::Archive::new(std::io::Cursor::new(archive));
+    for entry in reader.entries_with_seek()? {
+        let entry = entry?;
+        let kind = entry.header().entry_type();
+        if kind.is_dir() || kind.is_pax_global_extensions() {
+            continue;
+        }
+        let path = entry.path_bytes();
+        let wrong = |problem| PagesError::Entry {
+            path: String::from_utf8_lossy(&path).chars().take(200).collect(),
+            problem,
+        };
+        if !kind.is_file() {
+            return Err(wrong("is a link or a device: only files are taken"));
+        }
+        let path = std::str::from_utf8(&path).map_err(|_| wrong("is no UTF-8"))?;
+        let path = path.strip_prefix("./").unwrap_or(path);
+        if !is_plain(path) {
+            return Err(wrong("is no plain path below the folder, or too long"));
+        }
+        let begin = entry.raw_file_position();
+        let end = begin.saturating_add(entry.size());
+        if end > archive.len() as u64 {
+            return Err(wrong("is cut off"));
+        }
+        files.insert(path.to_owned(), begin as usize..end as usize);
+        if files.len() > PAGES_FILES_MAX {
+            return Err(PagesError::TooMany);
+        }
+    }
+    Ok(files)
+}
+
+fn is_plain(path: &str) -> bool {
+    path.len() <= PAGE_PATH_MAX_BYTES
+        && !path.contains(|c: char| c.is_control() || c == '\\')
+        && path.split('/').all(|part| !matches!(part, "" | "." | ".."))
+}

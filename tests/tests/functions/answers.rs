@@ -1,0 +1,155 @@
+//! Failures that a function expects and those that it does not, and answers that begin before they end.
+
+use orama_proto::ErrorCode;
+use orama_proto::invocation::{InvocationRecord, InvocationStatus};
+use orama_tests::{Deploy, Node, Socket, Tenant, await_record, guests};
+use reqwest::{Method, Response};
+use serde_json::json;
+
+fn answers(name: &str) -> Deploy {
+    let deploy = Deploy::new(name, &guests::c("answers")).public();
+    deploy.field("retry_delay_seconds", 1)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn callers_read_the_words_that_are_meant_for_them() {
+    let node = Node::start().await;
+    let tenant = node.tenant("shop").await;
+    tenant
+        .deploy(answers("again").field("retry_count", 2))
+        .await;
+    let taken = node
+        .anonymous(Method::POST, "/v1/invoke/shop/again", "taken")
+        .await
+        .expect(422);
+    let expected = json!({
+        "code": "VALIDATION_FAILED",
+        "message": "this name is taken",
+        "retryable": false,
+        "request_id": taken.request_id(),
+    });
+    assert_eq!(taken.json()["error"], expected);
+    let record = await_record(&tenant, "again", &taken.request_id()).await;
+    assert_eq!(
+        (record.status, record.attempt),
+        (InvocationStatus::Success, 1)
+    );
+
+    tenant.deploy(answers("once")).await;
+    let failed = ErrorCode::FunctionExecutionFailed;
+    let of_owner = tenant.invoke("once", "broken").await;
+    of_owner.expect_error(failed, &["hunter2"]);
+    let path = "/v1/invoke/shop/once";
+    let (person, other) = (
+        node.user(&tenant, "ada", json!({})).await,
+        node.tenant("other").await,
+    );
+    for reply in [
+        node.anonymous(Method::POST, path, "broken").await,
+        person.call(Method::POST, path, "broken").await,
+        other.call(Method::POST, path, "broken").await,
+    ] {
+        reply.expect_error(failed, &[&reply.request_id()]);
+        assert!(!reply.text().contains("hunter2"), "{reply:?}");
+    }
+    let socket = Socket::at(&tenant.url(), "/v1/functions/once/ws?namespace=shop").await;
+    let mut socket = socket.unwrap();
+    socket.send("taken").await;
+    assert_eq!(socket.json().await["error"], "this name is taken");
+    socket.send("broken").await;
+    let frame = socket.json().await;
+    assert!(
+        frame["code"] == failed.as_str() && !frame.to_string().contains("hunter2"),
+        "{frame}"
+    );
+}
+
+/// An answer of which the beginning has come.
+async fn begun(tenant: &Tenant, function: &str, input: &'static str) -> Response {
+    let request = tenant.request(Method::POST, &format!("/v1/invoke/shop/{function}"));
+    let mut response = request.body(input).send().await.unwrap();
+    assert_eq!(response.headers()["content-type"], "text/event-stream");
+    let mut came = Vec::new();
+    while came.len() < 8 {
+        came.extend(response.chunk().await.unwrap().unwrap());
+    }
+    assert_eq!(&came[..8], b"one two ");
+    response
+}
+
+async fn go_on(tenant: &Tenant, key: &str) {
+    let entry = json!({"dmap": "default", "key": key, "value": 1});
+    tenant
+        .json(Method::POST, "/v1/cache/put", &entry)
+        .await
+        .expect(200);
+}
+
+fn request_id(response: &Response) -> String {
+    response.headers()["x-request-id"]
+        .to_str()
+        .unwrap()
+        .to_owned()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_answer_begins_before_it_ends() {
+    let node = Node::start().await;
+    let tenant = node.tenant("shop").await;
+    let streaming = |name| answers(name).metadata("stream", json!(true));
+    tenant
+        .deploy(streaming("parts").field("retry_count", 1).timeout(120))
+        .await;
+    let record = async |id: &str| -> InvocationRecord { await_record(&tenant, "parts", id).await };
+
+    // A caller who leaves ends the function.
+    let id = request_id(&begun(&tenant, "parts", "wait for ever").await);
+    assert!(record(&id).await.error_message.contains("the caller left"));
+
+    let response = begun(&tenant, "parts", "wait").await;
+    go_on(&tenant, "wait").await;
+    assert_eq!(response.text().await.unwrap(), "three");
+
+    // A failure breaks the answer off, and nothing is tried again.
+    let response = begun(&tenant, "parts", "wait and fail").await;
+    let id = request_id(&response);
+    go_on(&tenant, "wait and fail").await;
+    assert!(response.bytes().await.is_err());
+    let failed = record(&id).await;
+    assert_eq!(
+        (failed.status, failed.attempt),
+        (InvocationStatus::Error, 1)
+    );
+
+    // It may be longer than other answers, and before it begins it may fail as they do.
+    let long = tenant.invoke("parts", "long").await.expect(200);
+    assert_eq!(long.body.len(), 13 + 120 * 100_000);
+    assert_eq!(
+        record(&long.request_id()).await.output_size,
+        long.body.len() as u64
+    );
+    tenant.invoke("parts", "taken").await.expect(422);
+    let head = tenant.call(Method::HEAD, "/v1/invoke/shop/parts", "").await;
+    assert_eq!(head.expect(200).header("content-type"), "text/event-stream");
+
+    // One who does not read holds the function back until its time is over: only what fits into buffers is sent.
+    tenant.deploy(streaming("hasty").timeout(2)).await;
+    let mut response = begun(&tenant, "hasty", "endless").await;
+    let late = await_record(&tenant, "hasty", &request_id(&response)).await;
+    assert_eq!(late.status, InvocationStatus::Timeout);
+    let mut buffered = 0;
+    while let Ok(piece) = response.chunk().await {
+        buffered += piece.expect("the answer is broken off").len();
+    }
+    assert!(buffered < 64 << 20, "{buffered}");
+
+    // Without the setting, the same function answers at its end.
+    tenant
+        .deploy(answers("whole").metadata("raw_http_response", json!(true)))
+        .await;
+    let whole = tenant.invoke("whole", "").await.expect(200);
+    assert_eq!(
+        (whole.text(), whole.header("content-length")),
+        ("one two three", "13")
+    );
+}

@@ -1,0 +1,302 @@
+//! Static pages in front of a function, domains, and files that everybody can read.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use orama_proto::ErrorCode;
+use orama_tests::{Deploy, Node, Orama, Reply, guests, raw};
+use reqwest::Method;
+use serde_json::json;
+
+const OWN: &str = "ns-shop.example.com";
+
+async fn node() -> Node {
+    let node = Node::builder().args(vec!["--base-domain".into(), "example.com".into()]);
+    node.start().await
+}
+
+/// What somebody without a credential gets. The path is sent as it is, and the answer is not unpacked.
+async fn get(node: &Node, host: &str, path: &str, headers: &str) -> Reply {
+    let request =
+        format!("GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n{headers}\r\n");
+    raw::exchange(node.addr(), request.as_bytes())
+        .await
+        .unwrap()
+}
+
+fn write(dir: &Path, file: &str, content: impl AsRef<[u8]>) {
+    let path = dir.join(file);
+    std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+    std::fs::write(path, content).unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pages_are_served_and_belong_to_their_version() {
+    let node = node().await;
+    let tenant = node.tenant("shop").await;
+    let orama = Orama::of(&tenant).env("ORAMA_ADMIN_TOKEN", node.admin_token());
+    let dir = orama.home().join("site");
+    let script = "console.log('hello');\n".repeat(5_000);
+    for (file, content) in [
+        ("function.yaml", "name: site\npublic: true\nsite: true\n"),
+        ("public/index.html", "one"),
+        ("public/about.html", "about"),
+        ("public/404.html", "lost"),
+        ("public/für uns/index.html", "folder"),
+        ("public/app.js", script.as_str()),
+        ("public/.env", "secret"),
+        ("public/.well-known/security.txt", "contact"),
+    ] {
+        write(&dir, file, content);
+    }
+    orama.ok_in(&dir, &["function", "deploy"]).await;
+    let own = async |path: &str, headers: &str| get(&node, OWN, path, headers).await;
+    for (path, content, kind) in [
+        ("/", "one", "text/html"),
+        ("/about?x=1", "about", "text/html"),
+        ("/f%C3%BCr%20uns/", "folder", "text/html"),
+        ("/app.js", script.as_str(), "text/javascript"),
+        ("/.well-known/security.txt", "contact", "text/plain"),
+        ("/v1/invoke/shop/site/", "one", "text/html"),
+    ] {
+        let page = own(path, "").await.expect(200);
+        assert_eq!(page.text(), content);
+        assert_eq!(
+            page.header("content-type"),
+            format!("{kind}; charset=utf-8")
+        );
+    }
+    for (path, to) in [
+        ("/f%C3%BCr%20uns?x=1", "./f%C3%BCr%20uns/?x=1"),
+        ("/v1/invoke/shop/site", "./site/"),
+    ] {
+        assert_eq!(own(path, "").await.expect(307).header("location"), to);
+    }
+    for path in [
+        "/none",
+        "/.env",
+        "/../function.yaml",
+        "/x/../about",
+        "/%2e%2e/about",
+        "//about",
+        "/%ff",
+        "/about/",
+    ] {
+        own(path, "").await.expect_error(ErrorCode::NotFound, &[]);
+        assert_eq!(
+            own(path, "Accept: text/html,*/*\r\n")
+                .await
+                .expect(404)
+                .text(),
+            "lost"
+        );
+    }
+    let packed = own("/app.js", "Accept-Encoding: br, gzip\r\n").await;
+    assert!(packed.header("content-encoding") == "gzip" && packed.body.len() < 1_000);
+    let unpacked = node
+        .anonymous(Method::GET, "/v1/invoke/shop/site/app.js", "")
+        .await;
+    assert_eq!(unpacked.text(), script);
+    assert_eq!(
+        own("/app.js", "Accept-Encoding: gzip;q=0\r\n").await.text(),
+        script
+    );
+    let part = own("/app.js", "Range: bytes=8-10\r\nAccept-Encoding: gzip\r\n").await;
+    assert_eq!(part.expect(206).text(), "log");
+    let kept = format!("If-None-Match: {}\r\n", own("/", "").await.header("etag"));
+    own("/", &kept).await.expect(304);
+
+    // With code, the function answers the rest. A changed page makes a version, and needs no compiler anywhere.
+    write(&dir, "function.go", "package main");
+    let without_compilers = Orama::of(&tenant).env("PATH", "");
+    let deploy = async || without_compilers.ok_in(&dir, &["deploy"]).await;
+    write(&dir, "function.wasm", guests::constant("7"));
+    deploy().await;
+    assert_eq!(own("/items/7", "").await.text(), "7");
+    assert_eq!(
+        node.anonymous(Method::POST, "/v1/invoke/shop/site/about", "")
+            .await
+            .text(),
+        "7"
+    );
+    let compiled = node.metric("orama_runtime_compile_seconds_count").await;
+    assert!(compiled > 0.0);
+    write(&dir, "public/index.html", "two");
+    assert!(deploy().await.contains("Deployed site version 3"));
+    assert!(deploy().await.contains("Unchanged: site version 3"));
+    assert_eq!(
+        node.metric("orama_runtime_compile_seconds_count").await,
+        compiled
+    );
+    assert_eq!(own("/", &kept).await.expect(200).text(), "two");
+    orama.ok(&["function", "rollback", "site"]).await;
+    own("/", &kept).await.expect(304);
+    orama.ok(&["function", "download", "site@3", "copy"]).await;
+    let copy = std::fs::read_to_string(orama.home().join("copy/public/index.html"));
+    assert_eq!(copy.unwrap(), "two");
+
+    // A domain is the namespace's own host, and nobody else's.
+    let other = node.tenant("other").await;
+    let domain = async || get(&node, "Shop.example:443", "/", "").await;
+    domain()
+        .await
+        .expect_error(ErrorCode::NotFound, &["orama domain add"]);
+    let asked = json!({"domain": "shop.example", "namespace": "shop"});
+    tenant
+        .json(Method::POST, "/v1/admin/domains", &asked)
+        .await
+        .expect(403);
+    orama
+        .ok(&["domain", "add", "shop.example", "-n", "shop"])
+        .await;
+    assert_eq!(domain().await.text(), "one");
+    let of_other = Orama::of(&other).env("ORAMA_ADMIN_TOKEN", node.admin_token());
+    let add = ["domain", "add", "shop.example", "-n", "other"];
+    let taken = of_other.run(&add).await;
+    assert!(
+        taken.stderr.contains("leads to namespace shop"),
+        "{taken:?}"
+    );
+    assert_eq!(
+        orama.json(&["domain", "list"]).await["domains"],
+        json!([asked])
+    );
+
+    // Another cluster gets pages, domain and public addresses from a backup.
+    let key = orama_tests::master_key("k")
+        .split_once(':')
+        .unwrap()
+        .1
+        .to_owned();
+    let operator = |node: &Node| {
+        let orama = Orama::new().env("ORAMA_API_URL", node.url());
+        orama
+            .env("ORAMA_ADMIN_TOKEN", node.admin_token())
+            .env("ORAMA_BACKUP_KEY", &key)
+    };
+    let cid = orama
+        .ok(&["storage", "put", "site/public/about.html"])
+        .await;
+    let address = orama.json(&["storage", "url", cid.trim()]).await;
+    let backup = node.scratch().join("backup").display().to_string();
+    operator(&node).ok(&["backup", &backup]).await;
+    let mut second = Node::start().await;
+    operator(&second).ok(&["restore", &backup]).await;
+    second.crash_and_restart().await;
+    for (path, content) in [
+        ("/", "one"),
+        ("/v1/invoke/shop/site@3/", "two"),
+        (address["path"].as_str().unwrap(), "about"),
+    ] {
+        assert_eq!(get(&second, "shop.example", path, "").await.text(), content);
+    }
+    second
+        .admin(Method::DELETE, "/v1/admin/namespaces/shop", None)
+        .await
+        .expect(200);
+    assert_eq!(
+        operator(&second).json(&["domain", "list"]).await["count"],
+        0
+    );
+    orama.ok(&["domain", "remove", "shop.example"]).await;
+    domain().await.expect(404);
+
+    // Pages are as private as their function, and no other namespace gets them by their content id.
+    write(&dir, "function.yaml", "name: site\nsite: true\n");
+    orama.ok_in(&dir, &["deploy", "--no-build"]).await;
+    own("/", "").await.expect(401);
+    let page = tenant.get("/v1/invoke/shop/site/").await;
+    assert_eq!(
+        (page.text(), page.header("cache-control")),
+        ("two", "private, no-cache")
+    );
+    let theirs = other.deploy(Deploy::new("site", &guests::echo())).await;
+    let stolen = json!({"functions": [{
+        "metadata": {"name": "site"},
+        "wasm_cid": theirs.wasm_cid,
+        "pages": {"cid": tenant.functions().await[0].pages_cid},
+    }]});
+    let refused = other.json(Method::POST, "/v1/deployments", &stolen).await;
+    refused.expect_error(ErrorCode::ValidationFailed, &["not one of this namespace"]);
+    let refused = tenant.call(Method::POST, "/v1/pages", "no archive").await;
+    refused.expect_error(ErrorCode::ValidationFailed, &["tar"]);
+    let refused = |words: &'static str| {
+        let said = orama.run_in(&dir, &["deploy", "--no-build"]);
+        async move { assert!(said.await.expect_code(1).stderr.contains(words)) }
+    };
+    let large = std::fs::File::create(dir.join("public/large")).unwrap();
+    large.set_len(33 << 20).unwrap();
+    refused("more than 33554432 bytes").await;
+    large.set_len(0).unwrap();
+    std::os::unix::fs::symlink("../function.yaml", dir.join("public/link")).unwrap();
+    refused("is a link").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_has_an_address_that_everybody_can_read() {
+    let node = node().await;
+    let tenant = node.tenant("shop").await;
+    let orama = Orama::of(&tenant);
+    write(orama.home(), "logo.svg", "<svg/>");
+    let cid = orama.ok(&["storage", "put", "logo.svg"]).await;
+    let cid = cid.trim();
+    let url = async |flags: &[&str]| {
+        let url = orama
+            .ok(&[&["storage", "url", cid][..], flags].concat())
+            .await;
+        url.trim().strip_prefix(&node.url()).unwrap().to_owned()
+    };
+    let (svg, png) = (url(&[]).await, url(&["--type", "image/png"]).await);
+    for (host, path, kind, shown) in [
+        (OWN, &svg, "image/svg+xml", "inline"),
+        ("example.com", &svg, "image/svg+xml", "attachment"),
+        ("ns-other.example.com", &svg, "image/svg+xml", "attachment"),
+        ("example.com", &png, "image/png", "inline"),
+    ] {
+        let file = get(&node, host, path, "").await.expect(200);
+        assert_eq!((file.text(), file.header("content-type")), ("<svg/>", kind));
+        assert!(
+            file.header("content-disposition").starts_with(shown),
+            "{host} {path}"
+        );
+        assert_eq!(
+            file.header("cache-control"),
+            "public, max-age=31536000, immutable"
+        );
+    }
+    tenant
+        .deploy(Deploy::new("url", &guests::c("answers")))
+        .await;
+    assert_eq!(tenant.invoke("url", cid).await.json(), svg);
+
+    let (hour, moment) = (url(&["--lives", "1h"]).await, url(&["--lives", "1s"]).await);
+    let file = get(&node, OWN, &hour, "").await.expect(200);
+    assert!(
+        file.header("cache-control")
+            .starts_with("private, max-age=3")
+    );
+    for forged in [
+        format!("/v1/files/shop/{cid}"),
+        png.replace("image/png", "text/html"),
+        png.replace("/shop/", "/other/"),
+        hour.replace("until=", "until=1"),
+        hour.replace("until=", "x="),
+    ] {
+        let refused = get(&node, "example.com", &forged, "").await;
+        refused.expect_error(ErrorCode::Forbidden, &["signature"]);
+    }
+    let asked = json!({"cid": cid, "content_type": "image/png\r\nSet-Cookie: a=b"});
+    tenant
+        .json(Method::POST, "/v1/storage/url", &asked)
+        .await
+        .expect(400);
+    let deadline = Instant::now() + Duration::from_secs(30);
+    while get(&node, OWN, &moment, "").await.status == 200 && Instant::now() < deadline {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    get(&node, OWN, &moment, "")
+        .await
+        .expect_error(ErrorCode::Forbidden, &["ended"]);
+    orama.ok(&["storage", "unpin", cid]).await;
+    get(&node, OWN, &svg, "").await.expect(404);
+}
