@@ -106,19 +106,38 @@ async fn many_functions_leave_no_more_than_they_may() {
     }
     let slow = prepare(&runtime, toucher(0, 300)).await;
     let before = resident();
-    let check = |when: &str| {
+    let check = |when: &str, least: usize| {
         let grown = resident().saturating_sub(before);
         assert!(grown < WARM + BESIDES, "{when}: {} MiB", grown / MIB);
         let warm = gauge(&registry, "orama_runtime_warm_memory_bytes");
-        assert!((WARM / 2..=WARM).contains(&warm), "{when}: {warm} bytes");
+        assert!((least..=WARM).contains(&warm), "{when}: {warm} bytes");
     };
     for module in &modules {
         run(&runtime, module).await;
     }
-    check("one after the other");
+    let warm = gauge(&registry, "orama_runtime_warm_memory_bytes");
+    assert_eq!(warm, 0, "functions that were called once keep nothing");
+    let grown = resident().saturating_sub(before);
+    assert!(grown < BESIDES, "called once: {} MiB", grown / MIB);
+    let twice = async |module| {
+        run(&runtime, module).await;
+        run(&runtime, module).await;
+    };
+    twice(&modules[0]).await;
+    let warm = gauge(&registry, "orama_runtime_warm_memory_bytes");
+    // A kernel that cannot say which pages were used has each slot keep little.
+    let scans = warm > 64 * 1024;
+    assert!(
+        !scans || warm >= 2 * WARM / PLACES,
+        "one function alone has more than an equal share: {warm}"
+    );
+    for module in &modules {
+        twice(module).await;
+    }
+    check("one after the other", if scans { WARM / 2 } else { 1 });
     // All places at once: while they run they have what they touch.
     futures::future::join_all((0..PLACES).map(|_| run(&runtime, &slow))).await;
-    check("all at once");
+    check("all at once", if scans { WARM / 4 } else { 1 });
     let limit = gauge(&registry, "orama_runtime_warm_memory_limit_bytes");
     assert_eq!(limit, WARM);
 }

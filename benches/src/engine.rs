@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use anyhow::Context as _;
 use bytes::Bytes;
 use orama_actors::budget::MemoryBudget;
 use orama_actors::hostfn::{
@@ -14,6 +13,7 @@ use orama_actors::runtime::{
     BoxFuture, Call, Compiler, Outcome, PreparedModule, Runtime, RuntimeOptions, SlowLane, Start,
 };
 use orama_proto::function::{FunctionOptions, FunctionSpec, FunctionStatus, FunctionVersion};
+use orama_proto::gather::Program;
 use orama_proto::invocation::{Lineage, Principal, Trigger};
 use orama_proto::{ContentId, FunctionName, Namespace, RequestId, SecretName, Timestamp};
 use tempfile::TempDir;
@@ -142,26 +142,17 @@ impl Engine {
         }
     }
 
-    /// Has the calls of a guest begin from a snapshot from now on. Works for one guest only.
+    /// Has the calls of a guest begin from a snapshot from now on.
     ///
     /// # Errors
     /// When there can be none.
-    pub async fn take_snapshot(
-        &self,
-        guest: &Guest,
-        wasm: Bytes,
-        input: Bytes,
-    ) -> anyhow::Result<()> {
-        let orders = self.runtime.orders();
-        let mut orders = orders.context("another guest has the snapshots of this engine")?;
-        let order = loop {
-            if let Ok(order) = orders.try_recv() {
-                break order;
-            }
-            self.run(guest, self.call(guest, input.clone())).await;
-        };
-        let wasm = async { Ok(wasm) };
-        match self.runtime.take_snapshot(&order, wasm).await {
+    pub async fn take_snapshot(&self, guest: &Guest, wasm: Bytes) -> anyhow::Result<()> {
+        let (program, wasm) = (Program::from(&*guest.function), async { Ok(wasm) });
+        match self
+            .runtime
+            .take_snapshot(&guest.module, &program, wasm)
+            .await
+        {
             Start::Snapshot(..) => Ok(()),
             other => anyhow::bail!("there is no snapshot: {other:?}"),
         }

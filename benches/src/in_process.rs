@@ -50,7 +50,7 @@ async fn measure(
     let first = engine.run(&guest, engine.call(&guest, input.clone())).await;
     let answer = first.result?;
     if begin == Begin::Snapshot {
-        engine.take_snapshot(&guest, wasm, input.clone()).await?;
+        engine.take_snapshot(&guest, wasm).await?;
     }
     let mut nanos = Vec::with_capacity(calls);
     for n in 0..calls + calls / 10 {

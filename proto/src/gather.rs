@@ -4,10 +4,13 @@
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
+use crate::function::FunctionVersion;
 use crate::{ContentId, FunctionName, Namespace, RequestId};
 
-/// The version of everything in this module on the wire.
+/// The version of everything in this module on the wire, but for [`Program`].
 pub const GATHER_VERSION: u8 = 1;
+/// The version of a [`Program`], which tells it from a [`PrepareRequest`] to the same service. Since release 0.2.9.
+pub const SNAPSHOT_VERSION: u8 = 2;
 /// Most bytes of records in one response. This is less than the journal returns, so that a response that was
 /// cut can be recognised.
 pub const GATHER_MAX_BYTES: usize = 12 << 20;
@@ -53,6 +56,24 @@ pub struct VisibleResponse {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PrepareRequest {
     pub module: ContentId,
+}
+
+/// A module as one function runs it. A snapshot is for one of these, because a program sees the function's name
+/// as its own. As a record of [`SNAPSHOT_VERSION`] it asks a node to answer when it has made the snapshot, or
+/// knows that there is none.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Program {
+    pub module: ContentId,
+    pub function: FunctionName,
+}
+
+impl From<&FunctionVersion> for Program {
+    fn from(version: &FunctionVersion) -> Self {
+        Self {
+            module: version.wasm_cid,
+            function: version.name.clone(),
+        }
+    }
 }
 
 #[cfg(test)]

@@ -85,6 +85,8 @@ impl Release {
     pub const WORKERS: Self = Self(0, 2, 8);
     /// Brought functions that answer the requests to a namespace's own host.
     pub const SITES: Self = Self(0, 2, 8);
+    /// Makes the snapshot of a function before its version is published.
+    pub const EARLY_SNAPSHOTS: Self = Self(0, 2, 9);
     /// Brought the zones and machines of members, over which replicas are spread.
     pub const ZONES: Self = Self(0, 2, 9);
     /// Passes a `traceparent` on with forwarded invocations and with events.

@@ -186,6 +186,24 @@ pub fn sleeper(millis: u64) -> Vec<u8> {
     ))
 }
 
+/// A small module that computes before it answers this digit, and so starts from a snapshot.
+pub fn slow_to_start(digit: u8) -> Vec<u8> {
+    wat(&format!(
+        r#"(module
+            (import "wasi_snapshot_preview1" "fd_write" (func $write (param i32 i32 i32 i32) (result i32)))
+            (memory (export "memory") 1)
+            (global $count (mut i32) (i32.const 0))
+            (data (i32.const 64) "{digit}")
+            (func (export "_start")
+                (loop $again
+                    (global.set $count (i32.add (global.get $count) (i32.const 1)))
+                    (br_if $again (i32.lt_u (global.get $count) (i32.const 3000000))))
+                (i32.store (i32.const 0) (i32.const 64))
+                (i32.store (i32.const 4) (i32.const 1))
+                (drop (call $write (i32.const 1) (i32.const 0) (i32.const 1) (i32.const 8)))))"#
+    ))
+}
+
 /// A module that never ends.
 pub fn endless() -> Vec<u8> {
     wat(r#"(module (memory (export "memory") 1) (func (export "_start") (loop $l (br $l))))"#)

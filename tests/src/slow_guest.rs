@@ -6,7 +6,7 @@ use wasm_encoder::{
 };
 
 /// Functions that are compiled and never called; so many take about a second of a processor in a debug build.
-const FUNCTIONS: usize = 600;
+const FUNCTIONS: i32 = 600;
 
 /// A module that answers these bytes at once and takes seconds to compile. It is encoded here, since as text it would
 /// take longer to parse than to compile.
@@ -41,7 +41,7 @@ pub fn slow_to_compile(text: &str) -> Vec<u8> {
     body.call(0).drop().end();
     code.function(&start);
 
-    for _ in 0..FUNCTIONS {
+    for number in 0..FUNCTIONS {
         functions.function(2);
         let mut costly = Function::new([]);
         let mut body = costly.instructions();
@@ -50,7 +50,8 @@ pub fn slow_to_compile(text: &str) -> Vec<u8> {
             body.local_get(1).local_get(0).i32_rotl();
             body.i32_xor().local_set(0);
         }
-        body.local_get(0).end();
+        // Functions that are alike would be compiled once.
+        body.local_get(0).i32_const(number).i32_xor().end();
         code.function(&costly);
     }
 

@@ -13,6 +13,7 @@ use orama_proto::topology::Release;
 use orama_proto::{ApiError, ContentId, ErrorCode, Namespace, RequestId};
 use tokio::sync::{AcquireError, Semaphore, SemaphorePermit};
 
+use super::prepare::Preparation;
 use super::{Deploy, FunctionSettings, Inner, Published};
 use crate::errors;
 
@@ -69,6 +70,7 @@ impl Inner {
         }
         let wasm_bytes = wasm.len() as u64;
         let module = self.store_module(wasm, Some(&function.spec)).await?;
+        let preparation = Preparation::new(module, &function.name, &function.spec);
         let (name, replaces) = (function.name.clone(), function.replaces);
         let version = self
             .new_version(&namespace, &principal, function, module, wasm_bytes)
@@ -81,7 +83,7 @@ impl Inner {
                 versions: vec![version],
             },
         };
-        self.publish_prepared(request_id, &[module], command)
+        self.publish_prepared(request_id, &[preparation], command)
             .await?
             .only()
     }

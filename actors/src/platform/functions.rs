@@ -4,8 +4,9 @@ use orama_proto::command::MetaCommand;
 use orama_proto::function::Origin;
 use orama_proto::invocation::Principal;
 use orama_proto::topology::Release;
-use orama_proto::{ApiError, ContentId, FunctionName, Namespace, RequestId};
+use orama_proto::{ApiError, FunctionName, Namespace, RequestId};
 
+use super::prepare::Preparation;
 use super::triggers::{TriggersAfter, new_trigger, triggers_after};
 use super::{Inner, Published, Triggers};
 
@@ -28,9 +29,11 @@ impl Inner {
         let wanted = self.meta.function(namespace, name, Some(to));
         let Some(wanted) = wanted.filter(|_| self.meta.topology().all_know(Release::TOGETHER))
         else {
-            let module = self.meta.function(namespace, name, Some(to));
-            let modules: Vec<_> = module.iter().map(|version| version.wasm_cid).collect();
-            let published = self.publish_prepared(request_id, &modules, copy).await?;
+            let version = self.meta.function(namespace, name, Some(to));
+            let preparation = version.as_deref().map(Preparation::of);
+            let published = self
+                .publish_prepared(request_id, preparation.as_slice(), copy)
+                .await?;
             return Ok((published.only()?, None));
         };
         let options = &wanted.spec.options;
@@ -64,9 +67,8 @@ impl Inner {
             options: options.with_origin(&origin).text().to_owned(),
             triggers,
         };
-        let module = wanted.wasm_cid;
         let published = self
-            .publish_prepared(request_id, &[module], command)
+            .publish_prepared(request_id, &[Preparation::of(&wanted)], command)
             .await?;
         Ok((published.only()?, after))
     }
@@ -78,7 +80,7 @@ impl Inner {
         name: &FunctionName,
     ) -> Result<Option<u64>, ApiError> {
         if let Some(version) = self.meta.function(namespace, name, None) {
-            self.prepare_everywhere(version.wasm_cid).await;
+            self.prepare_everywhere(&Preparation::of(&version)).await;
         }
         // A function can be enabled while its database cannot be read.
         let waiting = self.events.waiting(namespace, name).await.ok();
@@ -129,7 +131,7 @@ impl Inner {
         version: Option<u64>,
     ) -> Result<(), ApiError> {
         if let Some(next) = self.answers_without(namespace, name, version) {
-            self.prepare_everywhere(next).await;
+            self.prepare_everywhere(&next).await;
         }
         let command = MetaCommand::DeleteFunction {
             namespace: namespace.clone(),
@@ -139,17 +141,17 @@ impl Inner {
         self.change(request_id, command).await
     }
 
-    /// The module of the version that calls run after `version` is deleted, if it is the current one.
+    /// What the version needs that calls run after `version` is deleted, if it is the current one.
     fn answers_without(
         &self,
         namespace: &Namespace,
         name: &FunctionName,
         version: Option<u64>,
-    ) -> Option<ContentId> {
+    ) -> Option<Preparation> {
         // Versions are sorted newest first.
         let versions = self.meta.versions(namespace, name)?;
         match versions.as_slice() {
-            [latest, next, ..] if Some(latest.version) == version => Some(next.wasm_cid),
+            [latest, next, ..] if Some(latest.version) == version => Some(Preparation::of(next)),
             _ => None,
         }
     }

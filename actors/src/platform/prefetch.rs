@@ -1,6 +1,7 @@
 //! Fetches every module that the metadata refers to, and loads those that invocations without a version would
 //! run, before anybody asks for them. So a first call is fast on any node, and a node that was away or lost its
-//! disk gets its modules back.
+//! disk gets its modules back. Snapshots that are missing, as after an upgrade to another engine, are made when all
+//! modules are there.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::{Arc, Weak};
@@ -9,12 +10,13 @@ use std::time::{Duration, Instant};
 use futures::FutureExt;
 use orama_cluster::MetaStore;
 use orama_proto::function::FunctionVersion;
+use orama_proto::gather::Program;
 use orama_proto::{ContentId, FunctionName, Namespace};
 use tokio::task::JoinSet;
 
 use super::start::LOADED_MODULES_MAX;
 use super::{Inner, Platform};
-use crate::runtime::Order;
+use crate::runtime::wants_snapshot;
 
 /// Modules that are loaded in advance. The rest are only stored, and load with their first invocation.
 const WARM_MAX: usize = LOADED_MODULES_MAX / 2;
@@ -22,6 +24,8 @@ const WARM_MAX: usize = LOADED_MODULES_MAX / 2;
 const AT_ONCE: usize = 2;
 /// How long a starting node loads modules before it reports that it is ready anyway.
 const WARM_UP_TIMEOUT: Duration = Duration::from_secs(30);
+/// The same for a node without peers, which nobody stands in for. It is enough for what is compiled already.
+const ALONE_WARM_UP_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause after a change of the metadata before it is searched for new modules, so that several changes
 /// cause one search.
 const CHANGES_DELAY: Duration = Duration::from_millis(20);
@@ -52,6 +56,7 @@ pub(super) async fn run(platform: Weak<Inner>) {
     let began = Instant::now();
     let mut plan = Plan::default();
     let mut running = JoinSet::new();
+    let mut snapshots = JoinSet::new();
     let mut look = true;
     let mut first = true;
     loop {
@@ -77,6 +82,12 @@ pub(super) async fn run(platform: Weak<Inner>) {
             let millis = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
             tracing::info!(loaded = plan.warm(), millis, "modules warmed up");
         }
+        if running.is_empty()
+            && snapshots.is_empty()
+            && let Some(function) = plan.next_snapshot()
+        {
+            snapshots.spawn(snapshot(platform.clone(), function));
+        }
         let again = plan.next_try();
         tokio::select! {
             changed = changes.changed() => match changed {
@@ -88,6 +99,7 @@ pub(super) async fn run(platform: Weak<Inner>) {
                 Ok((job, Some(error))) => plan.failed(job, &error, alone, Instant::now()),
                 Err(error) => tracing::error!(%error, "loading a module ahead was interrupted"),
             },
+            Some(_) = snapshots.join_next() => {}
             () = until(again) => {}
         }
     }
@@ -97,6 +109,18 @@ async fn until(at: Option<Instant>) {
     match at {
         Some(at) => tokio::time::sleep_until(at.into()).await,
         None => std::future::pending().await,
+    }
+}
+
+/// Makes the snapshot of a function whose module is loaded, if nobody has asked for that yet.
+async fn snapshot(platform: Weak<Inner>, function: Arc<FunctionVersion>) {
+    if let Some(platform) = platform.upgrade()
+        && let Some(module) = platform.runtime.loaded(&function.wasm_cid)
+        && module.starts.get(&function.name).is_none()
+    {
+        platform
+            .take_snapshot(module, Program::from(&*function))
+            .await;
     }
 }
 
@@ -114,11 +138,9 @@ async fn work(platform: Weak<Inner>, job: Job) -> (Job, Option<String>) {
             let module = loaded.map_err(|error| error.to_string())?;
             for function in &job.warm {
                 // What was made before a restart is used from the first call.
-                if module.starts.get(&function.name).is_none()
-                    && platform.runtime.has_snapshot(function)
-                {
-                    let (module, function) = (module.clone(), function.clone());
-                    platform.take_snapshot(Order { module, function }).await;
+                let program = Program::from(&**function);
+                if wants_snapshot(&function.spec) && platform.runtime.has_snapshot(&program) {
+                    platform.take_snapshot(module.clone(), program).await;
                 }
             }
         }
@@ -187,14 +209,15 @@ fn worth_warming(all: Vec<Arc<FunctionVersion>>, limit: usize) -> Vec<Job> {
 
 impl Platform {
     /// Waits until the modules that calls are likely to need are loaded, but not for long, since calls of the
-    /// others go to other nodes. A node without peers does not wait at all.
+    /// others go to other nodes, or wait for their module.
     pub async fn warmed_up(&self) {
-        if self.inner.cluster.mesh().is_some() {
-            let mut warm = self.inner.warm.subscribe();
-            let warm = warm.wait_for(|warm| *warm);
-            // The node serves after this, even if some modules are missing.
-            let _ = tokio::time::timeout(WARM_UP_TIMEOUT, warm).await;
-        }
+        let within = match self.inner.cluster.mesh() {
+            Some(_) => WARM_UP_TIMEOUT,
+            None => ALONE_WARM_UP_TIMEOUT,
+        };
+        let mut warm = self.inner.warm.subscribe();
+        // The node serves after this, even if some modules are missing.
+        let _ = tokio::time::timeout(within, warm.wait_for(|warm| *warm)).await;
     }
 }
 
@@ -208,6 +231,8 @@ struct Plan {
     running: HashSet<ContentId>,
     /// How often a module failed, and when it is tried again.
     failed: HashMap<ContentId, (u32, Instant)>,
+    /// The functions of the loaded modules, whose snapshots may be missing.
+    snapshots: VecDeque<Arc<FunctionVersion>>,
 }
 
 impl Plan {
@@ -215,6 +240,8 @@ impl Plan {
         let cids: HashSet<_> = wanted.iter().map(|job| job.cid).collect();
         self.done.retain(|cid, _| cids.contains(cid));
         self.failed.retain(|cid, _| cids.contains(cid));
+        self.snapshots
+            .retain(|function| cids.contains(&function.wasm_cid));
         self.wanted = wanted;
         self.queue_up(now);
     }
@@ -253,6 +280,15 @@ impl Plan {
         self.running.remove(&job.cid);
         self.failed.remove(&job.cid);
         self.done.insert(job.cid, !job.warm.is_empty());
+        let wanted = job
+            .warm
+            .into_iter()
+            .filter(|function| wants_snapshot(&function.spec));
+        self.snapshots.extend(wanted);
+    }
+
+    fn next_snapshot(&mut self) -> Option<Arc<FunctionVersion>> {
+        self.snapshots.pop_front()
     }
 
     fn failed(&mut self, job: Job, error: &str, alone: bool, now: Instant) {

@@ -4,6 +4,9 @@
 //! while the old version goes on answering. Then it publishes the version, and waits until these members have
 //! applied that. No caller waits for a compiler, and callers after the deploy's answer get the new version.
 //!
+//! Preparing includes the snapshot from which calls start, so that the first ones are as fast as later ones. A
+//! version whose snapshot is late is published without it.
+//!
 //! A member that cannot prepare the module in time does not delay the others. The answer names it, and it
 //! forwards calls to nodes that have the module until it has it too.
 
@@ -15,18 +18,52 @@ use orama_cluster::mesh::BoxFuture;
 use orama_cluster::{CallError, Cluster, Declined, Handler, Incoming, Lane, Service};
 use orama_proto::api::LateNode;
 use orama_proto::command::MetaCommand;
-use orama_proto::function::FunctionVersion;
-use orama_proto::gather::{GATHER_VERSION, PrepareRequest};
+use orama_proto::function::{FunctionSpec, FunctionVersion};
+use orama_proto::gather::{GATHER_VERSION, PrepareRequest, Program, SNAPSHOT_VERSION};
+use orama_proto::record::RecordError;
 use orama_proto::topology::{Member, Release};
-use orama_proto::{ApiError, ContentId, NodeId, RequestId, record};
+use orama_proto::{ApiError, ContentId, FunctionName, NodeId, RequestId, record};
+use tokio::time::timeout_at;
 
 use super::Inner;
 use crate::errors;
+use crate::runtime::wants_snapshot;
 
 /// How long the other members may take to prepare a module.
 const PREPARE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long the members that have prepared a module may take to learn that it is published.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// What the nodes need before a version answers.
+#[derive(Debug, Clone)]
+pub(super) struct Preparation {
+    module: ContentId,
+    /// The function whose snapshot is wanted.
+    snapshot: Option<FunctionName>,
+}
+
+impl Preparation {
+    pub(super) fn new(module: ContentId, function: &FunctionName, spec: &FunctionSpec) -> Self {
+        let snapshot = wants_snapshot(spec).then(|| function.clone());
+        Self { module, snapshot }
+    }
+
+    /// For a version that exists.
+    pub(super) fn of(version: &FunctionVersion) -> Self {
+        Self::new(version.wasm_cid, &version.name, &version.spec)
+    }
+
+    /// For a module that no function is known to run yet.
+    pub(super) fn of_module(module: ContentId) -> Self {
+        let snapshot = None;
+        Self { module, snapshot }
+    }
+
+    fn program(&self) -> Option<Program> {
+        let (module, function) = (self.module, self.snapshot.clone()?);
+        Some(Program { module, function })
+    }
+}
 
 /// A version that is now the current one.
 #[derive(Debug)]
@@ -71,12 +108,12 @@ impl Inner {
     pub(super) async fn publish_prepared(
         &self,
         request_id: &RequestId,
-        modules: &[ContentId],
+        preparations: &[Preparation],
         command: MetaCommand,
     ) -> Result<PublishedTogether, ApiError> {
         let mut nodes: Vec<Node> = Vec::new();
-        for module in modules {
-            let prepared = self.prepare_everywhere(*module).await;
+        for preparation in preparations {
+            let prepared = self.prepare_everywhere(preparation).await;
             // A node is ready when it has all modules. Members that joined or left meanwhile do not count.
             nodes = match nodes.is_empty() {
                 true => prepared,
@@ -113,20 +150,25 @@ impl Inner {
         older.filter(|version| *version < made.version).max()
     }
 
-    /// Has all members load a module at once, this node included.
-    pub(super) async fn prepare_everywhere(&self, module: ContentId) -> Vec<Node> {
+    /// Has all members prepare a version at once, this node included.
+    pub(super) async fn prepare_everywhere(&self, preparation: &Preparation) -> Vec<Node> {
         let deadline = Instant::now() + PREPARE_TIMEOUT;
         let here = async {
+            let prepared = self.load_module(preparation.module).await;
+            if let Some(program) = preparation.program() {
+                // The version is published without a snapshot that is late.
+                let _ = timeout_at(deadline.into(), self.prepare_snapshot(program)).await;
+            }
             Node {
                 id: self.cluster.node_id(),
                 name: self.cluster.name().to_owned(),
-                prepared: self.load_module(module).await,
+                prepared,
             }
         };
         let members = self.cluster.others().into_iter();
         let members = members.map(|member| async move {
             Node {
-                prepared: self.prepare_on(&member, module, deadline).await,
+                prepared: self.prepare_on(&member, preparation, deadline).await,
                 id: member.id,
                 name: member.name,
             }
@@ -140,7 +182,7 @@ impl Inner {
     async fn prepare_on(
         &self,
         member: &Member,
-        module: ContentId,
+        preparation: &Preparation,
         deadline: Instant,
     ) -> Result<(), String> {
         let mesh = self.cluster.mesh().ok_or("it cannot be reached")?;
@@ -150,11 +192,28 @@ impl Inner {
                 "it runs release {version}, which does not prepare versions"
             ));
         }
-        let request = record::encode(GATHER_VERSION, &PrepareRequest { module });
-        let request = Bytes::from(request.map_err(|error| error.to_string())?);
-        let (lane, service) = (Lane::Calls, Service::Prepare);
-        let answer = mesh.call(member.id, lane, service, request, deadline);
-        answer.await.map(drop).map_err(reason)
+        let ask = async |request: Result<Vec<u8>, RecordError>| {
+            let request = Bytes::from(request.map_err(|error| error.to_string())?);
+            let answer = mesh.call(member.id, Lane::Calls, Service::Prepare, request, deadline);
+            answer.await.map(drop).map_err(reason)
+        };
+        let module = preparation.module;
+        ask(record::encode(GATHER_VERSION, &PrepareRequest { module })).await?;
+        if let Some(program) = preparation.program()
+            && Release::of(&member.version) >= Release::EARLY_SNAPSHOTS
+            && let Err(why) = ask(record::encode(SNAPSHOT_VERSION, &program)).await
+        {
+            // The member is ready all the same: its calls start from the beginning.
+            tracing::debug!(node = member.name, why, "a snapshot was not waited for");
+        }
+        Ok(())
+    }
+
+    /// Makes the snapshot of a program whose module is loaded.
+    async fn prepare_snapshot(&self, program: Program) {
+        if let Some(module) = self.runtime.loaded(&program.module) {
+            self.take_snapshot(module, program).await;
+        }
     }
 
     async fn load_module(&self, module: ContentId) -> Result<(), String> {
@@ -216,7 +275,7 @@ fn reason(error: CallError) -> String {
     }
 }
 
-/// Answers other nodes that ask this one to prepare a module.
+/// Answers other nodes that ask this one to prepare a module, or its snapshot.
 pub(super) fn serve(platform: &Arc<Inner>, cluster: &Cluster) {
     if let Some(mesh) = cluster.mesh() {
         let handler = RequestHandler(Arc::downgrade(platform));
@@ -231,8 +290,16 @@ impl Handler for RequestHandler {
         let platform = self.0.upgrade();
         Box::pin(async move {
             let platform = platform.ok_or_else(|| Declined("it is stopping".to_owned()))?;
-            let PrepareRequest { module } = record::decode(GATHER_VERSION, &incoming.body)
-                .map_err(|error| Declined(error.to_string()))?;
+            let unreadable = |error: RecordError| Declined(error.to_string());
+            if incoming.body.first() == Some(&SNAPSHOT_VERSION) {
+                let program = record::decode(SNAPSHOT_VERSION, &incoming.body);
+                platform
+                    .prepare_snapshot(program.map_err(unreadable)?)
+                    .await;
+                return Ok(Bytes::new());
+            }
+            let PrepareRequest { module } =
+                record::decode(GATHER_VERSION, &incoming.body).map_err(unreadable)?;
             let loaded = platform.load_module(module).await;
             loaded.map(|()| Bytes::new()).map_err(Declined)
         })

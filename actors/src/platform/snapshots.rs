@@ -1,13 +1,15 @@
-//! Makes the snapshots that functions order, one after the other, from the modules' blobs.
+//! Makes snapshots from the modules' blobs: those that a deploy waits for, and one after the other those that
+//! calls order.
 
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 use std::time::Instant;
 
 use orama_proto::function::{FunctionVersion, StartInfo};
+use orama_proto::gather::Program;
 use tokio::sync::mpsc;
 
 use super::{Inner, Platform};
-use crate::runtime::{Order, SNAPSHOT_CALLS, Start};
+use crate::runtime::{Order, PreparedModule, Start};
 
 impl Platform {
     /// How calls of a version start on this node.
@@ -33,9 +35,8 @@ impl Platform {
             },
             Some(Start::Ordered) => plainly("a snapshot is being made".into()),
             Some(Start::Refused(why)) => plainly(why.to_string()),
-            Some(Start::Plain(_)) | None => plainly(format!(
-                "a snapshot is made once it was called {SNAPSHOT_CALLS} times on this node"
-            )),
+            Some(Start::Plain(_)) => plainly("a snapshot is put off until after more calls".into()),
+            None => plainly("a snapshot is made at its first call on this node".into()),
         }
     }
 }
@@ -53,27 +54,37 @@ pub(super) async fn run(platform: Weak<Inner>, mut orders: mpsc::Receiver<Order>
             platform.runtime.forget_order(&order);
             continue;
         }
-        platform.take_snapshot(order).await;
+        let program = Program::from(&*order.function);
+        platform.take_snapshot(order.module, program).await;
     }
 }
 
 impl Inner {
-    /// Makes a snapshot, or finds it on the disk.
-    pub(super) async fn take_snapshot(&self, order: Order) {
-        let began = Instant::now();
-        let wasm = async {
-            let wasm = self.blobs.get(order.function.wasm_cid).await;
-            wasm.map_err(|error| error.to_string())
-        };
-        let start = self.runtime.take_snapshot(&order, wasm).await;
-        let (name, elapsed) = (&order.function.name, began.elapsed());
-        match start {
-            Start::Refused(why) => tracing::debug!(%name, %why, "a function starts plainly"),
-            Start::Snapshot(..) => {
-                tracing::info!(%name, ?elapsed, "a function starts from a snapshot");
+    /// Makes a snapshot, or finds it on the disk. The work goes on when the caller stops waiting.
+    pub(super) async fn take_snapshot(&self, module: Arc<PreparedModule>, program: Program) {
+        let start = module.starts.get(&program.function);
+        if start.is_some_and(|start| start.is_settled()) {
+            return;
+        }
+        let (runtime, blobs) = (self.runtime.clone(), self.blobs.clone());
+        let work = tokio::spawn(async move {
+            let began = Instant::now();
+            let wasm = async { blobs.get(program.module).await.map_err(|e| e.to_string()) };
+            let start = runtime.take_snapshot(&module, &program, wasm).await;
+            let (name, elapsed) = (&program.function, began.elapsed());
+            match start {
+                Start::Refused(why) => tracing::debug!(%name, %why, "a function starts plainly"),
+                Start::Snapshot(..) => {
+                    tracing::info!(%name, ?elapsed, "a function starts from a snapshot");
+                }
+                // The reason of a failure has been logged already.
+                Start::Plain(_) | Start::Ordered => {}
             }
-            // The reason of a failure has been logged already.
-            Start::Plain(_) | Start::Ordered => {}
+        });
+        if let Err(error) = work.await
+            && error.is_panic()
+        {
+            tracing::error!(%error, "making a snapshot was interrupted");
         }
     }
 }

@@ -302,7 +302,7 @@ pub(super) async fn start(
 
 /// How many instances may exist at once. There are more than functions may run at once: a function that calls
 /// another one does not count as running meanwhile, nor does one that waits for its client. A higher number
-/// would only make each instance's share of the warm memory smaller.
+/// would only take address space for instances that the memory has no room for.
 fn instances(places: usize, memory: usize) -> u32 {
     let called = (places / 2).max(CALLED_MIN);
     let all = places + called + conversations(places);

@@ -13,6 +13,7 @@ use orama_proto::{ApiError, ContentId, ErrorCode, Namespace, RequestId};
 use subtle::ConstantTimeEq;
 
 use super::deploy::check_size;
+use super::prepare::Preparation;
 use super::{FunctionSettings, Inner, Platform, Publication, PublishedTogether, StoredModule};
 use crate::vault::hex;
 
@@ -34,7 +35,7 @@ impl Platform {
         let own = inner.deploying.of(namespace);
         let _turn = inner.deploy_turn(&own).await?;
         let cid = inner.store_module(wasm, None).await?;
-        inner.prepare_everywhere(cid).await;
+        inner.prepare_everywhere(&Preparation::of_module(cid)).await;
         Ok(StoredModule {
             cid,
             proof: Some(inner.proof(namespace, cid)),
@@ -81,7 +82,7 @@ impl Platform {
         let _turn = inner.deploy_turn(&own).await?;
         inner.confirm().await?;
         inner.namespace(namespace)?;
-        let (mut names, mut modules) = (BTreeSet::new(), BTreeSet::new());
+        let (mut names, mut preparations) = (BTreeSet::new(), Vec::new());
         let (mut expected, mut versions, mut unchanged) = (Vec::new(), Vec::new(), Vec::new());
         for Publication {
             mut function,
@@ -105,13 +106,13 @@ impl Platform {
                 unchanged.push(same);
                 continue;
             }
+            preparations.push(Preparation::new(module.cid, &name, &function.spec));
             let command = inner.changed(namespace, principal, function, module.cid);
             let command = command.await.map_err(|mut error| {
                 error.message = format!("{name}: {}", error.message);
                 error
             })?;
             versions.push(command);
-            modules.insert(module.cid);
         }
         if versions.is_empty() {
             return Ok((PublishedTogether::default(), unchanged));
@@ -121,8 +122,7 @@ impl Platform {
             expected,
             versions,
         };
-        let modules: Vec<_> = modules.into_iter().collect();
-        let published = inner.publish_prepared(request_id, &modules, command);
+        let published = inner.publish_prepared(request_id, &preparations, command);
         Ok((published.await?, unchanged))
     }
 }

@@ -33,6 +33,7 @@ const CHECK: &str = "check";
 const TEMPORARY: &str = "tmp";
 /// Separates a module's content id from the name of its snapshot.
 const SNAPSHOT: char = '-';
+const FUNCTIONS: &str = "functions";
 
 #[derive(Serialize, Deserialize)]
 struct Check {
@@ -73,6 +74,11 @@ impl CodeName {
     pub(crate) fn snapshot(cid: &ContentId, function: &FunctionName) -> Self {
         let function = xxhash_rust::xxh3::xxh3_128(function.as_str().as_bytes());
         Self(format!("{cid}{SNAPSHOT}{function:032x}"))
+    }
+
+    /// The single functions of a module, which are kept until its snapshot is compiled.
+    pub(crate) fn functions(cid: &ContentId) -> Self {
+        Self(format!("{cid}{SNAPSHOT}{FUNCTIONS}"))
     }
 }
 
@@ -148,6 +154,23 @@ impl Cache {
         Ok(refused)
     }
 
+    /// Reads a file after checking it against its record, and deletes it. `None` when it is missing or damaged.
+    pub(crate) fn take(&self, name: &CodeName) -> io::Result<Option<Vec<u8>>> {
+        let files = open(&self.path(name, CHECK))?.zip(open(&self.path(name, CODE))?);
+        self.remove(name)?;
+        let Some((check, mut file)) = files else {
+            return Ok(None);
+        };
+        match verify(check, &mut file) {
+            Ok(_) => {
+                let mut bytes = Vec::new();
+                file.read_to_end(&mut bytes).map(|_| Some(bytes))
+            }
+            Err(Mismatch::Damaged(_)) => Ok(None),
+            Err(Mismatch::Io(e)) => Err(e),
+        }
+    }
+
     /// Stores machine code. When this returns, it survives a power cut.
     ///
     /// # Errors
@@ -214,8 +237,12 @@ impl Cache {
             let Ok(cid) = ContentId::parse(module) else {
                 continue;
             };
-            if !keep.contains(&cid) {
-                self.remove(&CodeName(stem.into_owned()))?;
+            let name = CodeName(stem.into_owned());
+            if name == CodeName::functions(&cid) {
+                // No snapshot has taken them since the module was compiled.
+                self.remove(&name)?;
+            } else if !keep.contains(&cid) {
+                self.remove(&name)?;
                 removed += 1;
             }
         }

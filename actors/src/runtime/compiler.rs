@@ -4,15 +4,12 @@
 //! a running compilation cannot be cancelled. So a node compiles in a child process. This is the same program,
 //! started with [`COMPILE_ARGUMENT`] and without the node's environment. It limits its own memory and time
 //! before it reads the module, and is the first to be killed when the machine is out of memory.
-//!
-//! It reads the module from stdin, and writes machine code to stdout and errors to stderr.
+//! `compiler_process.rs` is its side.
 //!
 //! Compilers run at normal priority, since somebody may wait for each of them, and a process cannot raise its
 //! priority again. The node's threads are protected because all these compilers together use at most half of
-//! the processors ([`Shares`]). Nobody waits for a snapshot, so its compiler runs at a low priority
-//! ([`Urgency`]).
+//! the processors ([`Shares`]).
 
-use std::io::{Read, Write};
 use std::num::NonZero;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
@@ -22,27 +19,24 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use orama_proto::FunctionName;
-use orama_proto::limits::{MIB, WASM_MAX_BYTES};
-use rustix::process::{Resource, Rlimit, Signal, nice, setrlimit};
+use orama_proto::limits::MIB;
+use rustix::process::Signal;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::process::Command;
 use tokio::time::timeout;
 use wasmtime::Engine;
 
-use super::engine;
+use super::compiled_functions::WORTH_KEEPING_BYTES;
+use super::compiler_process::{
+    CODE_MAX_BYTES, COMPILE_ARGUMENT, COMPILE_TIMEOUT, MEMORY_LIMIT, REFUSED, Task,
+    split_off_functions,
+};
 use super::error::ModuleError;
 use super::snapshot::{self, Frame, StartUp};
 use crate::budget::{Holder, Reservation};
 
-/// The argument that makes this program compile one module and exit.
-pub const COMPILE_ARGUMENT: &str = "compile-module";
-
-/// The CPU time of one compilation.
-const COMPILE_TIMEOUT: Duration = Duration::from_secs(120);
-/// How long one may take. It is longer than its CPU time, since a busy node gives it only a part of a processor.
+/// How long a compilation may take. It is longer than its CPU time, since a busy node gives it only a part of a processor.
 const COMPILE_WAIT: Duration = Duration::from_secs(360);
-/// Most memory for one compilation, if the node has that much.
-const MEMORY_LIMIT: usize = 2048 * MIB;
 /// Memory that is enough for nearly all modules: this much for each processor, and a multiple of the module's
 /// size. A module that needs more is compiled again with the most that is allowed.
 const USUAL_MEMORY: usize = 32 * MIB;
@@ -52,12 +46,8 @@ const USUAL_TIMES: usize = 64;
 const UNTOUCHED: usize = 96 * MIB;
 /// How long a compilation waits for its memory.
 const MEMORY_TIMEOUT: Duration = Duration::from_secs(20);
-/// Most machine code of one module.
-const CODE_MAX_BYTES: usize = 256 * MIB;
 /// Most bytes of the compiler's error that are shown.
 const COMPLAINT_MAX_BYTES: u64 = 4096;
-/// The exit code of the child process when it refuses a module.
-const REFUSED: u8 = 1;
 
 /// The environment variable that sets the number of threads wasmtime compiles with.
 const THREADS: &str = "RAYON_NUM_THREADS";
@@ -87,23 +77,6 @@ impl Shares {
     }
 }
 
-/// Whether somebody waits for the machine code.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Urgency {
-    Awaited,
-    Background,
-}
-
-impl Urgency {
-    /// The priority of the compiler's process: a higher number means that others go first.
-    fn niceness(self) -> i32 {
-        match self {
-            Self::Awaited => 0,
-            Self::Background => 10,
-        }
-    }
-}
-
 /// How modules are compiled.
 #[derive(Debug, Clone)]
 pub enum Compiler {
@@ -119,8 +92,7 @@ impl Compiler {
         Self::Child(PathBuf::from("/proc/self/exe"))
     }
 
-    /// Runs a program to the end of its start-up, and returns the functions that are running then. This is for
-    /// a snapshot, so it has a low priority.
+    /// Runs a program to the end of its start-up, and returns the functions that are running then.
     pub(super) async fn suspend(
         &self,
         wasm: Bytes,
@@ -132,50 +104,89 @@ impl Compiler {
         match self {
             Self::Here => snapshot::suspend(&wasm, name, up, seed).map_err(|why| refused(&why)),
             Self::Child(program) => {
-                let up = serde_json::to_string(&(up, seed)).map_err(failed)?;
-                let words = [name.as_str(), &up];
-                let urgency = Urgency::Background;
-                let made = with_memory(program, urgency, &words, wasm, memory);
+                let task = Task::Suspend(name.clone(), up, seed);
+                let made = with_memory(program, &task, &[], &wasm, memory);
                 let (frames, _memory) = made.await?;
                 serde_json::from_slice(&frames).map_err(failed)
             }
         }
     }
 
-    /// Returns the machine code, and the reservation of memory to hold as long as that exists.
+    /// Compiles a module, and keeps its functions for its snapshot if it is large.
     pub(super) async fn compile(
         &self,
         engine: &Engine,
         wasm: Bytes,
-        urgency: Urgency,
         memory: &Arc<Holder>,
-    ) -> Result<(Vec<u8>, Option<Reservation>), ModuleError> {
+    ) -> Result<MachineCode, ModuleError> {
         match self {
+            Self::Child(program) if wasm.len() >= WORTH_KEEPING_BYTES => {
+                let compiling = with_memory(program, &Task::CompileAndKeep, &[], &wasm, memory);
+                let (mut code, _memory) = compiling.await?;
+                let functions = split_off_functions(&mut code);
+                let functions = functions.ok_or_else(|| failed("its output is cut off"))?;
+                Ok(MachineCode {
+                    code,
+                    functions,
+                    _memory,
+                })
+            }
+            _ => self.compile_again(engine, wasm, &[], memory).await,
+        }
+    }
+
+    /// Compiles a module with the help of the `functions` that another one has left.
+    pub(super) async fn compile_again(
+        &self,
+        engine: &Engine,
+        wasm: Bytes,
+        functions: &[u8],
+        memory: &Arc<Holder>,
+    ) -> Result<MachineCode, ModuleError> {
+        let (code, _memory) = match self {
             Self::Here => {
                 let engine = engine.clone();
                 let code = tokio::task::spawn_blocking(move || engine.precompile_module(&wasm))
                     .await
                     .map_err(failed)?
                     .map_err(|e| refused(&format!("{e:#}")))?;
-                Ok((code, None))
+                (code, None)
             }
-            Self::Child(program) => with_memory(program, urgency, &[], wasm, memory).await,
-        }
+            Self::Child(program) => {
+                let task = Task::CompileAgain(functions.len());
+                with_memory(program, &task, functions, &wasm, memory).await?
+            }
+        };
+        Ok(MachineCode {
+            code,
+            functions: Vec::new(),
+            _memory,
+        })
     }
+}
+
+/// The result of a compilation.
+pub(super) struct MachineCode {
+    pub(super) code: Vec<u8>,
+    /// The code of each function by itself (see `compiled_functions.rs`), or no bytes.
+    pub(super) functions: Vec<u8>,
+    /// The node's memory that is reserved for as long as these exist.
+    _memory: Option<Reservation>,
 }
 
 /// Starts the child process once it has memory, which is also its limit. A module for which the usual amount is
 /// not enough gets the most that is allowed.
 async fn with_memory(
     program: &Path,
-    urgency: Urgency,
-    words: &[&str],
-    wasm: Bytes,
+    task: &Task,
+    functions: &[u8],
+    wasm: &[u8],
     memory: &Arc<Holder>,
 ) -> Result<(Vec<u8>, Option<Reservation>), ModuleError> {
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
     let usual = USUAL_MEMORY + USUAL_PER_PROCESSOR * processors + USUAL_TIMES * wasm.len();
     let mut most = usual.min(MEMORY_LIMIT);
+    let task = serde_json::to_string(task).map_err(failed)?;
     loop {
         let Ok(reserved) = timeout(MEMORY_TIMEOUT, memory.wait_for(most)).await else {
             memory.refused();
@@ -183,10 +194,8 @@ async fn with_memory(
         };
         let limit = (reserved.bytes() + UNTOUCHED).to_string();
         let mut command = Command::new(program);
-        let niceness = urgency.niceness().to_string();
-        command.args([COMPILE_ARGUMENT, &limit, &niceness]);
-        command.args(words);
-        match in_child(command, wasm.clone(), COMPILE_WAIT).await {
+        command.args([COMPILE_ARGUMENT, &limit, &task]);
+        match in_child(command, &[functions, wasm], COMPILE_WAIT).await {
             Ok(output) => return Ok((output, Some(reserved))),
             // Tried again with more memory, unless this was the most that the node has.
             Err(ModuleError::NoMemory) if most < MEMORY_LIMIT && reserved.bytes() >= most => {
@@ -200,7 +209,7 @@ async fn with_memory(
 
 async fn in_child(
     mut command: Command,
-    wasm: Bytes,
+    input: &[&[u8]],
     limit: Duration,
 ) -> Result<Vec<u8>, ModuleError> {
     let mut child = command
@@ -223,8 +232,10 @@ async fn in_child(
     let (mut code, mut complaint) = (Vec::new(), Vec::new());
     let work = async {
         let give = async {
-            // An error means that the child has exited. Its exit code says why.
-            let _ = stdin.write_all(&wasm).await;
+            for part in input {
+                // An error means that the child has exited. Its exit code says why.
+                let _ = stdin.write_all(part).await;
+            }
             drop(stdin);
         };
         // Each closes its pipe when it has reached its limit, so that a child that writes too much does not
@@ -285,63 +296,6 @@ fn failed(why: impl std::fmt::Display) -> ModuleError {
     ModuleError::Unavailable(format!("the compiler failed: {why}"))
 }
 
-/// The child process: compiles the module from stdin to stdout. The arguments after [`COMPILE_ARGUMENT`] set
-/// the limit of memory and the priority. If a function's name and its start-up follow, it runs the module to
-/// the end of its start-up instead, and lists the functions that are running there. Returns the exit code.
-pub fn compile_stdin() -> u8 {
-    let mut words = std::env::args().skip(2);
-    let memory = words.next().and_then(|bytes| bytes.parse().ok());
-    let niceness = words.next().and_then(|steps| steps.parse().ok());
-    confine(memory.unwrap_or(MEMORY_LIMIT as u64), niceness.unwrap_or(0));
-    let compiled = take_module().and_then(|wasm| match (words.next(), words.next()) {
-        (None, _) | (_, None) => {
-            let engine = engine::engine(1, 0).map_err(|e| format!("{e:#}"))?;
-            engine
-                .precompile_module(&wasm)
-                .map_err(|e| format!("{e:#}"))
-        }
-        (Some(name), Some(up)) => {
-            let name = FunctionName::parse(&name).map_err(|e| e.to_string())?;
-            let (up, seed) = serde_json::from_str(&up).map_err(|e| e.to_string())?;
-            let frames = snapshot::suspend(&wasm, &name, up, seed)?;
-            serde_json::to_vec(&frames).map_err(|e| e.to_string())
-        }
-    });
-    let written = match compiled {
-        Ok(code) => std::io::stdout().write_all(&code).map(|()| 0),
-        Err(why) => std::io::stderr()
-            .write_all(why.as_bytes())
-            .map(|()| REFUSED),
-    };
-    // The node does not read the output any more.
-    written.unwrap_or(REFUSED)
-}
-
-fn take_module() -> Result<Vec<u8>, String> {
-    let mut wasm = Vec::new();
-    std::io::stdin()
-        .take(WASM_MAX_BYTES as u64 + 1)
-        .read_to_end(&mut wasm)
-        .map_err(|e| format!("the module cannot be read: {e}"))?;
-    Ok(wasm)
-}
-
-/// Sets limits and the priority. An error is ignored, since the other limits still hold.
-fn confine(memory: u64, niceness: i32) {
-    let limit = |resource, most: u64| {
-        let limit = Rlimit {
-            current: Some(most),
-            maximum: Some(most),
-        };
-        let _ = setrlimit(resource, limit);
-    };
-    limit(Resource::Data, memory);
-    limit(Resource::Cpu, COMPILE_TIMEOUT.as_secs());
-    limit(Resource::Core, 0);
-    let _ = nice(niceness);
-    let _ = std::fs::write("/proc/self/oom_score_adj", "1000");
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -349,8 +303,8 @@ mod tests {
     async fn shell(script: &str, limit: Duration) -> Result<Vec<u8>, String> {
         let mut command = Command::new("/bin/sh");
         command.arg("-c").arg(script);
-        let wasm = Bytes::from(vec![b'x'; 3 * MIB]);
-        in_child(command, wasm, limit)
+        let half = vec![b'x'; 3 * MIB / 2];
+        in_child(command, &[&half, &half], limit)
             .await
             .map_err(|e| e.to_string())
     }
@@ -390,7 +344,7 @@ mod tests {
             let error = shell(script, LONG).await.unwrap_err();
             assert!(error.contains(says), "{script}: {error}");
         }
-        let error = in_child(Command::new("/nowhere"), Bytes::new(), LONG).await;
+        let error = in_child(Command::new("/nowhere"), &[], LONG).await;
         assert!(matches!(error, Err(ModuleError::Unavailable(_))));
     }
 

@@ -4,8 +4,13 @@
 //! resident memory together with `PAGEMAP_SCAN` avoids the page faults of every call after the first, and
 //! copy-on-write images let thousands of instances share one module's data.
 
+use std::sync::Arc;
+
 use orama_proto::limits::{KIB, MEMORY_MAX_MB, MIB};
 use wasmtime::{Config, Enabled, Engine, OptLevel, PoolingAllocationConfig};
+
+use super::compiled_functions::CompiledFunctions;
+use super::warm_memory::WarmShares;
 
 /// Largest linear memory of an instance.
 pub(crate) const MAX_MEMORY_BYTES: usize = MEMORY_MAX_MB as usize * MIB;
@@ -20,23 +25,16 @@ const MAX_INSTANCE_BYTES: usize = 4 * MIB;
 /// An image up to this size is mapped copy-on-write, however sparse it is. With a higher limit, a module with
 /// two bytes of data that are far apart could take as much disk space as their distance.
 const DENSE_IMAGE_BYTES: u64 = 16 * MIB as u64;
-const HOST_PAGE: usize = 4 * KIB;
-/// Most memory that a free slot of the pool keeps resident. Stock Go needs 512 KiB of it to run without page
-/// faults, other guests less.
-const RESIDENT: usize = 4 * MIB;
-/// The same on a kernel that cannot say which pages were used, so that all of them must be cleared after every
-/// call.
+/// Most memory that a free slot keeps resident on a kernel that cannot say which pages were used, so that all of
+/// them must be cleared after every call.
 const RESIDENT_WITHOUT_SCAN: usize = 64 * KIB;
-/// Most of a slot's resident memory that is for its table. Stock Go's takes 52 KiB.
-const TABLE_RESIDENT: usize = 256 * KIB;
 
-/// Creates the engine. Finished instances keep at most `warm_memory` resident for the next ones, divided
-/// equally among the slots: the pool never gives resident memory back, so only a limit that it cannot exceed
-/// works.
+/// Creates the engine. Finished instances keep at most `warm_memory` resident for the next ones (see
+/// `warm_memory.rs`).
 ///
 /// On kernels before 6.7, which lack `PAGEMAP_SCAN`, the slots keep little resident memory.
 pub(crate) fn engine(max_instances: u32, warm_memory: usize) -> Result<Engine, wasmtime::Error> {
-    let share = warm_memory / max_instances.max(1) as usize;
+    let share = WarmShares::new(max_instances, warm_memory);
     match Engine::new(&config(max_instances, share, Enabled::Yes)) {
         Ok(engine) => Ok(engine),
         Err(first) => {
@@ -50,12 +48,18 @@ pub(crate) fn engine(max_instances: u32, warm_memory: usize) -> Result<Engine, w
     }
 }
 
-/// An engine for a single instance whose stack can be inspected. It is slower.
-pub(crate) fn observing() -> Result<Engine, wasmtime::Error> {
-    Engine::new(config(1, 0, Enabled::No).guest_debug(true))
+/// An engine that only compiles. It takes what it finds in `functions`, and adds the rest.
+pub(super) fn compiling(functions: Arc<CompiledFunctions>) -> Result<Engine, wasmtime::Error> {
+    let mut config = config(1, WarmShares::new(1, 0), Enabled::No);
+    Engine::new(config.enable_incremental_compilation(functions)?)
 }
 
-fn config(max_instances: u32, share: usize, scan: Enabled) -> Config {
+/// An engine for a single instance whose stack can be inspected. It is slower.
+pub(crate) fn observing() -> Result<Engine, wasmtime::Error> {
+    Engine::new(config(1, WarmShares::new(1, 0), Enabled::No).guest_debug(true))
+}
+
+fn config(max_instances: u32, share: WarmShares, scan: Enabled) -> Config {
     let mut config = Config::new();
     config
         .cranelift_opt_level(OptLevel::Speed)
@@ -80,15 +84,12 @@ fn config(max_instances: u32, share: usize, scan: Enabled) -> Config {
     config
 }
 
-fn pool(max_instances: u32, share: usize, scan: Enabled) -> PoolingAllocationConfig {
-    let most = match scan {
-        Enabled::No => RESIDENT_WITHOUT_SCAN,
-        _ => RESIDENT,
+fn pool(max_instances: u32, share: WarmShares, scan: Enabled) -> PoolingAllocationConfig {
+    let memory = match scan {
+        Enabled::No => share.memory.min(RESIDENT_WITHOUT_SCAN),
+        _ => share.memory,
     };
-    // In whole pages, downwards: the pool rounds up.
-    let pages = |bytes: usize| bytes / HOST_PAGE * HOST_PAGE;
-    let table = pages((share / 8).min(TABLE_RESIDENT).min(most));
-    let memory = pages((share - table).min(most));
+    let warm_slots = u32::try_from(share.full_slots()).unwrap_or(u32::MAX);
     let mut pool = PoolingAllocationConfig::new();
     pool.total_core_instances(max_instances)
         .total_memories(max_instances)
@@ -96,12 +97,12 @@ fn pool(max_instances: u32, share: usize, scan: Enabled) -> PoolingAllocationCon
         // A host function that hands bytes to a guest calls its allocator on a second fiber.
         .total_stacks(max_instances.saturating_mul(2))
         .total_gc_heaps(0)
-        .max_unused_warm_slots(max_instances)
+        .max_unused_warm_slots(warm_slots.min(max_instances))
         .max_memory_size(MAX_MEMORY_BYTES)
         .table_elements(MAX_TABLE_ELEMENTS)
         .max_core_instance_size(MAX_INSTANCE_BYTES)
         .linear_memory_keep_resident(memory)
-        .table_keep_resident(table)
+        .table_keep_resident(share.table)
         .pagemap_scan(scan);
     pool
 }

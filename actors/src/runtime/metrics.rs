@@ -93,7 +93,7 @@ impl Metrics {
             snapshots: Counters::register(
                 registry,
                 "orama_runtime_snapshots_total",
-                "Functions that were called often enough for a snapshot, by what came of it.",
+                "Snapshots of functions that were to be made or loaded, by what came of it.",
                 &[("result", &["ready", "refused", "failed"])],
             )?,
             modules_loaded: gauge("orama_runtime_modules_loaded", "Modules ready in memory.")?,

@@ -2,7 +2,9 @@
 
 mod cache;
 mod call;
+mod compiled_functions;
 mod compiler;
+mod compiler_process;
 mod engine;
 mod error;
 mod exchange;
@@ -25,6 +27,7 @@ mod starts;
 pub(crate) mod tests;
 mod ticker;
 mod validate;
+mod warm_memory;
 mod wasi;
 
 use std::collections::HashSet;
@@ -34,6 +37,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use orama_proto::ContentId;
 use orama_proto::function::FunctionVersion;
+use orama_proto::gather::Program;
 use orama_proto::limits::MIB;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
@@ -42,7 +46,8 @@ pub use call::{BoxFuture, Call, GuestError, Outcome, PartialOutcome};
 pub use exchange::{HttpExchange, ResponsePart};
 pub(crate) use limiter::GUEST_BYTES;
 
-pub use compiler::{COMPILE_ARGUMENT, Compiler, compile_stdin};
+pub use compiler::Compiler;
+pub use compiler_process::{COMPILE_ARGUMENT, compile_stdin};
 pub use error::{ModuleError, RuntimeError};
 pub(crate) use failure::Stop;
 pub use import::ImportTable;
@@ -54,10 +59,9 @@ use crate::budget::MemoryBudget;
 use cache::Cache;
 use metrics::Metrics;
 use modules::Modules;
-pub(crate) use starts::CALLS as SNAPSHOT_CALLS;
-use starts::Wanted;
-pub use starts::{Order, Start};
+pub use starts::{Order, Start, wants_snapshot};
 use ticker::Ticker;
+use warm_memory::WarmMemory;
 
 #[derive(Clone)]
 pub struct RuntimeOptions {
@@ -83,6 +87,7 @@ struct Inner {
     ticker: Ticker,
     modules: Arc<Modules>,
     metrics: Arc<Metrics>,
+    warm_memory: WarmMemory,
     orders: mpsc::Sender<Order>,
     /// The orders for snapshots, until [`Runtime::orders`] takes them.
     ordered: Mutex<Option<mpsc::Receiver<Order>>>,
@@ -91,8 +96,10 @@ struct Inner {
 /// Memory to reserve for a call whose module is not loaded yet. It is enough for most.
 const UNKNOWN_PEAK: usize = 4 * MIB;
 
-/// Most snapshots that wait to be made. Functions beyond ask again later.
+/// Most snapshots that wait to be made. Functions beyond them ask again.
 const ORDERS_MAX: usize = 64;
+/// They do so after this many calls.
+const CALLS_UNTIL_ROOM: u32 = 16;
 
 impl Runtime {
     /// Creates the engine and starts its clock. Guests may import `host_functions` besides WASI.
@@ -114,6 +121,7 @@ impl Runtime {
         let cache = Cache::open(dir, &engine)
             .map_err(|e| RuntimeError(format!("{}: {e}", dir.display())))?;
         let ticker = Ticker::start(&engine).map_err(|e| RuntimeError(e.to_string()))?;
+        let warm_memory = WarmMemory::new(&engine, options.max_instances, options.warm_memory);
         let modules = Modules::new(
             engine,
             options.compiler,
@@ -129,6 +137,7 @@ impl Runtime {
                 ticker,
                 modules: Arc::new(modules),
                 metrics,
+                warm_memory,
                 orders,
                 ordered: Mutex::new(Some(ordered)),
             }),
@@ -203,15 +212,16 @@ impl Runtime {
         if let Some(memory) = &call.memory {
             memory.teach(&module.recent);
         }
+        let warm_memory = self.inner.warm_memory.for_call(&module.last_call);
         let module = snapshot.as_ref().unwrap_or(module);
-        let outcome = run::run(module, call, left).await;
+        let outcome = run::run(module, call, left, warm_memory).await;
         if run::is_refusal(&outcome) {
             self.inner.metrics.refused.inc();
         }
         outcome
     }
 
-    /// The snapshot that a call starts from. Orders one for a function that is called often enough.
+    /// The snapshot that a call starts from. Orders one for a function that has none yet.
     fn snapshot_for(
         &self,
         module: &Arc<PreparedModule>,
@@ -221,29 +231,30 @@ impl Runtime {
             return None;
         }
         let (snapshot, wanted) = module.starts.call(function);
-        let wanted = match wanted {
-            Wanted::No => false,
-            Wanted::IfStored => self.has_snapshot(function),
-            Wanted::Yes => true,
-        };
         if wanted {
-            let order = Order {
-                module: module.clone(),
-                function: function.clone(),
-            };
-            // Before it is sent: what comes of it is noted in the same place.
-            module.starts.set(&function.name, Start::Ordered);
-            if self.inner.orders.try_send(order).is_err() {
-                let again = Start::Plain(Arc::default());
-                module.starts.set(&function.name, again);
-            }
+            self.order_snapshot(module, function);
         }
         snapshot
     }
 
-    /// Whether a snapshot of the function is on the disk.
-    pub fn has_snapshot(&self, function: &FunctionVersion) -> bool {
-        self.inner.modules.has_snapshot(function)
+    /// Has a snapshot made after those that were ordered before.
+    fn order_snapshot(&self, module: &Arc<PreparedModule>, function: &Arc<FunctionVersion>) {
+        let order = Order {
+            module: module.clone(),
+            function: function.clone(),
+        };
+        // Before it is sent: what comes of it is noted in the same place.
+        if module.starts.set(&function.name, Start::Ordered)
+            && self.inner.orders.try_send(order).is_err()
+        {
+            let again = Start::postponed(CALLS_UNTIL_ROOM);
+            module.starts.set(&function.name, again);
+        }
+    }
+
+    /// Whether a snapshot of the program is on the disk.
+    pub fn has_snapshot(&self, program: &Program) -> bool {
+        self.inner.modules.has_snapshot(program)
     }
 
     /// The snapshots that functions order, for the task that makes them. Only the first call returns them.
@@ -257,15 +268,23 @@ impl Runtime {
         module.starts.set(&function.name, Start::failed());
     }
 
-    /// Makes a snapshot that was ordered from the module's bytes, or finds it on disk. Calls of the function
-    /// then start from it, if it can be used.
+    /// Makes a snapshot from the module's bytes, or finds it on disk. Calls of the function then start from it, if
+    /// it can be used. The future must run to its end, since other callers wait for its result.
     pub async fn take_snapshot(
         &self,
-        order: &Order,
+        module: &Arc<PreparedModule>,
+        program: &Program,
         wasm: impl Future<Output = Result<Bytes, String>>,
     ) -> Start {
+        let _making = module.starts.making.lock().await;
+        if !module.starts.set(&program.function, Start::Ordered) {
+            let too_many = || Start::Refused("too many functions run the same module".into());
+            let settled = module.starts.get(&program.function);
+            return settled.unwrap_or_else(too_many);
+        }
         let _running = self.inner.ticker.enter();
-        self.inner.modules.take_snapshot(order, wasm).await
+        let modules = &self.inner.modules;
+        modules.take_snapshot(module, program, wasm).await
     }
 
     /// Creates an instance for one client and tells it who connects. The instance is `None` when it refuses the

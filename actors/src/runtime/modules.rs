@@ -10,15 +10,15 @@ use std::sync::{Arc, Weak};
 use std::time::Instant;
 
 use bytes::Bytes;
-use orama_proto::ContentId;
-use orama_proto::function::FunctionVersion;
+use orama_proto::gather::Program;
+use orama_proto::{ContentId, FunctionName};
 use parking_lot::{Mutex, RwLock};
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use wasmtime::{Engine, Linker};
 
 use super::cache::{self, Cache, Cached, CodeName, Facts};
-use super::compiler::{Compiler, Shares, Urgency};
+use super::compiler::{Compiler, MachineCode, Shares};
 use super::error::{ModuleError, RuntimeError};
 use super::guest::Guest;
 use super::headroom;
@@ -26,7 +26,7 @@ use super::import::{ImportTable, Imports};
 use super::metrics::Metrics;
 use super::prepared::PreparedModule;
 use super::snapshot::{self, StartUp};
-use super::starts::{Order, Start};
+use super::starts::Start;
 use super::validate;
 use crate::budget::Holder;
 
@@ -107,8 +107,8 @@ impl Modules {
         self.loaded.read().contains_key(cid) || self.cache.contains(&CodeName::module(cid))
     }
 
-    pub(crate) fn has_snapshot(&self, function: &FunctionVersion) -> bool {
-        let name = CodeName::snapshot(&function.wasm_cid, &function.name);
+    pub(crate) fn has_snapshot(&self, program: &Program) -> bool {
+        let name = CodeName::snapshot(&program.module, &program.function);
         self.cache.contains(&name)
     }
 
@@ -172,14 +172,14 @@ impl Modules {
         };
         let started = Instant::now();
         let wasm_bytes = wasm.len();
-        let compiling =
-            self.compiler
-                .compile(&self.engine, to_compile, Urgency::Awaited, &self.memory);
-        let (code, _memory) = compiling.await?;
+        let compiling = self
+            .compiler
+            .compile(&self.engine, to_compile, &self.memory);
+        let code = compiling.await?;
         let elapsed = started.elapsed();
         self.metrics.compilations.inc();
         self.metrics.compile_seconds.observe(elapsed.as_secs_f64());
-        let code_bytes = code.len();
+        let code_bytes = code.code.len();
         tracing::info!(%cid, wasm_bytes, code_bytes, ?elapsed, "compiled a module");
         blocking(move || self.keep(&cid, &code, facts, now)).await
     }
@@ -238,40 +238,42 @@ impl Modules {
         Ok(None)
     }
 
-    /// Makes the snapshot that was ordered, or finds it on disk, and records the result with the module. `wasm`
+    /// Makes a snapshot, or finds it on disk, and records the result with the module. `wasm`
     /// returns the module's bytes.
     pub(crate) async fn take_snapshot(
         self: &Arc<Self>,
-        order: &Order,
+        module: &Arc<PreparedModule>,
+        program: &Program,
         wasm: impl Future<Output = Result<Bytes, String>>,
     ) -> Start {
-        let (start, result) = match self.snapshot(order, wasm).await {
+        let (start, result) = match self.snapshot(module, program, wasm).await {
             Ok(start) => (start, "ready"),
             Err(ModuleError::Invalid(why)) => (Start::Refused(why.into()), "refused"),
             // The disk failed, or the node that has the module.
             Err(error) => {
-                tracing::warn!(function = %order.function.name, %error, "a snapshot cannot be made yet");
+                tracing::warn!(function = %program.function, %error, "a snapshot cannot be made yet");
                 (Start::failed(), "failed")
             }
         };
         self.metrics.snapshots.with_label_values(&[result]).inc();
-        order.module.starts.set(&order.function.name, start.clone());
+        module.starts.set(&program.function, start.clone());
         start
     }
 
     async fn snapshot(
         self: &Arc<Self>,
-        order: &Order,
+        module: &Arc<PreparedModule>,
+        program: &Program,
         wasm: impl Future<Output = Result<Bytes, String>>,
     ) -> Result<Start, ModuleError> {
-        let Order { module, function } = order.clone();
-        let name = CodeName::snapshot(&function.wasm_cid, &function.name);
+        let (module, function) = (module.clone(), program.function.clone());
+        let name = CodeName::snapshot(&program.module, &function);
         let begin = {
             let (modules, name) = (self.clone(), name.clone());
-            let order = order.clone();
+            let (module, function) = (module.clone(), function.clone());
             move || match modules.read_code(&name)? {
                 Some(snapshot) => {
-                    let start = modules.begin(&order, snapshot);
+                    let start = modules.begin(&module, &function, snapshot);
                     start.map(Some).map_err(ModuleError::Invalid)
                 }
                 None => Ok(None),
@@ -281,44 +283,45 @@ impl Modules {
             return Ok(start);
         }
         let wasm = wasm.await.map_err(ModuleError::Unavailable)?;
-        // This does not wait for the compilers' permits, because snapshots are made one after the other.
-        let modules = self.clone();
+        let _permit = permit(&self.compiling).await?;
+        let (modules, functions) = (self.clone(), CodeName::functions(&program.module));
         let taken = blocking(move || {
+            let functions = modules.cache.take(&functions).map_err(unavailable)?;
             let (wasm, _) = to_compile(wasm);
             // A lack of memory passes, and does not depend on the function.
             let short_of_memory = Cell::new(false);
             let suspend = |up, seed| {
-                let frames = modules.compiler.suspend(
-                    wasm.clone(),
-                    &function.name,
-                    up,
-                    seed,
-                    &modules.memory,
-                );
+                let frames =
+                    modules
+                        .compiler
+                        .suspend(wasm.clone(), &function, up, seed, &modules.memory);
                 let frames = Handle::current().block_on(frames);
                 frames.map_err(|error| {
                     short_of_memory.set(matches!(error, ModuleError::NoMemory));
                     error.to_string()
                 })
             };
-            let (linker, name) = (&modules.linker, &function.name);
+            let (linker, name) = (&modules.linker, &function);
             let taken = snapshot::take(&module, &wasm, linker, name, suspend);
-            taken.map_err(|why| match short_of_memory.get() {
+            let snapshot = taken.map_err(|why| match short_of_memory.get() {
                 true => ModuleError::NoMemory,
                 false => ModuleError::Invalid(why),
-            })
+            })?;
+            Ok((snapshot, functions.unwrap_or_default()))
         });
-        let snapshot = taken.await?;
+        let (snapshot, functions) = taken.await?;
         let wasm = Bytes::from(snapshot.wasm);
         let code = self
             .compiler
-            .compile(&self.engine, wasm, Urgency::Background, &self.memory)
+            .compile_again(&self.engine, wasm, &functions, &self.memory)
             .await;
         // The module itself could be compiled, so the node must lack time or memory.
-        let (code, _memory) = code.map_err(|error| ModuleError::Unavailable(error.to_string()))?;
+        let compiled = code.map_err(|error| ModuleError::Unavailable(error.to_string()))?;
         let modules = self.clone();
         let stored = blocking(move || {
-            let stored = modules.cache.store(&name, &code, snapshot.facts);
+            // Moved as a whole, so that its memory stays reserved.
+            let compiled = compiled;
+            let stored = modules.cache.store(&name, &compiled.code, snapshot.facts);
             stored.map_err(unavailable)
         });
         stored.await?;
@@ -327,10 +330,14 @@ impl Modules {
     }
 
     /// Uses a snapshot if it behaves like its module.
-    fn begin(&self, order: &Order, snapshot: PreparedModule) -> Result<Start, String> {
-        let Order { module, function } = order;
-        snapshot::compare(module, &snapshot, &self.linker, &function.name)?;
-        let took = snapshot::start_time(&snapshot, &self.linker, &function.name, StartUp::PLAIN)?;
+    fn begin(
+        &self,
+        module: &PreparedModule,
+        function: &FunctionName,
+        snapshot: PreparedModule,
+    ) -> Result<Start, String> {
+        snapshot::compare(module, &snapshot, &self.linker, function)?;
+        let took = snapshot::start_time(&snapshot, &self.linker, function, StartUp::PLAIN)?;
         Ok(Start::Snapshot(Arc::new(snapshot), took))
     }
 
@@ -338,12 +345,14 @@ impl Modules {
     fn keep(
         &self,
         cid: &ContentId,
-        code: &[u8],
+        compiled: &MachineCode,
         facts: Facts,
         now: u64,
     ) -> Result<Arc<PreparedModule>, ModuleError> {
         let name = CodeName::module(cid);
-        self.cache.store(&name, code, facts).map_err(unavailable)?;
+        self.cache
+            .store(&name, &compiled.code, facts)
+            .map_err(unavailable)?;
         // Run from the file like after a restart: its pages are shared and can be dropped by the kernel.
         let module = match self.cache.load(&self.engine, &name).map_err(unavailable)? {
             Cached::Module(module) => module,
@@ -358,6 +367,15 @@ impl Modules {
         };
         let prepared = PreparedModule::link(&self.linker, &module)
             .map_err(|e| ModuleError::Invalid(format!("failed to instantiate module: {e}")))?;
+        if !compiled.functions.is_empty() {
+            let name = CodeName::functions(cid);
+            if let Err(error) = self
+                .cache
+                .store(&name, &compiled.functions, Facts::default())
+            {
+                tracing::debug!(%cid, %error, "the snapshot of a module will be compiled whole");
+            }
+        }
         Ok(self.insert(*cid, prepared, now))
     }
 

@@ -12,6 +12,7 @@ use super::headroom::{Headroom, PAGE};
 use super::limiter::GUEST_BYTES;
 use super::snapshot::Resumed;
 use super::starts::Starts;
+use super::warm_memory::LastCall;
 use crate::budget::RecentPeak;
 
 /// How a guest is run.
@@ -52,6 +53,7 @@ pub struct PreparedModule {
     pub(crate) resumed: Option<Box<Resumed>>,
     /// How the functions that run this module start.
     pub(crate) starts: Starts,
+    pub(crate) last_call: LastCall,
     /// The memory that its recent calls took.
     pub(crate) recent: Arc<RecentPeak>,
     /// Whether the module can read the HTTP request that starts it.
@@ -134,6 +136,7 @@ impl PreparedModule {
             headroom,
             resumed: compiled.facts.resumed.clone(),
             starts: Starts::default(),
+            last_call: LastCall::default(),
             reads_request: module
                 .imports()
                 .any(|import| import.name() == "get_http_request"),

@@ -16,13 +16,19 @@ use super::guest::{Deadline, Guest, Stdout};
 use super::output::{LineStream, Output};
 use super::prepared::{Mode, PreparedModule};
 use super::slices;
+use super::warm_memory::{self, WarmMemory};
 
 /// How long `_initialize` of a reactor may take.
 pub(crate) const INITIALIZE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs a guest to its end. If the future is dropped before, the guest is stopped and its outcome so far goes
-/// into `left`.
-pub(crate) async fn run(module: &PreparedModule, call: Call, left: &PartialOutcome) -> Outcome {
+/// into `left`. Without `warm_memory`, its memory is not kept for the next call.
+pub(super) async fn run(
+    module: &PreparedModule,
+    call: Call,
+    left: &PartialOutcome,
+    warm_memory: Option<&WarmMemory>,
+) -> Outcome {
     let stdout = match module.mode {
         Mode::Command { .. } => Stdout::Result(Output::default()),
         Mode::Reactor { .. } | Mode::Sockets => Stdout::Log(LineStream::new(LogLevel::Info)),
@@ -40,6 +46,7 @@ pub(crate) async fn run(module: &PreparedModule, call: Call, left: &PartialOutco
     let mut running = Running {
         store,
         left: Some(left),
+        warm_memory,
     };
     // A guest that computes is stopped by a tick, and one that waits by this timer.
     let ended = timeout(limit, drive(module, &mut running.store))
@@ -53,12 +60,16 @@ pub(crate) async fn run(module: &PreparedModule, call: Call, left: &PartialOutco
 struct Running<'a> {
     store: Store<Guest>,
     left: Option<&'a PartialOutcome>,
+    warm_memory: Option<&'a WarmMemory>,
 }
 
 impl Drop for Running<'_> {
     fn drop(&mut self) {
         if let Some(left) = self.left {
             *left.lock() = Some(finish(self.store.data_mut(), Ok(None)));
+        }
+        if !self.warm_memory.is_some_and(WarmMemory::has_room) {
+            warm_memory::give_back(&mut self.store);
         }
     }
 }

@@ -13,7 +13,7 @@ use super::guest::{Deadline, Guest, Stdout};
 use super::output::LineStream;
 use super::prepared::{PreparedModule, SocketExports};
 use super::run::{INITIALIZE_TIMEOUT, call, finish, function, len32};
-use super::slices;
+use super::{slices, warm_memory};
 use crate::budget::Reservation;
 use orama_proto::invocation::LogLevel;
 
@@ -58,7 +58,10 @@ impl Session {
                 is_alive: true,
                 _memory: memory,
             },
-            Err(failure) => return (None, finish(store.data_mut(), Err(failure))),
+            Err(failure) => {
+                warm_memory::give_back(&mut store);
+                return (None, finish(store.data_mut(), Err(failure)));
+            }
         };
         let (answer, outcome) = session.enter(session.exports.open, &hello, true).await;
         (
@@ -123,6 +126,12 @@ impl Session {
         let export = function::<(u32, u32), ()>(instance, store, &export)?;
         call(&export, store, (ptr, len)).await?;
         Ok(0)
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        warm_memory::give_back(&mut self.store);
     }
 }
 

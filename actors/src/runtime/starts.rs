@@ -1,30 +1,28 @@
 //! Decides how the functions of a module start: from the beginning, or from a snapshot.
 //!
-//! A snapshot costs seconds of CPU time and megabytes of disk space. So it is made only for functions that are
-//! called often, and only on the nodes that call them. Until it exists, they start from the beginning. After a restart
-//! those that are on the disk are used at once.
+//! A snapshot is made while its version is prepared. A node that was not there then makes it when it loads the
+//! module ahead, or at the function's first call. Until it exists, calls start from the beginning.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use orama_proto::FunctionName;
-use orama_proto::function::FunctionVersion;
+use orama_proto::function::{FunctionSpec, FunctionVersion};
 use parking_lot::RwLock;
 
 use super::prepared::PreparedModule;
 
-/// A snapshot is made after this many calls.
-pub(crate) const CALLS: u32 = 16;
-/// A failed snapshot is tried again after this many calls. On a full disk, each try costs seconds for nothing.
-const AGAIN: u32 = 100_000;
+/// A snapshot that was postponed is ordered again after this many calls. On a full disk, each try costs seconds
+/// for nothing.
+const CALLS_UNTIL_RETRY: u32 = 100_000;
 /// Most functions of one module that have snapshots. Others start from the beginning.
 const FUNCTIONS_MAX: usize = 64;
 
 /// How one function starts.
 #[derive(Debug, Clone)]
 pub enum Start {
-    /// From the beginning, with the number of calls so far.
+    /// From the beginning, with the number of calls until a snapshot is ordered.
     Plain(Arc<AtomicU32>),
     /// From the beginning, while the snapshot is being made.
     Ordered,
@@ -35,77 +33,75 @@ pub enum Start {
 }
 
 impl Start {
+    /// Starts from the beginning, and orders a snapshot at this call from now.
+    pub(crate) fn postponed(calls: u32) -> Self {
+        Self::Plain(Arc::new(calls.into()))
+    }
+
     /// Starts from the beginning until a snapshot is tried again after many calls.
     pub(crate) fn failed() -> Self {
-        Self::Plain(Arc::new(CALLS.wrapping_sub(AGAIN).into()))
+        Self::postponed(CALLS_UNTIL_RETRY)
+    }
+
+    /// Whether it is known for good if the function has a snapshot.
+    pub fn is_settled(&self) -> bool {
+        matches!(self, Self::Refused(_) | Self::Snapshot(..))
     }
 }
 
-/// Whether a call is the reason to get a snapshot.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Wanted {
-    No,
-    /// The function's first call: a snapshot may be left from before a restart.
-    IfStored,
-    Yes,
+/// Whether a function's snapshot is made before its first call. An instance that serves a client starts once for
+/// many frames, and has no use for one.
+pub fn wants_snapshot(spec: &FunctionSpec) -> bool {
+    spec.options.snapshot != Some(false) && !spec.options.sockets.ws_persistent
 }
 
-/// An order for a snapshot.
+/// An order for a snapshot that nobody waits for.
 #[derive(Debug, Clone)]
 pub struct Order {
-    pub(crate) module: Arc<PreparedModule>,
-    pub(crate) function: Arc<FunctionVersion>,
+    pub module: Arc<PreparedModule>,
+    pub function: Arc<FunctionVersion>,
 }
 
 /// How each function that runs a module starts. A snapshot is for one function only, because the program sees
 /// the function's name as its own.
 #[derive(Default)]
-pub(crate) struct Starts(RwLock<Vec<(FunctionName, Start)>>);
+pub(crate) struct Starts {
+    functions: RwLock<Vec<(FunctionName, Start)>>,
+    /// Held while a snapshot of the module is made, so that a deploy and a call do not both make the same one.
+    pub(super) making: tokio::sync::Mutex<()>,
+}
 
 impl Starts {
-    /// How a function starts; `None` before its first call.
+    /// How a function starts; `None` before anybody has asked for its snapshot.
     pub(crate) fn get(&self, name: &FunctionName) -> Option<Start> {
-        let starts = self.0.read();
+        let starts = self.functions.read();
         let found = starts.iter().find(|(function, _)| function == name);
         found.map(|(_, start)| start.clone())
     }
 
-    pub(crate) fn set(&self, name: &FunctionName, start: Start) {
-        let mut starts = self.0.write();
+    /// Notes how a function starts, unless that is settled. Returns whether it was noted.
+    pub(crate) fn set(&self, name: &FunctionName, start: Start) -> bool {
+        let mut starts = self.functions.write();
         match starts.iter().position(|(function, _)| function == name) {
+            Some(at) if starts[at].1.is_settled() => return false,
             Some(at) => starts[at].1 = start,
             None if starts.len() < FUNCTIONS_MAX => starts.push((name.clone(), start)),
-            None => {}
+            None => return false,
         }
+        true
     }
 
-    /// Counts a call. Returns the snapshot to start it from, and whether to get one.
-    pub(crate) fn call(&self, function: &FunctionVersion) -> (Option<Arc<PreparedModule>>, Wanted) {
-        let starts = self.0.read();
+    /// Counts a call. Returns the snapshot to start it from, and whether to order one.
+    pub(crate) fn call(&self, function: &FunctionVersion) -> (Option<Arc<PreparedModule>>, bool) {
+        let starts = self.functions.read();
         let found = starts.iter().find(|(name, _)| *name == function.name);
         match found.map(|(_, start)| start) {
             Some(Start::Snapshot(module, _)) => {
-                let snapshot = module.fits(&function.spec).then(|| module.clone());
-                (snapshot, Wanted::No)
+                (module.fits(&function.spec).then(|| module.clone()), false)
             }
-            Some(Start::Plain(calls)) => {
-                let calls = calls.fetch_add(1, Ordering::Relaxed).wrapping_add(1);
-                let wanted = match calls == CALLS {
-                    true => Wanted::Yes,
-                    false => Wanted::No,
-                };
-                (None, wanted)
-            }
-            Some(Start::Ordered | Start::Refused(_)) => (None, Wanted::No),
-            None => {
-                let has_room = starts.len() < FUNCTIONS_MAX;
-                drop(starts);
-                if !has_room {
-                    return (None, Wanted::No);
-                }
-                self.set(&function.name, Start::Plain(Arc::new(1.into())));
-                (None, Wanted::IfStored)
-            }
+            Some(Start::Plain(calls)) => (None, calls.fetch_sub(1, Ordering::Relaxed) == 1),
+            Some(Start::Ordered | Start::Refused(_)) => (None, false),
+            None => (None, starts.len() < FUNCTIONS_MAX),
         }
     }
 }

@@ -7,7 +7,8 @@ use crate::blob::{BLOB_VERSION, BlobChunk, BlobRequest, BlobResponse};
 use crate::client::{CLIENT_VERSION, ClientCommand, ClientRequest, ClientResponse};
 use crate::frame::{self, Head, Outcome};
 use crate::gather::{
-    GATHER_VERSION, GatherRequest, GatherResponse, VisibleRequest, VisibleResponse,
+    GATHER_VERSION, GatherRequest, GatherResponse, PrepareRequest, Program, SNAPSHOT_VERSION,
+    VisibleRequest, VisibleResponse,
 };
 use crate::golden::{Golden, has_every_variant};
 use crate::invocation::InvocationStatus;
@@ -117,6 +118,19 @@ fn golden_messages_between_nodes() {
         "visible-reply",
         GATHER_VERSION,
         &VisibleResponse { applied: 301 },
+    );
+    let (module, function) = (cid, function());
+    holds(
+        golden,
+        "prepare-request",
+        GATHER_VERSION,
+        &PrepareRequest { module },
+    );
+    holds(
+        golden,
+        "snapshot-request",
+        SNAPSHOT_VERSION,
+        &Program { module, function },
     );
     let load = LoadReport {
         running: 1,

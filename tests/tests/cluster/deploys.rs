@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use orama_proto::api::DeployResponse;
+use orama_proto::function::FunctionInfo;
 use orama_tests::cluster::{Cluster, Convergence, Options};
 use orama_tests::{Deploy, Reply, Tenant, guests, orama_binary};
 use reqwest::Method;
@@ -79,7 +80,7 @@ async fn callers_of_all_nodes_get_each_version_at_once() {
     let (_cluster, tenants) = three().await;
     let version = |number: u64| {
         let module = guests::slow_to_compile(&number.to_string());
-        // Its snapshots would take the processors for much longer than its compilation.
+        // On a busy machine it may seem to start slowly, and its snapshot takes much longer than its compilation.
         Deploy::new("greeting", &module).metadata("snapshot", json!(false))
     };
     everywhere(&tenants[0].try_deploy(version(1)).await.expect(201), None);
@@ -161,6 +162,40 @@ async fn a_node_without_the_module_sends_calls_to_one_that_has_it() {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     assert!(elsewhere > 0, "the first calls run where the module is");
+}
+
+async fn starts_from_a_snapshot(tenant: &Tenant) -> bool {
+    let info: FunctionInfo = tenant.get("/v1/functions/f").await.expect(200).parse();
+    info.start.unwrap().snapshot
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_node_has_the_snapshot_before_the_first_call() {
+    let (mut cluster, tenants) = three().await;
+    for digit in [1, 2] {
+        let deploy = || Deploy::new("f", &guests::slow_to_start(digit));
+        retried(|| tenants[0].try_deploy(deploy()))
+            .await
+            .expect(201);
+        for tenant in &tenants {
+            assert!(starts_from_a_snapshot(tenant).await, "version {digit}");
+        }
+    }
+    // As after an upgrade to another engine, a node makes it again without being called.
+    cluster.stop(2).await;
+    std::fs::remove_dir_all(cluster.node(2).data_dir().join("compiled")).unwrap();
+    cluster.start_node(2).await;
+    let began = Instant::now();
+    while !starts_from_a_snapshot(&tenants[2]).await {
+        assert!(began.elapsed() < Duration::from_secs(60), "never made");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    // That node has neither module nor snapshot of the first version.
+    let (path, body) = ("/v1/functions/f/rollback", json!({"version": 1}));
+    let back = retried(|| tenants[2].json(Method::POST, path, &body)).await;
+    back.expect(200);
+    assert!(starts_from_a_snapshot(&tenants[2]).await);
+    assert_eq!(tenants[2].invoke("f", "").await.expect(200).text(), "1");
 }
 
 /// Nodes of release 0.2.3 cannot prepare a version. They are named, and not waited for.

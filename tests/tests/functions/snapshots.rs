@@ -13,13 +13,12 @@ async fn start(tenant: &Tenant, name: &str) -> StartInfo {
     info.start.expect("how it starts")
 }
 
-/// Calls a function until the node has made a snapshot of it, or says why it has none.
-async fn settled(tenant: &Tenant, name: &str, input: &str) -> StartInfo {
+/// How a function starts that was not called yet. Only on a machine so busy that the deploy gave up waiting for the
+/// snapshot does this wait.
+async fn settled(tenant: &Tenant, name: &str) -> StartInfo {
     for _ in 0..2400 {
-        tenant.invoke(name, input).await;
         let start = start(tenant, name).await;
-        let waits = start.reason.as_deref().unwrap_or_default();
-        if !waits.contains("being made") && !waits.contains("once it was called") {
+        if start.reason.as_deref() != Some("a snapshot is being made") {
             return start;
         }
         tokio::time::sleep(Duration::from_millis(25)).await;
@@ -37,11 +36,16 @@ async fn a_snapshot_does_what_its_program_does() {
     tenant.deploy(plain).await;
 
     let empty = r#"{"op":"empty"}"#;
-    let started = settled(&tenant, "ops", empty).await;
+    let started = settled(&tenant, "ops").await;
     assert!(started.snapshot && started.micros.is_some(), "{started:?}");
-    let started = settled(&tenant, "plain", empty).await;
+    let started = settled(&tenant, "plain").await;
     assert!(!started.snapshot, "{started:?}");
     assert!(started.reason.unwrap().contains("snapshot: false"));
+    // What the compiler kept of the module for its snapshot is gone: module and snapshot are left.
+    let compiled = std::fs::read_dir(node.data_dir().join("compiled")).unwrap();
+    let files = compiled.flat_map(|engine| std::fs::read_dir(engine.unwrap().path()).unwrap());
+    let code = files.filter(|file| file.as_ref().unwrap().path().extension().unwrap() == "cwasm");
+    assert_eq!(code.count(), 2);
 
     let requests = [
         json!({"op": "json", "value": {"a": [1, 2.5, "ü"], "b": null}}),
@@ -95,7 +99,7 @@ async fn instances_of_a_snapshot_share_no_chance() {
     let tenant = node.tenant("chance").await;
     let module = guests::go("chance");
     tenant.deploy(Deploy::new("chance", &module)).await;
-    assert!(settled(&tenant, "chance", "").await.snapshot);
+    assert!(settled(&tenant, "chance").await.snapshot);
 
     let calls = setting("ORAMA_STARTS", 500);
     let mut numbers = HashSet::new();

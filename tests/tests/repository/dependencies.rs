@@ -116,6 +116,10 @@ const UNSAFE: &[(&str, &str)] = &[
         "loading compiled code that this node wrote and checksummed",
     ),
     (
+        "actors/src/runtime/warm_memory.rs",
+        "giving the pages of a finished guest back to the kernel",
+    ),
+    (
         "cluster/sql/src/raw",
         "SQLite's C interface: its clock, changed rows, which write failed",
     ),

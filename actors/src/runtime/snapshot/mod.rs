@@ -25,12 +25,17 @@ use image::{Added, Functions};
 use origin::Origin;
 pub(crate) use origin::StartUp;
 use random::RandomState;
-use rehearsal::{End, Run, Script, Until, rehearse};
+use rehearsal::{End, Run, Script, Until, rehearse, shortest_run};
 pub(crate) use resume::Frame;
 
 /// A shorter start-up is not worth a snapshot, which costs some time itself because it has more memory to
-/// reset.
-const WORTHWHILE_START_UP: Duration = Duration::from_micros(20);
+/// reset. An unoptimised build takes about as long itself to start a guest that does nothing.
+const WORTHWHILE_START_UP: Duration = match cfg!(debug_assertions) {
+    true => Duration::from_micros(100),
+    false => Duration::from_micros(20),
+};
+const SURELY_WORTHWHILE_START_UP: Duration = Duration::from_millis(20);
+
 /// A script from its beginning.
 fn script(seed: u64) -> Script {
     Script {
@@ -82,8 +87,8 @@ pub(crate) fn take(
         let start = |seed| rehearse(plain, linker, name, Until::StartedUp(*up), script(seed));
         let (first, other) = (start(seed)?, start(!seed)?);
         let mut took = first.took.min(other.took);
-        if took < 10 * WORTHWHILE_START_UP {
-            // The time of only two runs is not reliable on a busy node.
+        if took < SURELY_WORTHWHILE_START_UP {
+            // These two runs had page faults, and their time is not reliable on a busy node.
             took = start_time(plain, linker, name, *up)?;
         }
         if took < WORTHWHILE_START_UP {
@@ -180,11 +185,7 @@ pub(crate) fn start_time(
     name: &FunctionName,
     up: StartUp,
 ) -> Result<Duration, String> {
-    let start = || rehearse(module, linker, name, Until::StartedUp(up), script(1));
-    // The first runs are slower, because nothing is cached yet.
-    let runs: Result<Vec<_>, _> = (0..5).map(|_| start()).collect();
-    let times = runs?.into_iter().map(|run| run.took);
-    Ok(times.min().unwrap_or_default())
+    shortest_run(module, linker, name, Until::StartedUp(up), script(1))
 }
 
 /// Runs the guest from its beginning and from its snapshot, and compares the two results completely.

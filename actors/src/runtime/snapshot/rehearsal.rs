@@ -30,6 +30,7 @@ use crate::runtime::import::WASI;
 use crate::runtime::memory::split;
 use crate::runtime::output::{LineStream, Output};
 use crate::runtime::prepared::{Mode, PreparedModule};
+use crate::runtime::warm_memory;
 
 /// Most ticks of the engine's clock during a run.
 const TICKS_MAX: u64 = 1000;
@@ -37,6 +38,8 @@ const TICKS_MAX: u64 = 1000;
 /// instances.
 const PLACE_TRIES: usize = 500;
 const PLACE_RETRY_DELAY: Duration = Duration::from_millis(20);
+/// Runs of which the shortest counts.
+const TIMED_RUNS: usize = 5;
 /// The input of the guest.
 const INPUT: &[u8] = b"{}";
 /// The script's clock advances by this much each time it is read.
@@ -207,6 +210,33 @@ pub(super) fn rehearse(
     until: Until,
     script: Script,
 ) -> Result<Run, String> {
+    let mut store = store(module, name)?;
+    let run = run(&mut store, module, linker, until, script);
+    warm_memory::give_back(&mut store);
+    run
+}
+
+/// The shortest time of several runs. The first ones are slower, because nothing is cached yet.
+///
+/// # Errors
+/// The reason in words.
+pub(super) fn shortest_run(
+    module: &PreparedModule,
+    linker: &Linker<Guest>,
+    name: &FunctionName,
+    until: Until,
+    script: Script,
+) -> Result<Duration, String> {
+    let mut shortest = Duration::MAX;
+    // These leave their memory to the next run, as frequent calls do.
+    for _ in 1..TIMED_RUNS {
+        let run = run(&mut store(module, name)?, module, linker, until, script)?;
+        shortest = shortest.min(run.took);
+    }
+    Ok(shortest.min(rehearse(module, linker, name, until, script)?.took))
+}
+
+fn store(module: &PreparedModule, name: &FunctionName) -> Result<Store<Guest>, String> {
     let stdout = match module.mode {
         Mode::Command { .. } => Stdout::Result(Output::default()),
         _ => Stdout::Log(LineStream::new(LogLevel::Info)),
@@ -215,20 +245,30 @@ pub(super) fn rehearse(
     guest.becomes_snapshot = true;
     let mut store = Store::new(module.pre.module().engine(), guest);
     store.limiter(|guest| &mut guest.account);
+    Ok(store)
+}
+
+fn run(
+    store: &mut Store<Guest>,
+    module: &PreparedModule,
+    linker: &Linker<Guest>,
+    until: Until,
+    script: Script,
+) -> Result<Run, String> {
     let stage = Arc::new(Mutex::new(Stage {
         script,
         frames: Ok(Vec::new()),
     }));
-    let imports = imports(module, linker, &mut store, until, &stage)?;
+    let imports = imports(module, linker, store, until, &stage)?;
 
     let words = |e: wasmtime::Error| format!("{e:#}");
-    let (instance, began) = instance(&mut store, module, &imports).map_err(words)?;
-    let memory = match instance.get_module_export(&mut store, &module.memory) {
+    let (instance, began) = instance(store, module, &imports).map_err(words)?;
+    let memory = match instance.get_module_export(&mut *store, &module.memory) {
         Some(Extern::Memory(memory)) => memory,
         _ => return Err("it has no memory".into()),
     };
     store.data_mut().memory = Some(memory);
-    let ended = enter(module, &instance, &mut store, until);
+    let ended = enter(module, &instance, store, until);
     let took = began.elapsed();
     let end = match ended {
         Ok(()) => End::Done(0),
@@ -248,8 +288,8 @@ pub(super) fn rehearse(
         let Some(index) = exposed_global(export.name()) else {
             continue;
         };
-        if let Some(global) = instance.get_global(&mut store, export.name()) {
-            globals.insert(index, Value::read(&global.get(&mut store))?);
+        if let Some(global) = instance.get_global(&mut *store, export.name()) {
+            globals.insert(index, Value::read(&global.get(&mut *store))?);
         }
     }
     let output = match &mut store.data_mut().stdout {
@@ -257,7 +297,7 @@ pub(super) fn rehearse(
         Stdout::Log(_) => Vec::new(),
     };
     let stage = &mut *stage.lock();
-    let memory = memory.data(&store);
+    let memory = memory.data(&*store);
     Ok(Run {
         frames: std::mem::replace(&mut stage.frames, Ok(Vec::new()))?,
         script: stage.script,

@@ -1,8 +1,8 @@
 //! Snapshots of small guests. Snapshots of Go programs are tested with whole nodes, in `tests/`.
 
 use super::*;
-use crate::runtime::starts::Wanted;
-use crate::runtime::{Order, Start};
+use crate::runtime::Start;
+use orama_proto::gather::Program;
 
 /// A reactor that counts for a while during its initialisation and returns the result. `end` comes after that.
 fn counter(from: u32, end: &str, more: &str) -> String {
@@ -31,22 +31,21 @@ fn counter(from: u32, end: &str, more: &str) -> String {
     )
 }
 
-/// Calls a function until it orders a snapshot, and makes that. Returns how the function starts from then on.
+/// Makes the snapshot that the first call of a function orders. Returns how the function starts from then on.
 async fn settled(node: &Node, wat: &str) -> (Arc<PreparedModule>, Start) {
     let wasm = Bytes::from(wat::parse_str(wat).unwrap());
     let module = node.prepare(wat).await;
     let mut orders = node.runtime.orders().unwrap();
-    let order: Order = loop {
-        if let Ok(order) = orders.try_recv() {
-            break order;
-        }
-        node.runtime
-            .run(&module, node.call(b""))
-            .await
-            .result
-            .unwrap();
-    };
-    let start = node.runtime.take_snapshot(&order, async { Ok(wasm) }).await;
+    node.runtime
+        .run(&module, node.call(b""))
+        .await
+        .result
+        .unwrap();
+    let program = Program::from(&*orders.try_recv().unwrap().function);
+    let start = node
+        .runtime
+        .take_snapshot(&module, &program, async { Ok(wasm) })
+        .await;
     (module, start)
 }
 
@@ -120,15 +119,16 @@ async fn what_cannot_be_right_has_no_snapshot() {
 async fn what_fails_for_now_is_tried_again() {
     let node = Node::new();
     let module = node.prepare(&counter(0, "", "")).await;
-    let order = Order {
-        module: module.clone(),
-        function: node.call(b"").function,
-    };
+    let function = node.call(b"").function;
+    let program = Program::from(&*function);
     let nobody_has_it = async { Err("nobody has it".into()) };
-    let start = node.runtime.take_snapshot(&order, nobody_has_it).await;
+    let start = node
+        .runtime
+        .take_snapshot(&module, &program, nobody_has_it)
+        .await;
     assert!(matches!(start, Start::Plain(_)), "{start:?}");
     let mut calls = 1;
-    while module.starts.call(&order.function).1 != Wanted::Yes {
+    while !module.starts.call(&function).1 {
         calls += 1;
     }
     assert_eq!(calls, 100_000);

@@ -1,0 +1,81 @@
+//! The machine code of single functions, which one compilation leaves for the next.
+//!
+//! A snapshot is a module with the same functions as the one that it was taken of, and with other data. With
+//! these, compiling it takes a fifth of the time. The compiler finds a function by a hash of all that its code
+//! depends on, so whatever does not fit is compiled anew.
+
+use std::borrow::Cow;
+use std::collections::HashMap;
+
+use orama_proto::limits::KIB;
+use orama_proto::record;
+use parking_lot::Mutex;
+use serde_bytes::ByteBuf;
+use wasmtime::CacheStore;
+
+/// A smaller module is compiled again in less time than it takes to store its functions.
+pub(super) const WORTH_KEEPING_BYTES: usize = 128 * KIB;
+const VERSION: u8 = 1;
+
+#[derive(Debug, Default)]
+pub(super) struct CompiledFunctions(Mutex<HashMap<ByteBuf, ByteBuf>>);
+
+impl CompiledFunctions {
+    /// Reads what [`Self::encode`] wrote. Anything else, such as no bytes at all, has no functions.
+    pub(super) fn decode(bytes: &[u8]) -> Self {
+        Self(Mutex::new(
+            record::decode(VERSION, bytes).unwrap_or_default(),
+        ))
+    }
+
+    /// No bytes when there are too many to be read again.
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let bytes = record::encode(VERSION, &*self.0.lock()).ok();
+        let readable = bytes.filter(|bytes| bytes.len() <= record::DECODE_LIMIT);
+        readable.unwrap_or_default()
+    }
+}
+
+impl CacheStore for CompiledFunctions {
+    fn get(&self, key: &[u8]) -> Option<Cow<'_, [u8]>> {
+        let code = self.0.lock().get(&ByteBuf::from(key))?.to_vec();
+        Some(Cow::Owned(code))
+    }
+
+    fn insert(&self, key: &[u8], code: Vec<u8>) -> bool {
+        self.0.lock().insert(ByteBuf::from(key), code.into());
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::runtime::engine;
+
+    const FUNCTIONS: usize = 20;
+
+    /// Compiles a module with what is known, and returns its machine code and what is known then.
+    fn compile(known: &[u8], data: &str) -> (Vec<u8>, Arc<CompiledFunctions>) {
+        let function = |at| format!("(func (result i32) (i32.load (i32.const {at})))");
+        let functions: String = (0..FUNCTIONS).map(function).collect();
+        let wat = format!(r#"(module (memory 1) (data (i32.const 0) "{data}") {functions})"#);
+        let functions = Arc::new(CompiledFunctions::decode(known));
+        let engine = engine::compiling(functions.clone()).unwrap();
+        let code = engine.precompile_module(&wat::parse_str(wat).unwrap());
+        (code.unwrap(), functions)
+    }
+
+    #[test]
+    fn a_module_with_other_data_finds_its_functions_and_gets_the_same_code() {
+        let (_, first) = compile(&[], "one");
+        let (code, second) = compile(&first.encode(), "two");
+        let (first, second) = (first.0.lock(), second.0.lock());
+        assert!(first.len() >= FUNCTIONS && first.keys().all(|key| second.contains_key(key)));
+        // Functions that the engine adds to a module may be new.
+        assert!(second.len() - first.len() < FUNCTIONS / 4);
+        assert!(code == compile(b"damaged", "two").0);
+    }
+}

@@ -1,0 +1,119 @@
+//! The child process in which a node compiles (see `compiler.rs`).
+//!
+//! Its arguments are its limit of memory and its [`Task`]. It reads the module from stdin, and writes its result
+//! to stdout and errors to stderr.
+
+use std::io::{Read, Write};
+use std::sync::Arc;
+use std::time::Duration;
+
+use orama_proto::FunctionName;
+use orama_proto::limits::{MIB, WASM_MAX_BYTES};
+use rustix::process::{Resource, Rlimit, setrlimit};
+use serde::{Deserialize, Serialize};
+
+use super::compiled_functions::CompiledFunctions;
+use super::engine;
+use super::snapshot::{self, StartUp};
+
+/// The argument that makes this program compile one module and exit.
+pub const COMPILE_ARGUMENT: &str = "compile-module";
+/// The CPU time of one compilation.
+pub(super) const COMPILE_TIMEOUT: Duration = Duration::from_secs(120);
+/// Most memory for one compilation, if the node has that much.
+pub(super) const MEMORY_LIMIT: usize = 2048 * MIB;
+/// Most machine code of one module.
+pub(super) const CODE_MAX_BYTES: usize = 256 * MIB;
+/// The exit code when a module is refused.
+pub(super) const REFUSED: u8 = 1;
+
+/// What the process does with the module.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) enum Task {
+    /// Writes its machine code.
+    #[default]
+    Compile,
+    /// Writes its machine code, then its [`CompiledFunctions`], then the length of these in eight bytes.
+    CompileAndKeep,
+    /// Writes its machine code. This many bytes of [`CompiledFunctions`] come before the module.
+    CompileAgain(usize),
+    /// Runs it as this function, with this seed, to the end of its start-up, and lists the functions that are
+    /// running there.
+    Suspend(FunctionName, StartUp, u64),
+}
+
+/// Runs the child process. Returns its exit code.
+pub fn compile_stdin() -> u8 {
+    let mut words = std::env::args().skip(2);
+    let memory = words.next().and_then(|bytes| bytes.parse().ok());
+    confine(memory.unwrap_or(MEMORY_LIMIT as u64));
+    let task = words
+        .next()
+        .and_then(|task| serde_json::from_str(&task).ok());
+    let written = match carry_out(&task.unwrap_or_default()) {
+        Ok(output) => std::io::stdout().write_all(&output).map(|()| 0),
+        Err(why) => std::io::stderr()
+            .write_all(why.as_bytes())
+            .map(|()| REFUSED),
+    };
+    // The node does not read the output any more.
+    written.unwrap_or(REFUSED)
+}
+
+fn carry_out(task: &Task) -> Result<Vec<u8>, String> {
+    let functions = Arc::new(match task {
+        Task::CompileAgain(bytes) => CompiledFunctions::decode(&read(*bytes)?),
+        _ => CompiledFunctions::default(),
+    });
+    let wasm = read(WASM_MAX_BYTES + 1)?;
+    if let Task::Suspend(name, up, seed) = task {
+        let frames = snapshot::suspend(&wasm, name, *up, *seed)?;
+        return serde_json::to_vec(&frames).map_err(|e| e.to_string());
+    }
+    let engine = engine::compiling(functions.clone());
+    let code = engine.and_then(|engine| engine.precompile_module(&wasm));
+    let mut output = code.map_err(|e| format!("{e:#}"))?;
+    if let Task::CompileAndKeep = task {
+        let mut kept = functions.encode();
+        // They must not be the reason why a module is refused.
+        if output.len() + kept.len() >= CODE_MAX_BYTES {
+            kept.clear();
+        }
+        output.extend_from_slice(&kept);
+        output.extend_from_slice(&(kept.len() as u64).to_le_bytes());
+    }
+    Ok(output)
+}
+
+/// Takes the compiled functions off the output of [`Task::CompileAndKeep`], which leaves the machine code.
+pub(super) fn split_off_functions(output: &mut Vec<u8>) -> Option<Vec<u8>> {
+    let (rest, length) = output.split_last_chunk()?;
+    let length = usize::try_from(u64::from_le_bytes(*length)).ok()?;
+    let mut functions = output.split_off(rest.len().checked_sub(length)?);
+    functions.truncate(length);
+    Some(functions)
+}
+
+fn read(most: usize) -> Result<Vec<u8>, String> {
+    let mut bytes = Vec::new();
+    std::io::stdin()
+        .take(most as u64)
+        .read_to_end(&mut bytes)
+        .map_err(|e| format!("the module cannot be read: {e}"))?;
+    Ok(bytes)
+}
+
+/// Sets the limits. An error is ignored, since the other limits still hold.
+fn confine(memory: u64) {
+    let limit = |resource, most: u64| {
+        let limit = Rlimit {
+            current: Some(most),
+            maximum: Some(most),
+        };
+        let _ = setrlimit(resource, limit);
+    };
+    limit(Resource::Data, memory);
+    limit(Resource::Cpu, COMPILE_TIMEOUT.as_secs());
+    limit(Resource::Core, 0);
+    let _ = std::fs::write("/proc/self/oom_score_adj", "1000");
+}

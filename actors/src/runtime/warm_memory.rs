@@ -1,0 +1,148 @@
+//! Decides which finished instances leave their memory resident for the next ones.
+//!
+//! The pool resets the pages that an instance wrote to and keeps them, which spares the next call its page faults.
+//! It keeps the same amount in each of its slots and never gives any back. Thousands of slots with an equal share
+//! of the limit would each have too little, although few are ever used at once. So every slot may keep much, and
+//! an instance gives its pages back to the kernel before it is dropped when its function is seldom called, or
+//! when the pool keeps enough already.
+
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::time::Instant;
+
+use orama_proto::limits::{KIB, MIB};
+use rustix::mm::{Advice, madvise};
+use wasmtime::{Engine, PoolingAllocatorMetrics, Store};
+
+use super::guest::Guest;
+
+/// A call keeps its memory when the call before it began at most this many seconds earlier.
+const RECENT_SECONDS: u64 = 10;
+const HOST_PAGE: usize = 4 * KIB;
+/// What a slot keeps at most, on a node with much memory and on one with little. Stock Go runs without page
+/// faults with 512 KiB, other guests with less.
+const SLOT_MAX_BYTES: usize = 4 * MIB;
+const SLOT_USUAL_BYTES: usize = MIB;
+/// Slots keep more than usual only when the limit is enough for this many of them, and less when it is not
+/// enough for the second number.
+const MANY_SLOTS: usize = 256;
+const FEW_SLOTS: usize = 16;
+/// Most resident memory of a table. Stock Go's takes 52 KiB.
+const TABLE_MAX_BYTES: usize = 64 * KIB;
+
+/// How the limit of warm memory is divided.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct WarmShares {
+    /// For the table of each slot.
+    pub(super) table: usize,
+    /// For all linear memories together.
+    memories: usize,
+    /// The most for one linear memory.
+    pub(super) memory: usize,
+}
+
+impl WarmShares {
+    pub(super) fn new(slots: u32, limit: usize) -> Self {
+        // In whole pages, downwards: the pool rounds up.
+        let pages = |bytes: usize| bytes / HOST_PAGE * HOST_PAGE;
+        let slots = slots.max(1) as usize;
+        let table = pages((limit / 4 / slots).min(TABLE_MAX_BYTES));
+        let memories = limit - table * slots;
+        let memory = (memories / MANY_SLOTS).clamp(SLOT_USUAL_BYTES, SLOT_MAX_BYTES);
+        Self {
+            table,
+            memories,
+            memory: pages(memory.min(memories / FEW_SLOTS)),
+        }
+    }
+
+    /// How many slots fit into the limit when they keep all that they may. Once as many are free, the pool gives
+    /// a function the slot that was unused for the longest time, so that idle functions do not keep busy ones out.
+    pub(super) fn full_slots(&self) -> usize {
+        self.memories / self.memory.max(1)
+    }
+}
+
+/// When a module was last called, in seconds of [`WarmMemory`]'s clock.
+#[derive(Default)]
+pub(crate) struct LastCall(AtomicU64);
+
+/// The memory that the free slots of the pool keep.
+pub(super) struct WarmMemory {
+    pool: Option<PoolingAllocatorMetrics>,
+    shares: WarmShares,
+    /// Instances that can keep their memory before the pool must be asked again, which takes a lock for each
+    /// processor.
+    allowance: AtomicUsize,
+    began: Instant,
+}
+
+impl WarmMemory {
+    pub(super) fn new(engine: &Engine, slots: u32, limit: usize) -> Self {
+        Self {
+            pool: engine.pooling_allocator_metrics(),
+            shares: WarmShares::new(slots, limit),
+            allowance: AtomicUsize::new(0),
+            began: Instant::now(),
+        }
+    }
+
+    /// Notes a call of a module. `None` when calls are so rare that this one should keep nothing.
+    pub(super) fn for_call(&self, last: &LastCall) -> Option<&Self> {
+        // The clock begins so late that 0 is long ago.
+        let now = self.began.elapsed().as_secs() + RECENT_SECONDS + 1;
+        let before = last.0.load(Ordering::Relaxed);
+        // Most calls find the time set already and leave the cache line shared.
+        if before != now {
+            last.0.store(now, Ordering::Relaxed);
+        }
+        (now.saturating_sub(before) <= RECENT_SECONDS).then_some(self)
+    }
+
+    /// Whether one more instance may keep its memory.
+    pub(super) fn has_room(&self) -> bool {
+        let one_less = |left: usize| left.checked_sub(1);
+        let allowance = &self.allowance;
+        if allowance
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_less)
+            .is_ok()
+        {
+            return true;
+        }
+        let Some(pool) = &self.pool else {
+            return false;
+        };
+        // A burst of calls fills only half of the limit. Its slots stay unused for long, and must leave room for
+        // the calls after it.
+        let limit = match pool.memories() > self.shares.full_slots() / 4 {
+            true => self.shares.memories / 2,
+            false => self.shares.memories,
+        };
+        let free = limit.saturating_sub(pool.unused_memory_bytes_resident());
+        let fitting = free.checked_div(self.shares.memory).unwrap_or(0);
+        // Half of them, since other threads may be doing the same.
+        allowance.store(fitting / 2, Ordering::Relaxed);
+        fitting > 0
+    }
+}
+
+/// Gives the pages of a guest's memory back to the kernel. The guest must not run again.
+#[allow(unsafe_code)]
+pub(super) fn give_back(store: &mut Store<Guest>) {
+    let Some(memory) = store.data().memory else {
+        return;
+    };
+    let bytes = memory.data_mut(store);
+    // SAFETY: `bytes` is borrowed exclusively, and is whole pages of a private mapping of the pool. The mapping
+    // stays as it is. Only its contents change, to zeros and to the module's image, as a write through `bytes`
+    // could change them, and as the pool does itself in the same way when the instance is dropped.
+    let given = unsafe {
+        madvise(
+            bytes.as_mut_ptr().cast(),
+            bytes.len(),
+            Advice::LinuxDontNeed,
+        )
+    };
+    if let Err(error) = given {
+        tracing::debug!(%error, "the memory of an instance stays resident");
+    }
+}
