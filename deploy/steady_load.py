@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Keeps a steady load on a cluster while somebody changes it, and counts what fails.
 
-Usage: ORAMA_ADMIN_TOKEN=... steady_load.py http://HOST:PORT
+Usage: ORAMA_ADMIN_TOKEN=... steady_load.py http://HOST:PORT [PERCENT of the load]
 
 Each line of the input names the operation that begins now, and ends the one before: its counts are printed, and every
 row that was ever acknowledged is looked for. An empty line pauses the load. No request is repeated, so the numbers are
@@ -18,9 +18,11 @@ import sys
 import time
 import urllib.parse
 
-RATES = {"calls": 200, "writes": 50, "publishes": 50}
+PERCENT = int(sys.argv[2]) if len(sys.argv) > 2 else 100
+# Requests in a second.
+RATES = {"calls": 2 * PERCENT, "writes": PERCENT // 2, "publishes": PERCENT // 2}
 # Requests of one client in a second. One that had to wait does not make up for more than a second.
-CLIENT_RATE = 5
+CLIENT_RATE = 2
 SOCKETS = 16
 # Enough to have databases in all data groups.
 NAMESPACES = 8

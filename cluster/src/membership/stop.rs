@@ -28,7 +28,10 @@ pub(super) async fn shutdown(core: &Core, server: Option<&MembershipServer>) {
 /// Whoever does not hear it logs a broken link.
 async fn say_farewell(core: &Core) {
     const FAREWELL_TIMEOUT: Duration = Duration::from_millis(500);
-    let others = core.linked_with(&core.meta.topology(), Release::PROVEN_COPIES);
+    let topology = core.meta.topology();
+    let mut others = core.linked_with(&topology, Release::PROVEN_COPIES);
+    let linked = core.everyone_linked(&topology).into_iter();
+    others.extend(linked.filter(|node| *node != core.node && topology.workers.contains_key(node)));
     let told = others
         .iter()
         .map(|node| core.ask(*node, &Request::Stopping, FAREWELL_TIMEOUT));
