@@ -120,7 +120,7 @@ pub(super) async fn serve(config: Config) -> anyhow::Result<()> {
     let reason = match is_scaled_away {
         true => {
             health.set_draining();
-            hand_over(platform.cluster(), &mut removed, &mut signals).await
+            hand_over(platform.cluster(), times.delay, &mut removed, &mut signals).await
         }
         false => reason,
     };
@@ -149,6 +149,7 @@ pub(super) async fn serve(config: Config) -> anyhow::Result<()> {
 /// is no member any more, or with another signal.
 async fn hand_over(
     cluster: &Cluster,
+    drain_delay: Duration,
     removed: &mut watch::Receiver<bool>,
     signals: &mut StopSignals,
 ) -> Reason {
@@ -157,6 +158,8 @@ async fn hand_over(
     );
     let node = cluster.node_id().to_string();
     let leaving = async {
+        // Clients still come for so long. With little data it would have left by then, and could not serve them.
+        tokio::time::sleep(drain_delay).await;
         loop {
             let deadline = Instant::now() + LEAVE_TIMEOUT;
             let left = cluster.leave(&RequestId::random(), &node, deadline).await;
