@@ -41,3 +41,33 @@ pub(crate) fn is_compressible(kind: &str) -> bool {
     let endings = ["json", "xml", "javascript", "wasm", "ttf", "otf", "icon"];
     kind.starts_with("text/") || endings.iter().any(|ending| kind.ends_with(ending))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_can_have_scripts_is_not_passive() {
+        for name in ["a.html", "a.svg", "a.SVGZ", "a.xhtml", "a.xml", "a.js", "a"] {
+            assert!(!is_passive(of_name(name)), "{name}");
+        }
+        for name in ["a.png", "a.JPG", "a.webp", "a.mp4", "a.txt"] {
+            assert!(is_passive(of_name(name)), "{name}");
+        }
+    }
+
+    #[test]
+    fn a_type_is_one_type() {
+        assert_eq!(parse("Image/SVG+xml").as_deref(), Some("image/svg+xml"));
+        for wrong in [
+            "",
+            "png",
+            "image/",
+            "image/png,text/html",
+            "a/b; c=d",
+            "a/b\r\nX: y",
+        ] {
+            assert_eq!(parse(wrong), None, "{wrong}");
+        }
+    }
+}

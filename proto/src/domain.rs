@@ -64,3 +64,43 @@ impl fmt::Display for Domain {
         f.write_str(self.as_str())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_names_of_hosts_are_domains() {
+        assert_eq!(
+            Domain::parse("Shop.Example.").unwrap().as_str(),
+            "shop.example"
+        );
+        let long = "a.".repeat(DOMAIN_MAX_CHARS / 2) + "a";
+        for wrong in [
+            "",
+            "shop",
+            "a..b",
+            "-a.b",
+            "*.a.b",
+            "a.b:80",
+            "http://a.b",
+            "10.0.0.1",
+            "ä.b",
+            "a_b.c",
+            &long,
+        ] {
+            assert!(Domain::parse(wrong).is_err(), "{wrong}");
+        }
+        assert!(Domain::parse(&long[2..]).is_ok());
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn a_domain_is_read_back_from_its_setting(text in "[a-cA1.é-]{0,12}") {
+            if let Ok(domain) = Domain::parse(&text) {
+                assert_eq!(Domain::parse(domain.as_str()).as_ref(), Ok(&domain));
+                assert_eq!(Domain::of_setting(domain.setting()), Some(domain));
+            }
+        }
+    }
+}

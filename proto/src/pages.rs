@@ -103,3 +103,56 @@ fn is_plain(path: &str) -> bool {
         && !path.contains(|c: char| c.is_control() || c == '\\')
         && path.split('/').all(|part| !matches!(part, "" | "." | ".."))
 }
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    /// An archive with one entry, whatever its name is.
+    fn with_entry(name: &str, kind: tar::EntryType) -> Vec<u8> {
+        let mut header = tar::Header::new_old();
+        header.as_old_mut().name[..name.len()].copy_from_slice(name.as_bytes());
+        header.set_entry_type(kind);
+        header.set_size(1);
+        header.set_cksum();
+        let mut archive = tar::Builder::new(Vec::new());
+        archive.append(&header, &b"x"[..]).unwrap();
+        archive.into_inner().unwrap()
+    }
+
+    #[test]
+    fn only_files_below_the_folder_are_taken() {
+        let file = |name| with_entry(name, tar::EntryType::Regular);
+        assert_eq!(index(&file("./a/b.css")).unwrap()["a/b.css"], 512..513);
+        for name in ["../a", "/etc/a", "a//b", "a/../b", "a\\b", "a\nb", "a/."] {
+            let refused = index(&file(name));
+            assert!(matches!(refused, Err(PagesError::Entry { .. })), "{name}");
+        }
+        assert!(index(&with_entry("a", tar::EntryType::Symlink)).is_err());
+        assert!(index(&file("a")[..512]).is_err());
+    }
+
+    proptest! {
+        #[test]
+        fn files_come_back_as_they_were(
+            files in prop::collection::btree_map("[a-zé ]{1,80}(/[a-z]{1,80}){0,2}", any::<Vec<u8>>(), 0..5)
+        ) {
+            let archive = pack(&files).unwrap();
+            let found = index(&archive).unwrap().into_iter();
+            let found: BTreeMap<_, _> = found.map(|(path, at)| (path, archive[at].to_vec())).collect();
+            prop_assert_eq!(found, files);
+        }
+
+        #[test]
+        fn a_damaged_archive_is_refused_or_has_its_files(at in 0_usize..1024, byte: u8, length in 0_usize..2048) {
+            let mut archive = with_entry("a", tar::EntryType::Regular);
+            archive[at] = byte;
+            archive.truncate(length);
+            for place in index(&archive).unwrap_or_default().into_values() {
+                prop_assert!(place.end <= archive.len());
+            }
+        }
+    }
+}

@@ -99,3 +99,47 @@ async fn a_worker_says_that_older_members_know_no_workers() {
     let words = "upgrade all members first";
     assert!(refusal.stderr.contains(words), "{}", refusal.stderr);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs ORAMA_OLDER, the program of a release before 0.2.9"]
+async fn pages_domains_and_public_files_wait_for_the_last_older_member() {
+    let older = std::env::var("ORAMA_OLDER").expect("ORAMA_OLDER names the program");
+    let options = Options {
+        program: Some(older.into()),
+        ..Options::default()
+    };
+    let mut cluster = Cluster::start(3, options).await;
+    let shop = cluster.node(0).tenant("shop").await;
+    let file = post(&shop, "/v1/storage/upload", &json!({"data": "aGk="})).await;
+    let file = json!({"cid": file.expect(200).json()["cid"]});
+    let domain = json!({"domain": "shop.example", "namespace": "shop"});
+    let files = [("index.html".to_owned(), b"hi".to_vec())];
+    let pages = orama_proto::pages::pack(&std::collections::BTreeMap::from(files));
+    let pages = String::from_utf8(pages.unwrap()).unwrap();
+    for upgraded in [0, 1, 2] {
+        cluster.stop(upgraded).await;
+        let node = cluster.node_mut(upgraded);
+        node.reconfigure(|builder| builder.binary(orama_binary()));
+        cluster.start_node(upgraded).await;
+        let node = cluster.node(upgraded);
+        let new = node.tenant_of(&shop);
+        let deploy = || Deploy::new("site", &guests::constant("1"));
+        for reply in [
+            new.try_deploy(deploy().metadata("stream", json!(true)))
+                .await,
+            new.try_deploy(deploy().metadata("own_cors", json!(true)))
+                .await,
+            new.try_deploy(deploy().field("pages", &pages)).await,
+            post(&new, "/v1/storage/url", &file).await,
+            node.admin(Method::POST, "/v1/admin/domains", Some(domain.clone()))
+                .await,
+        ] {
+            match upgraded {
+                2 => assert!([200, 201].contains(&reply.status), "{reply:?}"),
+                _ => drop(reply.expect_error(ErrorCode::ServiceUnavailable, &["older"])),
+            }
+        }
+    }
+    let first = cluster.node(0).tenant_of(&shop);
+    assert_eq!(first.get("/v1/invoke/shop/site/").await.text(), "hi");
+}

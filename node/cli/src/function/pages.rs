@@ -116,3 +116,15 @@ pub fn unpack(archive: &[u8], dir: &Path) -> Result<(), CliError> {
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_module_of_a_project_without_code_is_this_program() {
+        let text = r#"(module
+            (import "wasi_snapshot_preview1" "proc_exit" (func (param i32)))
+            (memory (export "memory") 1)
+            (func (export "_start") (call 0 (i32.const 404))))"#;
+        assert_eq!(wat::parse_str(text).unwrap(), super::NOT_FOUND_MODULE);
+    }
+}

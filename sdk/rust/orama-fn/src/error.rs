@@ -102,3 +102,16 @@ impl From<Failure> for String {
         failure.to_string()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_failure_that_is_answered_ends_with_its_status() {
+        let wrapped = format!("row 7: {}", fail(404, "no such\nitem"));
+        assert_eq!(ending(&wrapped), (404, "no such item".into()));
+        fail(404, "handled");
+        assert_eq!(ending("boom"), (1, "error: boom".into()));
+    }
+}
