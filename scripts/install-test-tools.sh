@@ -20,6 +20,8 @@ fi
 # Commands that the documents print.
 command -v curl >/dev/null || missing+=(curl)
 command -v openssl >/dev/null || missing+=(openssl)
+# The example application is tried in a browser.
+command -v chromium >/dev/null || missing+=(chromium)
 sbin="$PATH:/usr/sbin:/sbin"
 # Cut and lossy links between the nodes of a test cluster.
 PATH="$sbin" command -v nft >/dev/null || missing+=(nftables)

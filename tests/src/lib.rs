@@ -10,8 +10,10 @@
 //! - [`Subscriber`]: a WebSocket that hears a topic.
 //! - [`Socket`]: a WebSocket to a function.
 //! - [`Upstream`]: a server of the outside world.
+//! - [`browser`]: a headless Chromium.
 //! - [`raw`]: requests no decent client would send.
 
+pub mod browser;
 mod check;
 pub mod cli;
 mod client;

@@ -13,4 +13,5 @@ mod metrics_page;
 mod openapi;
 mod packages;
 mod quickstart;
+mod shopping_list;
 mod three_nodes;

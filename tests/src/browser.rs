@@ -1,0 +1,197 @@
+//! A headless Chromium, driven over its DevTools protocol.
+
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+use futures::{SinkExt, StreamExt};
+use rustix::process::{Pid, Signal, geteuid, kill_process_group};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use tokio::net::TcpStream;
+use tokio_tungstenite::tungstenite::Message;
+use tokio_tungstenite::{WebSocketStream, client_async};
+
+use crate::http_client;
+
+/// Nothing takes longer to happen.
+const LIMIT: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const FLAGS: &[&str] = &[
+    "--headless",
+    "--remote-debugging-port=0",
+    "--disable-gpu",
+    "--disable-dev-shm-usage",
+    "--no-first-run",
+    // It reaches this machine and nothing else.
+    "--host-resolver-rules=MAP *.localhost 127.0.0.1, MAP * ~NOTFOUND",
+    "--no-proxy-server",
+    "--disable-quic",
+    "--disable-background-networking",
+    "--disable-component-update",
+    "--disable-sync",
+    // All tabs work as the one in front does.
+    "--disable-background-timer-throttling",
+    "--disable-renderer-backgrounding",
+];
+
+/// A running browser. It ends with the value.
+pub struct Browser {
+    process: Child,
+    /// Where it takes commands.
+    address: String,
+    _profile: TempDir,
+}
+
+impl Browser {
+    /// Starts the `chromium` on PATH with an empty profile.
+    pub async fn start() -> Self {
+        let profile = tempfile::tempdir().expect("a temporary directory");
+        let process = Command::new("chromium")
+            .args(FLAGS)
+            // It does not start as root with its sandbox.
+            .args(geteuid().is_root().then_some("--no-sandbox"))
+            .arg(format!("--user-data-dir={}", profile.path().display()))
+            .env("HOME", profile.path())
+            .env("TMPDIR", profile.path())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .process_group(0)
+            .spawn()
+            .expect("no chromium on PATH; scripts/install-test-tools.sh installs it");
+        let file = profile.path().join("DevToolsActivePort");
+        let mut browser = Self {
+            process,
+            address: String::new(),
+            _profile: profile,
+        };
+        let began = Instant::now();
+        while browser.address.is_empty() {
+            assert!(began.elapsed() < LIMIT, "Chromium does not start");
+            tokio::time::sleep(POLL_INTERVAL).await;
+            if let Some((port, _)) = std::fs::read_to_string(&file)
+                .unwrap_or_default()
+                .split_once('\n')
+            {
+                browser.address = format!("127.0.0.1:{port}");
+            }
+        }
+        browser
+    }
+
+    /// Opens a page in a new tab.
+    pub async fn open(&self, url: &str) -> Tab {
+        let made = http_client().put(format!("http://{}/json/new", self.address));
+        let made = made.send().await.expect("a new tab");
+        let made: Value = made.json().await.expect("the tab's description");
+        let commands = made["webSocketDebuggerUrl"]
+            .as_str()
+            .expect("the tab's address");
+        let stream = TcpStream::connect(&self.address)
+            .await
+            .expect("a connection");
+        let (socket, _) = client_async(commands, stream)
+            .await
+            .expect("the tab's socket");
+        let mut tab = Tab { socket, asked: 0 };
+        tab.go(url).await;
+        tab
+    }
+}
+
+impl Drop for Browser {
+    fn drop(&mut self) {
+        let _ = kill_process_group(Pid::from_child(&self.process), Signal::KILL);
+        let _ = self.process.wait();
+    }
+}
+
+/// A tab of the browser.
+pub struct Tab {
+    socket: WebSocketStream<TcpStream>,
+    asked: u64,
+}
+
+impl Tab {
+    /// The result of a command; null when it failed, as while a page is loaded.
+    async fn ask(&mut self, method: &str, params: Value) -> Value {
+        self.asked += 1;
+        let command = json!({"id": self.asked, "method": method, "params": params});
+        let sent = self.socket.send(Message::text(command.to_string())).await;
+        sent.expect("the browser takes a command");
+        loop {
+            let frame = tokio::time::timeout(LIMIT, self.socket.next()).await;
+            let frame = frame.expect("an answer in time").expect("an open socket");
+            let answer = serde_json::from_slice(&frame.expect("a frame").into_data());
+            let mut answer: Value = answer.unwrap_or_default();
+            if answer["id"] == self.asked {
+                return answer["result"].take();
+            }
+        }
+    }
+
+    /// Goes to a page.
+    pub async fn go(&mut self, url: &str) {
+        let gone = self.ask("Page.navigate", json!({ "url": url })).await;
+        assert!(gone["errorText"].is_null(), "{url}: {gone}");
+    }
+
+    /// The value of an expression of JavaScript; null when it throws.
+    pub async fn value(&mut self, expression: &str) -> Value {
+        let asked = json!({"expression": expression, "returnByValue": true});
+        let mut answer = self.ask("Runtime.evaluate", asked).await;
+        match answer["exceptionDetails"].is_null() {
+            true => answer["result"]["value"].take(),
+            false => Value::Null,
+        }
+    }
+
+    /// Waits until an expression has this value.
+    pub async fn until(&mut self, expression: &str, wanted: Value) {
+        let began = Instant::now();
+        loop {
+            let found = self.value(expression).await;
+            if found == wanted {
+                return;
+            }
+            if began.elapsed() > LIMIT {
+                let page = self.value("document.body.innerText").await;
+                panic!("{expression} is {found} and not {wanted}; the page says {page}");
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Waits until an element can be seen, and runs a statement with it as `element`.
+    async fn with(&mut self, selector: &str, statement: &str) {
+        let script = format!(
+            "(element => {{ if (!element.checkVisibility()) return false; {statement}; return true }})\
+             (document.querySelector({}))",
+            json!(selector)
+        );
+        self.until(&script, json!(true)).await;
+    }
+
+    /// Clicks on an element.
+    pub async fn click(&mut self, selector: &str) {
+        self.with(selector, "element.click()").await;
+    }
+
+    /// Puts a text into a field.
+    pub async fn fill(&mut self, selector: &str, text: &str) {
+        self.with(selector, &format!("element.value = {}", json!(text)))
+            .await;
+    }
+
+    /// Chooses a file for a field that takes one.
+    pub async fn choose(&mut self, selector: &str, file: &Path) {
+        let expression = format!("document.querySelector({})", json!(selector));
+        let found = self
+            .ask("Runtime.evaluate", json!({ "expression": expression }))
+            .await;
+        let files = json!({"objectId": found["result"]["objectId"], "files": [file]});
+        let chosen = self.ask("DOM.setFileInputFiles", files).await;
+        assert!(!chosen.is_null(), "{selector} takes no file: {found}");
+    }
+}

@@ -1,0 +1,170 @@
+//! The example application, set up as its README says and used in a browser: two people on two of three nodes, one of
+//! which is killed and comes back meanwhile.
+
+use std::path::Path;
+use std::process::Command;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use orama_tests::browser::{Browser, Tab};
+use orama_tests::cluster::{Cluster, Options};
+use orama_tests::{Orama, Tenant, Upstream};
+use reqwest::Method;
+use serde_json::json;
+use tokio::net::{TcpListener, TcpStream};
+
+/// A PNG of one pixel.
+const PICTURE: &str = "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mNk+M9QDwADhgGAWjR9awAAAABJRU5ErkJggg==";
+/// The items that a page shows; `+` follows what is bought.
+const ITEMS: &str = "[...document.querySelectorAll('li')]
+    .map(row => row.querySelector('span').textContent + (row.querySelector(':checked') ? '+' : ''))";
+/// Markup in an item must stay text.
+const BREAD: &str = "<b>bread</b>";
+
+async fn deploy(tenant: &Tenant, push_service: &str) -> Orama {
+    let orama = Orama::of(tenant).with_rust();
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
+    let (from, dir) = (root.join("examples/shopping-list"), orama.home());
+    let files = [
+        "list/public",
+        "list/src",
+        "list/function.yaml",
+        "migrations/002_lists.sql",
+    ];
+    let mut copy = Command::new("cp");
+    copy.args(["-r", "--parents"]).args(files).arg(dir);
+    assert!(copy.current_dir(&from).status().unwrap().success());
+    let package = std::fs::read_to_string(from.join("list/Cargo.toml")).unwrap();
+    let package = package.replace("../../..", root.to_str().unwrap());
+    std::fs::write(dir.join("list/Cargo.toml"), package).unwrap();
+
+    orama
+        .ok(&["function", "init", "accounts", "--template", "accounts"])
+        .await;
+    let tables = "migrations/001_accounts.sql";
+    std::fs::rename(dir.join("accounts").join(tables), dir.join(tables)).unwrap();
+    orama.ok(&["pubsub", "allow", "list:{user}"]).await;
+    orama
+        .ok(&["push", "config", "set", "--ntfy-url", push_service])
+        .await;
+    orama.ok(&["deploy"]).await;
+    orama
+}
+
+/// The site's address on one node. It stays the same when the node comes back on another port.
+async fn address_of(tenant: Tenant) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let port = listener.local_addr().unwrap().port();
+    tokio::spawn(async move {
+        while let Ok((mut client, _)) = listener.accept().await {
+            let node = tenant.url().replace("http://", "");
+            tokio::spawn(async move {
+                let mut node = TcpStream::connect(node).await?;
+                tokio::io::copy_bidirectional(&mut client, &mut node).await
+            });
+        }
+    });
+    format!("http://ns-shop.localhost:{port}/")
+}
+
+async fn sign_up(browser: &Browser, address: &str, email: &str) -> Tab {
+    let mut tab = browser.open(address).await;
+    tab.fill("#login [name=email]", email).await;
+    tab.fill("#login [name=password]", "correct horse").await;
+    tab.click("#login [value=signup]").await;
+    tab.until("document.querySelector('h2').textContent", json!(email))
+        .await;
+    tab
+}
+
+/// Fills the only field of a form, and sends it.
+async fn submit(tab: &mut Tab, form: &str, text: &str) {
+    tab.fill(&format!("{form} input"), text).await;
+    tab.click(&format!("{form} button")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_people_share_a_list_while_a_node_restarts() {
+    let phones = Upstream::start(|_| (200, "{}".into())).await;
+    let args = ["--base-domain", "localhost", "--egress-allow", "127.0.0.1"];
+    let options = Options {
+        args: args.map(String::from).into(),
+        ..Options::default()
+    };
+    let mut cluster = Cluster::start(3, options).await;
+    let shop = cluster.node(0).tenant("shop").await;
+    let orama = deploy(&shop, &phones.url).await;
+    // Other ports are other origins, so each tab has a login of its own.
+    let first = address_of(shop.clone()).await;
+    let second = address_of(cluster.node(1).tenant_of(&shop)).await;
+    let browser = Browser::start().await;
+    let mut ada = sign_up(&browser, &first, "ada@example.com").await;
+    let mut bob = sign_up(&browser, &second, "bob@example.com").await;
+    let (adas, bobs) = ("#user_1 form", "#user_2 form");
+
+    // Each has rows of their own.
+    submit(&mut ada, adas, "milk").await;
+    submit(&mut bob, "#notify", "bobs-phone").await;
+    submit(&mut bob, bobs, "tea").await;
+    ada.until(ITEMS, json!(["milk"])).await;
+    bob.until(ITEMS, json!(["tea"])).await;
+    let token = bob.value("JSON.parse(localStorage.login).token").await;
+    let uninvited = shop.with_credential(token.as_str().unwrap());
+    let path = "/v1/invoke/shop/list/api/lists/user_1/items/1";
+    uninvited
+        .json(Method::PUT, path, &json!({"text": "cake"}))
+        .await
+        .expect(403);
+
+    // Sharing notifies the other one, who then sees each change, pictures too.
+    submit(&mut ada, "#share", "bob@example.com").await;
+    bob.until(ITEMS, json!(["tea", "milk"])).await;
+    let picture = orama.home().join("milk.png");
+    std::fs::write(&picture, STANDARD.decode(PICTURE).unwrap()).unwrap();
+    ada.choose("#user_1 [type=file]", &picture).await;
+    bob.until(
+        "document.querySelector('#user_1 img').naturalWidth",
+        json!(1),
+    )
+    .await;
+    let notified = phones.take();
+    assert_eq!(notified.len(), 1);
+    assert!(format!("{} {}", notified[0].line, notified[0].body).contains("bobs-phone"));
+
+    // Bob's node dies. Both go on, and when it is back both have everything, once.
+    cluster.kill(1);
+    submit(&mut bob, adas, "eggs").await;
+    bob.click("#user_1 [type=checkbox]").await;
+    bob.until(
+        "document.querySelector('#status').textContent.startsWith('No connection')",
+        json!(true),
+    )
+    .await;
+    submit(&mut ada, adas, BREAD).await;
+    ada.until(ITEMS, json!(["milk", BREAD])).await;
+    cluster.start_node(1).await;
+    ada.until(ITEMS, json!(["milk+", BREAD, "eggs"])).await;
+    bob.until(ITEMS, json!(["tea", "milk+", BREAD, "eggs"]))
+        .await;
+
+    // Two days later the clean-up runs; a message starts it here in place of the clock. Both see that at once.
+    orama
+        .ok(&["db", "exec", "UPDATE items SET bought = bought - 2 * 86400"])
+        .await;
+    let night = json!({"topic": "night"});
+    shop.json(Method::POST, "/v1/functions/list/triggers", &night)
+        .await
+        .expect(201);
+    orama.ok(&["pubsub", "publish", "night", "{}"]).await;
+    ada.until(ITEMS, json!([BREAD, "eggs"])).await;
+    bob.until(ITEMS, json!(["tea", BREAD, "eggs"])).await;
+    assert_eq!(shop.get("/v1/storage/files").await.json()["count"], 0);
+
+    // A token that has ended is renewed without a login.
+    let ended =
+        "localStorage.login = JSON.stringify({...JSON.parse(localStorage.login), token: 'ended'})";
+    assert!(bob.value(ended).await.is_string());
+    bob.go(&format!("{second}nothing")).await;
+    bob.click("a[href='/']").await;
+    bob.until(ITEMS, json!(["tea", BREAD, "eggs"])).await;
+}
