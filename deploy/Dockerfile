@@ -11,6 +11,11 @@
 # build compiles only what changed.
 
 FROM rust:1.95-bookworm AS build
+# These compile the engine for JavaScript to WebAssembly.
+RUN apt-get update \
+    && apt-get install -y --no-install-recommends clang lld wasi-libc libclang-rt-dev-wasm32 \
+    && rm -rf /var/lib/apt/lists/*
+ENV ORAMA_BUILD_JS_ENGINE=required
 WORKDIR /src
 COPY . .
 ARG ORAMA_BUILD_COMMIT

@@ -89,6 +89,9 @@ pub struct Origin {
     /// The schedules, with the same rule.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub schedules: Option<Vec<String>>,
+    /// For a script, the release whose engine it carries.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub engine: Option<String>,
 }
 
 impl Origin {
@@ -469,6 +472,9 @@ pub struct FunctionInfo {
     /// before 0.2.7.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deployed_by: Option<String>,
+    /// For a function in JavaScript, the release whose engine it was deployed with, and keeps.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub engine: Option<String>,
     /// The earlier version of which this one is a copy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rolled_back_from: Option<u64>,
@@ -563,6 +569,12 @@ impl From<&FunctionVersion> for FunctionInfo {
                 .origin
                 .as_ref()
                 .map(|origin| origin.by.clone()),
+            engine: v
+                .spec
+                .options
+                .origin
+                .as_ref()
+                .and_then(|origin| origin.engine.clone()),
             rolled_back_from: v.rolled_back_from,
             start: None,
             calls: None,

@@ -126,6 +126,23 @@ pub fn c(name: &str) -> Vec<u8> {
     })
 }
 
+/// A function in JavaScript or TypeScript that is one file, `function.ts`.
+pub fn script(source: &str) -> Vec<u8> {
+    struct One<'a>(&'a str);
+    impl orama_js::Files for One<'_> {
+        fn has(&self, _: &str) -> bool {
+            false
+        }
+        fn read(&self, _: &str) -> Result<String, String> {
+            Ok(self.0.to_owned())
+        }
+    }
+    let script = orama_js::Script::read(&One(source), "function.ts").expect("a valid script");
+    script
+        .module(None)
+        .expect("clang with wasi-libc at the build")
+}
+
 /// A module from its text form.
 pub fn wat(text: &str) -> Vec<u8> {
     wat::parse_str(text).unwrap_or_else(|e| panic!("{e}"))

@@ -9,6 +9,7 @@ mod bytes;
 mod cache;
 mod caller_context;
 mod context;
+mod crypto;
 mod database;
 mod files;
 mod functions;
@@ -22,6 +23,7 @@ mod response;
 mod sockets;
 #[cfg(test)]
 pub(crate) mod tests;
+mod trigger;
 
 use std::sync::Arc;
 
@@ -58,6 +60,7 @@ pub fn table(node: HostServices) -> ImportTable {
     ImportTable::default()
         .with(cache::FAMILY, node.cache)
         .with(context::FAMILY, node.secrets)
+        .with(crypto::FAMILY, ())
         .with(database::FAMILY, node.sql)
         .with(database::PUBLISHING, Arc::clone(&node.messages))
         .with(messages::FAMILY, node.messages)
@@ -70,4 +73,5 @@ pub fn table(node: HostServices) -> ImportTable {
         .with(push::FAMILY, node.push)
         .with(response::FAMILY, ())
         .with(sockets::FAMILY, node.clients)
+        .with(trigger::FAMILY, ())
 }

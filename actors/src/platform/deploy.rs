@@ -4,6 +4,7 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use orama_cluster::ProposeError;
 use orama_proto::command::{MetaCommand, MetaResponse};
 use orama_proto::function::{FunctionSpec, FunctionVersion};
 use orama_proto::invocation::Principal;
@@ -16,6 +17,7 @@ use tokio::sync::{AcquireError, Semaphore, SemaphorePermit};
 use super::prepare::Preparation;
 use super::{Deploy, FunctionSettings, Inner, Published};
 use crate::errors;
+use crate::runtime::is_script;
 
 /// Deploys of different namespaces at once. Each holds a module in memory, and waits for other nodes most of
 /// the time.
@@ -94,6 +96,9 @@ impl Inner {
         wasm: Bytes,
         spec: Option<&FunctionSpec>,
     ) -> Result<ContentId, ApiError> {
+        if !self.meta.topology().all_know(Release::SCRIPTS) && is_script(&wasm) {
+            return Err(errors::propose(ProposeError::TooEarly(Release::SCRIPTS)));
+        }
         let hashed = wasm.clone();
         let cid = tokio::task::spawn_blocking(move || ContentId::of(&hashed))
             .await
@@ -149,7 +154,9 @@ impl Inner {
             triggers,
             ..
         } = function;
-        let origin = self.origin(namespace, &name, principal, &triggers);
+        let mut origin = self.origin(namespace, &name, principal, &triggers);
+        let module = self.runtime.loaded(&wasm_cid);
+        origin.engine = module.and_then(|module| module.engine_release().map(str::to_owned));
         let triggers = self.wanted_triggers(namespace, &name, triggers)?;
         self.expect_events_of(namespace, triggers.as_deref())
             .await?;

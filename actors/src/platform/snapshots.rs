@@ -20,6 +20,14 @@ impl Platform {
             reason: Some(reason),
         };
         let module = self.inner.runtime.loaded(&function.wasm_cid);
+        // A script always begins behind its top level.
+        if module.as_ref().is_some_and(|m| m.script.is_some()) {
+            return StartInfo {
+                snapshot: true,
+                micros: None,
+                reason: None,
+            };
+        }
         let start = module.and_then(|module| module.starts.get(&function.name));
         match start {
             _ if function.spec.options.snapshot == Some(false) => {

@@ -84,6 +84,7 @@ impl Inner {
             by: self.label(namespace, principal),
             topics: triggers.topics.clone().or(before.topics),
             schedules: triggers.schedules.clone().or(before.schedules),
+            engine: None,
         }
     }
 

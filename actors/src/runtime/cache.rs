@@ -34,6 +34,8 @@ const TEMPORARY: &str = "tmp";
 /// Separates a module's content id from the name of its snapshot.
 const SNAPSHOT: char = '-';
 const FUNCTIONS: &str = "functions";
+/// Follows the content id of an engine for scripts.
+const ENGINE: &str = "-engine";
 
 #[derive(Serialize, Deserialize)]
 struct Check {
@@ -69,6 +71,11 @@ impl std::fmt::Display for CodeName {
 impl CodeName {
     pub(crate) fn module(cid: &ContentId) -> Self {
         Self(cid.to_string())
+    }
+
+    /// An engine for scripts, by the content id of its code.
+    pub(crate) fn engine(code: &ContentId) -> Self {
+        Self(format!("{code}{ENGINE}"))
     }
 
     pub(crate) fn snapshot(cid: &ContentId, function: &FunctionName) -> Self {
@@ -224,7 +231,7 @@ impl Cache {
     }
 
     /// Deletes modules that are not in `keep`. Returns how many.
-    pub(crate) fn sweep(&self, keep: &HashSet<ContentId>) -> io::Result<u64> {
+    pub(crate) fn sweep(&self, keep: &HashSet<ContentId>, keep_engines: bool) -> io::Result<u64> {
         let mut removed = 0;
         for entry in fs::read_dir(&self.dir)? {
             let path = entry?.path();
@@ -237,11 +244,12 @@ impl Cache {
             let Ok(cid) = ContentId::parse(module) else {
                 continue;
             };
+            let is_kept = keep.contains(&cid) || (keep_engines && stem.ends_with(ENGINE));
             let name = CodeName(stem.into_owned());
             if name == CodeName::functions(&cid) {
                 // No snapshot has taken them since the module was compiled.
                 self.remove(&name)?;
-            } else if !keep.contains(&cid) {
+            } else if !is_kept {
                 self.remove(&name)?;
                 removed += 1;
             }

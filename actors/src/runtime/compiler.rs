@@ -174,6 +174,16 @@ pub(super) struct MachineCode {
     _memory: Option<Reservation>,
 }
 
+impl From<Vec<u8>> for MachineCode {
+    fn from(code: Vec<u8>) -> Self {
+        Self {
+            code,
+            functions: Vec::new(),
+            _memory: None,
+        }
+    }
+}
+
 /// Starts the child process once it has memory, which is also its limit. A module for which the usual amount is
 /// not enough gets the most that is allowed.
 async fn with_memory(

@@ -91,7 +91,8 @@ fn pool(max_instances: u32, share: WarmShares, scan: Enabled) -> PoolingAllocati
     };
     let warm_slots = u32::try_from(share.full_slots()).unwrap_or(u32::MAX);
     let mut pool = PoolingAllocationConfig::new();
-    pool.total_core_instances(max_instances)
+    // A script is two instances: its state and its engine.
+    pool.total_core_instances(max_instances.saturating_mul(2))
         .total_memories(max_instances)
         .total_tables(max_instances)
         // A host function that hands bytes to a guest calls its allocator on a second fiber.

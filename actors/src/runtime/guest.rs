@@ -12,7 +12,7 @@ use orama_proto::RequestId;
 use orama_proto::Timestamp;
 use orama_proto::function::FunctionVersion;
 use orama_proto::http::HttpHead;
-use orama_proto::invocation::{Lineage, LogLevel, Principal};
+use orama_proto::invocation::{Lineage, LogLevel, Principal, Trigger};
 use wasmtime::{Memory, ModuleExport, TypedFunc};
 
 use super::call::Call;
@@ -87,6 +87,7 @@ pub(crate) struct Guest {
     pub(crate) request_id: RequestId,
     pub(crate) function: Arc<FunctionVersion>,
     pub(crate) principal: Arc<Principal>,
+    pub(crate) trigger: Trigger,
     /// The chain of messages and calls that led to this call. Whatever the guest publishes or calls continues
     /// it.
     pub(crate) lineage: Lineage,
@@ -168,6 +169,7 @@ impl Guest {
             request_id: call.request_id,
             function: call.function,
             principal: call.principal,
+            trigger: call.trigger,
             lineage: call.lineage,
             http_request: call.http_request,
             in_call: true,

@@ -19,6 +19,7 @@ mod modules;
 mod output;
 mod prepared;
 mod run;
+mod script;
 mod session;
 pub(crate) mod slices;
 mod snapshot;
@@ -52,6 +53,7 @@ pub use error::{ModuleError, RuntimeError};
 pub(crate) use failure::Stop;
 pub use import::ImportTable;
 pub use prepared::PreparedModule;
+pub(crate) use script::is_script;
 pub use session::{ClientEvent, Session};
 pub use slices::SlowLane;
 

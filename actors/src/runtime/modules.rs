@@ -3,9 +3,11 @@
 //! Requests for the same module at the same time wait for one task, which finishes even when all of them are
 //! cancelled.
 
+mod scripts;
+
 use std::cell::Cell;
 use std::collections::{HashMap, HashSet};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Instant;
 
@@ -25,6 +27,7 @@ use super::headroom;
 use super::import::{ImportTable, Imports};
 use super::metrics::Metrics;
 use super::prepared::PreparedModule;
+use super::script::{Bundle, Engines};
 use super::snapshot::{self, StartUp};
 use super::starts::Start;
 use super::validate;
@@ -38,11 +41,20 @@ struct Entry {
     used: AtomicU64,
 }
 
+/// What a module turns out to be when it is to be prepared.
+enum Found {
+    Compiled(Arc<PreparedModule>),
+    Script(Bundle),
+    Valid((Bytes, Facts)),
+}
+
 pub(crate) struct Modules {
     engine: Engine,
     compiler: Compiler,
     imports: Imports,
-    linker: Linker<Guest>,
+    linker: Arc<Linker<Guest>>,
+    engines: Engines,
+    was_swept: AtomicBool,
     cache: Cache,
     metrics: Arc<Metrics>,
     /// The budget for the compiler's processes.
@@ -74,7 +86,9 @@ impl Modules {
             engine,
             compiler,
             imports,
-            linker,
+            linker: Arc::new(linker),
+            engines: Engines::default(),
+            was_swept: AtomicBool::new(false),
             cache,
             metrics,
             memory,
@@ -160,15 +174,20 @@ impl Modules {
         now: u64,
     ) -> Result<Arc<PreparedModule>, ModuleError> {
         let (modules, bytes) = (self.clone(), wasm.clone());
-        let found = blocking(move || match modules.read(&cid, now)? {
-            Some(module) => Ok(Ok(module)),
-            None => validate::check(&bytes, &modules.imports)
-                .map(|()| Err(to_compile(bytes)))
-                .map_err(ModuleError::Invalid),
+        let found = blocking(move || {
+            if let Some(module) = modules.read(&cid, now)? {
+                return Ok(Found::Compiled(module));
+            }
+            if let Some(bundle) = Bundle::of(&bytes).map_err(ModuleError::Invalid)? {
+                return Ok(Found::Script(bundle));
+            }
+            validate::check(&bytes, &modules.imports).map_err(ModuleError::Invalid)?;
+            Ok(Found::Valid(to_compile(bytes)))
         });
         let (to_compile, facts) = match found.await? {
-            Ok(module) => return Ok(module),
-            Err(to_compile) => to_compile,
+            Found::Compiled(module) => return Ok(module),
+            Found::Script(bundle) => return self.prepare_script(cid, bundle, now).await,
+            Found::Valid(to_compile) => to_compile,
         };
         let started = Instant::now();
         let wasm_bytes = wasm.len();
@@ -185,10 +204,13 @@ impl Modules {
     }
 
     /// Deletes compiled files that are not in `keep`. Modules in memory stay until they are evicted.
-    pub(crate) async fn sweep(self: &Arc<Self>, keep: HashSet<ContentId>) -> u64 {
+    pub(crate) async fn sweep(self: &Arc<Self>, mut keep: HashSet<ContentId>) -> u64 {
+        keep.extend(self.engines.in_use());
+        // At the node's start no script is loaded yet, so nothing shows which engines are needed.
+        let is_first = !self.was_swept.swap(true, Ordering::Relaxed);
         let modules = self.clone();
         let swept = blocking(move || {
-            let removed = modules.cache.sweep(&keep).map_err(unavailable)?;
+            let removed = modules.cache.sweep(&keep, is_first).map_err(unavailable)?;
             let mut loaded = modules.loaded.write();
             loaded.retain(|cid, _| keep.contains(cid));
             modules.metrics.modules_loaded.set(count(loaded.len()));
@@ -220,7 +242,7 @@ impl Modules {
     fn read_code(&self, name: &CodeName) -> Result<Option<PreparedModule>, ModuleError> {
         let loaded = self.cache.load(&self.engine, name).map_err(unavailable)?;
         let why = match loaded {
-            Cached::Module(module) => match PreparedModule::link(&self.linker, &module) {
+            Cached::Module(module) => match self.link(&module) {
                 Ok(prepared) => {
                     self.metrics.cache_hits.inc();
                     return Ok(Some(prepared));
@@ -266,6 +288,9 @@ impl Modules {
         program: &Program,
         wasm: impl Future<Output = Result<Bytes, String>>,
     ) -> Result<Start, ModuleError> {
+        if module.script.is_some() {
+            return Err(ModuleError::Invalid("a script needs none".into()));
+        }
         let (module, function) = (module.clone(), program.function.clone());
         let name = CodeName::snapshot(&program.module, &function);
         let begin = {
@@ -365,7 +390,8 @@ impl Modules {
                 )));
             }
         };
-        let prepared = PreparedModule::link(&self.linker, &module)
+        let prepared = self
+            .link(&module)
             .map_err(|e| ModuleError::Invalid(format!("failed to instantiate module: {e}")))?;
         if !compiled.functions.is_empty() {
             let name = CodeName::functions(cid);

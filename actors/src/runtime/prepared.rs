@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use orama_proto::function::FunctionSpec;
-use wasmtime::{ExternType, InstancePre, Linker, ModuleExport, ValType};
+use wasmtime::{Extern, ExternType, Instance, InstancePre, Linker, ModuleExport, Store, ValType};
 
 use super::cache::Compiled;
 use super::error::ModuleError;
 use super::guest::{Allocator, Guest};
 use super::headroom::{Headroom, PAGE};
 use super::limiter::GUEST_BYTES;
+use super::script::Script;
 use super::snapshot::Resumed;
 use super::starts::Starts;
 use super::warm_memory::LastCall;
@@ -44,6 +45,8 @@ pub(crate) struct SocketExports {
 
 pub struct PreparedModule {
     pub(crate) pre: InstancePre<Guest>,
+    /// Set for a script. `pre` and `memory` are then those of its state, and all other exports its engine's.
+    pub(crate) script: Option<Script>,
     pub(crate) mode: Mode,
     pub(crate) sockets: Option<SocketExports>,
     pub(crate) memory: ModuleExport,
@@ -74,17 +77,30 @@ impl PreparedModule {
     /// Links a module that passed validation. This fails when the module does not fit this node, although a
     /// node of another version has accepted it.
     pub(crate) fn link(linker: &Linker<Guest>, compiled: &Compiled) -> Result<Self, String> {
+        Self::link_with(linker, compiled, None)
+    }
+
+    /// The same for a module that may be the state of a script.
+    pub(crate) fn link_with(
+        linker: &Linker<Guest>,
+        compiled: &Compiled,
+        script: Option<Script>,
+    ) -> Result<Self, String> {
         let module = &compiled.module;
+        let code = script
+            .as_ref()
+            .map_or(module, |script| &script.engine.module);
+        let description = script.as_ref().map(|script| &script.description);
         // Done now, so that the first call is not slower.
         module
             .initialize_copy_on_write_image()
             .map_err(|e| format!("{e:#}"))?;
         let function =
-            |name: &str, params: &[ValType], results: &[ValType]| match module.get_export(name) {
+            |name: &str, params: &[ValType], results: &[ValType]| match code.get_export(name) {
                 Some(ExternType::Func(ty))
                     if same(ty.params(), params) && same(ty.results(), results) =>
                 {
-                    module.get_export_index(name)
+                    code.get_export_index(name)
                 }
                 _ => None,
             };
@@ -104,10 +120,14 @@ impl PreparedModule {
                 input: allocator?,
             })
         };
-        let sockets = sockets();
+        let sockets = sockets().filter(|_| description.is_none_or(|script| script.serves_sockets));
+        let reads_request = match description {
+            Some(script) => script.reads_request,
+            None => code.imports().any(|i| i.name() == "get_http_request"),
+        };
         let mode = match start {
             Some(start) => Mode::Command { start },
-            None if sockets.is_some() && module.get_export("handle").is_none() => Mode::Sockets,
+            None if sockets.is_some() && code.get_export("handle").is_none() => Mode::Sockets,
             None => Mode::Reactor {
                 initialize: initialize.ok_or_else(|| missing("_initialize"))?,
                 handle: function("handle", pair, &[ValType::I64])
@@ -137,12 +157,28 @@ impl PreparedModule {
             resumed: compiled.facts.resumed.clone(),
             starts: Starts::default(),
             last_call: LastCall::default(),
-            reads_request: module
-                .imports()
-                .any(|import| import.name() == "get_http_request"),
+            reads_request,
             recent: Arc::new(RecentPeak::new(initial.saturating_add(GUEST_BYTES))),
             min_memory_bytes: initial.saturating_sub(headroom.bytes as usize),
+            script,
         })
+    }
+
+    /// Creates the instance that has the guest's functions, and tells the guest its memory.
+    pub(crate) async fn instantiate(&self, store: &mut Store<Guest>) -> wasmtime::Result<Instance> {
+        let instance = self.pre.instantiate_async(&mut *store).await?;
+        let memory = instance.get_module_export(&mut *store, &self.memory);
+        let memory = memory.and_then(Extern::into_memory);
+        store.data_mut().memory = memory;
+        match (&self.script, memory) {
+            (Some(script), Some(memory)) => script.engine.instantiate(store, memory).await,
+            _ => Ok(instance),
+        }
+    }
+
+    /// The release whose engine runs the module, if it is a script.
+    pub(crate) fn engine_release(&self) -> Option<&str> {
+        Some(&self.script.as_ref()?.description.release)
     }
 
     /// Checks what depends on a version's settings: the declared memory is within its limit, and a function
@@ -152,6 +188,11 @@ impl PreparedModule {
     /// [`ModuleError::Invalid`].
     pub fn check(&self, spec: &FunctionSpec) -> Result<(), ModuleError> {
         let persistent = spec.options.sockets.ws_persistent;
+        if persistent && self.sockets.is_none() && self.script.is_some() {
+            return Err(ModuleError::Invalid(
+                "`ws_persistent: true` needs a script with a handler `frame`".into(),
+            ));
+        }
         if persistent && self.sockets.is_none() {
             return Err(ModuleError::Invalid(
                 "`ws_persistent: true` needs a module that exports `ws_open` and `ws_frame` with type (i32, i32) -> (i32), `ws_close` with type (i32, i32) -> (), and `orama_alloc` or `malloc`"

@@ -79,17 +79,10 @@ async fn drive(
     module: &PreparedModule,
     store: &mut Store<Guest>,
 ) -> Result<Option<Vec<u8>>, Failure> {
-    let instance = module
-        .pre
-        .instantiate_async(&mut *store)
-        .await
-        .map_err(Failure::Instance)?;
-    if let Some(Extern::Memory(memory)) = instance.get_module_export(&mut *store, &module.memory) {
-        store.data_mut().memory = Some(memory);
-        if let Some(resumed) = &module.resumed {
-            let renewed = resumed.random.renew(memory.data_mut(&mut *store));
-            renewed.map_err(|e| Failure::Instance(wasmtime::Error::msg(e.to_string())))?;
-        }
+    let instance = module.instantiate(store).await.map_err(Failure::Instance)?;
+    if let (Some(resumed), Some(memory)) = (&module.resumed, store.data().memory) {
+        let renewed = resumed.random.renew(memory.data_mut(&mut *store));
+        renewed.map_err(|e| Failure::Instance(wasmtime::Error::msg(e.to_string())))?;
     }
     match &module.mode {
         Mode::Command { start } => {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use tokio::time::timeout;
-use wasmtime::{Extern, Instance, ModuleExport, Store};
+use wasmtime::{Instance, ModuleExport, Store};
 
 use super::call::{Call, Outcome};
 use super::failure::{Failure, Stop};
@@ -151,13 +151,7 @@ async fn begin(
     store.data_mut().in_call = false;
     store.set_epoch_deadline(1);
     let begun = timeout(after, async {
-        let instance = module.pre.instantiate_async(&mut *store).await;
-        let instance = instance.map_err(Failure::Instance)?;
-        if let Some(Extern::Memory(memory)) =
-            instance.get_module_export(&mut *store, &module.memory)
-        {
-            store.data_mut().memory = Some(memory);
-        }
+        let instance = module.instantiate(store).await.map_err(Failure::Instance)?;
         if let Some(begin) = exports.begin {
             let begin = function::<(), ()>(&instance, store, &begin)?;
             match call(&begin, store, ()).await {

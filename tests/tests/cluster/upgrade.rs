@@ -143,3 +143,32 @@ async fn pages_domains_and_public_files_wait_for_the_last_older_member() {
     let first = cluster.node(0).tenant_of(&shop);
     assert_eq!(first.get("/v1/invoke/shop/site/").await.text(), "hi");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs ORAMA_OLDER, the program of a release before 0.2.9"]
+async fn scripts_are_refused_until_every_member_can_run_them() {
+    let older = std::env::var("ORAMA_OLDER").expect("ORAMA_OLDER names the program");
+    let options = Options {
+        program: Some(older.into()),
+        ..Options::default()
+    };
+    let mut cluster = Cluster::start(3, options).await;
+    let shop = cluster.node(0).tenant("shop").await;
+    let echo = guests::script("export default (input) => input");
+    for upgraded in [0, 1, 2] {
+        cluster.stop(upgraded).await;
+        let node = cluster.node_mut(upgraded);
+        node.reconfigure(|builder| builder.binary(orama_binary()));
+        cluster.start_node(upgraded).await;
+        let new = cluster.node(upgraded).tenant_of(&shop);
+        let reply = new.try_deploy(Deploy::new("echo", &echo)).await;
+        match upgraded {
+            2 => drop(reply.expect(201)),
+            _ => drop(reply.expect_error(ErrorCode::ServiceUnavailable, &["older"])),
+        }
+    }
+    for node in 0..3 {
+        let tenant = cluster.node(node).tenant_of(&shop);
+        assert_eq!(tenant.invoke("echo", "[1]").await.output(), b"[1]");
+    }
+}

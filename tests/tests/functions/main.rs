@@ -17,6 +17,7 @@ mod packages;
 mod pages;
 mod projects;
 mod push;
+mod scripts;
 mod sites;
 mod sleepers;
 mod snapshots;

@@ -12,6 +12,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ("orama-proto", &[]),
     // Functions are written with it.
     ("orama-fn", &[]),
+    ("orama-js", &[]),
     ("orama-sql", &["orama-proto"]),
     ("orama-mesh", &["orama-proto"]),
     ("orama-raft", &["orama-proto", "orama-sql", "orama-mesh"]),
@@ -20,14 +21,14 @@ const EDGES: &[(&str, &[&str])] = &[
         &["orama-proto", "orama-sql", "orama-mesh", "orama-raft"],
     ),
     ("orama-actors", &["orama-proto", "orama-cluster"]),
-    ("orama-cli", &["orama-proto", "orama-sql"]),
+    ("orama-cli", &["orama-proto", "orama-sql", "orama-js"]),
     (
         "orama-node",
         &["orama-proto", "orama-cluster", "orama-actors", "orama-cli"],
     ),
     (
         "orama-tests",
-        &["orama-proto", "orama-cluster", "orama-actors"],
+        &["orama-proto", "orama-cluster", "orama-actors", "orama-js"],
     ),
     (
         "orama-benches",
@@ -72,7 +73,7 @@ const OWNERS: &[(&str, &[&str])] = &[
 ];
 
 /// Where the code is that a node consists of.
-const SOURCES: [&str; 8] = [
+const SOURCES: [&str; 9] = [
     "proto/src",
     "cluster/sql/src",
     "cluster/mesh/src",
@@ -81,6 +82,7 @@ const SOURCES: [&str; 8] = [
     "actors/src",
     "node/cli/src",
     "node/src",
+    "sdk/js/src",
 ];
 
 /// Modules of `orama-actors`, and the others there that they may use. The

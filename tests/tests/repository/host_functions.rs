@@ -1,4 +1,4 @@
-//! Each host function of the platform is in the packages for Go and Rust and in the table of
+//! Each host function of the platform is in the packages for Go and Rust, in the engine for JavaScript and in the table of
 //! `docs/interface.md`, and these name none that the platform lacks: a module that imports such a one
 //! is refused.
 
@@ -7,22 +7,48 @@ use std::path::Path;
 
 const GO: &str = "sdk/go/fn/host_wasm.go";
 const RUST: &str = "sdk/rust/orama-fn/src/host.rs";
+const JS: &str = "sdk/js/engine/host_functions.h";
 const TABLE: &str = "docs/interface.md";
 
 /// What a package does without on purpose, and why.
 const LEFT_OUT: &[(&str, &[&str], &str)] = &[
-    ("db_query", &[GO, RUST], "db_query_v2 says what failed"),
-    ("db_execute", &[GO, RUST], "db_execute_v2 says what failed"),
+    ("db_query", &[GO, RUST, JS], "db_query_v2 says what failed"),
+    (
+        "db_execute",
+        &[GO, RUST, JS],
+        "db_execute_v2 says what failed",
+    ),
     (
         "cache_set",
-        &[GO, RUST],
+        &[GO, RUST, JS],
         "cache_put says whether it is done",
     ),
-    ("cache_incr", &[GO, RUST], "cache_incr_by can add 1 too"),
-    ("push_send", &[GO, RUST], "push_send_v2 says what failed"),
-    ("anon_fetch", &[GO, RUST], "it always answers an error"),
-    ("anyone_fetch", &[GO, RUST], "it always answers an error"),
+    ("cache_incr", &[GO, RUST, JS], "cache_incr_by can add 1 too"),
+    (
+        "push_send",
+        &[GO, RUST, JS],
+        "push_send_v2 says what failed",
+    ),
+    ("anon_fetch", &[GO, RUST, JS], "it always answers an error"),
+    (
+        "anyone_fetch",
+        &[GO, RUST, JS],
+        "it always answers an error",
+    ),
+    (
+        "ws_send",
+        &[JS],
+        "the type of the data says the kind of frame",
+    ),
+    ("get_trigger", &[GO, RUST], "they have one handler"),
+    ("crypto_digest", &[GO, RUST], OWN_CRYPTO),
+    ("crypto_sign", &[GO, RUST], OWN_CRYPTO),
+    ("crypto_verify", &[GO, RUST], OWN_CRYPTO),
+    ("crypto_generate_key", &[GO, RUST], OWN_CRYPTO),
+    ("crypto_ed25519_public_key", &[GO, RUST], OWN_CRYPTO),
 ];
+
+const OWN_CRYPTO: &str = "their own libraries are compiled, and fast enough";
 
 fn read(path: &str) -> String {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
@@ -60,6 +86,15 @@ fn offered(dir: &Path) -> BTreeSet<String> {
     found
 }
 
+/// The second word of each line such as `HOST1(BYTES, get_env, DATA)`.
+fn imported_by_engine(list: &str) -> BTreeSet<String> {
+    let lines = list.lines().filter(|line| line.starts_with("HOST"));
+    lines
+        .filter_map(|line| line.split(", ").nth(1))
+        .map(name)
+        .collect()
+}
+
 /// The code in the first column of the table of host functions.
 fn documented(page: &str) -> BTreeSet<String> {
     let section = page.split("\n## Host functions\n").nth(1).unwrap();
@@ -78,6 +113,7 @@ fn host_functions_are_in_both_packages_and_in_the_documentation() {
     let places = [
         (GO, names_after(&read(GO), "\n//go:wasmimport env ")),
         (RUST, names_after(&read(RUST), "\n    fn ")),
+        (JS, imported_by_engine(&read(JS))),
         (TABLE, documented(&read(TABLE))),
     ];
     let mut wrong = Vec::new();

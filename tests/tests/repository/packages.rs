@@ -1,4 +1,4 @@
-//! The packages for Go and Rust offer the same, under the same names.
+//! The packages for Go, Rust and JavaScript offer the same, under the same names.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -117,4 +117,51 @@ fn both_packages_offer_the_same() {
     let both = |name: &&str| rust.contains(*name) && go.contains(*name);
     let outdated: Vec<_> = ELSEWHERE.iter().map(|(n, _)| *n).filter(both).collect();
     assert!(outdated.is_empty(), "{outdated:?} are in both by now");
+}
+
+/// What Go has as a function and JavaScript in another way, and in which.
+const OTHERWISE_IN_JS: &[(&[&str], &str)] = &[
+    (
+        &["handle", "run", "json", "parse_json"],
+        "the default export",
+    ),
+    (&["on_open", "on_frame", "on_close"], "members of it"),
+    (&["log", "log_error"], "`console`"),
+    (&["fetch", "header"], "`fetch`"),
+    (&["incoming", "param", "cookie"], "the `Request`"),
+    (
+        &["set_response", "set_response_headers", "stream"],
+        "the `Response`",
+    ),
+    (&["code", "error", "unwrap"], "`OramaError`"),
+    (&["into"], "results have their rows"),
+    (&["cache_add_for", "storage_read"], "options"),
+    (&["send_text", "send_binary"], "the type of the data"),
+    (&["socket_protocol"], "a member of `Socket`"),
+];
+
+/// What `orama.d.ts` declares: functions, and the methods of constants, alone and behind their constant's name.
+fn of_javascript() -> BTreeSet<String> {
+    let (mut names, mut constant) = (BTreeSet::new(), String::new());
+    for line in orama_js::DECLARATIONS.lines() {
+        if let Some(declared) = line.strip_prefix("  export ") {
+            constant = name(declared.split(' ').nth(1).unwrap());
+            names.insert(in_rust(&constant));
+        } else if let Some(member) = line.strip_prefix("    ").filter(|line| line.contains('(')) {
+            let member = in_rust(&name(member));
+            names.insert(format!("{constant}_{member}"));
+            if ["db", "caller"].contains(&&*constant) {
+                names.insert(member);
+            }
+        }
+    }
+    names
+}
+
+#[test]
+fn javascript_offers_what_go_does() {
+    let (go, javascript) = (of_go(), of_javascript());
+    let otherwise = OTHERWISE_IN_JS.iter().flat_map(|(names, _)| *names);
+    let otherwise: BTreeSet<String> = otherwise.map(|name| (*name).to_owned()).collect();
+    assert_eq!(&go - &javascript, otherwise, "see OTHERWISE_IN_JS");
 }

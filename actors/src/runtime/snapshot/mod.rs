@@ -25,6 +25,7 @@ use image::{Added, Functions};
 use origin::Origin;
 pub(crate) use origin::StartUp;
 use random::RandomState;
+pub(crate) use rehearsal::nobody;
 use rehearsal::{End, Run, Script, Until, rehearse, shortest_run};
 pub(crate) use resume::Frame;
 

@@ -444,7 +444,7 @@ fn outside() -> wasmtime::Error {
 }
 
 /// A call without a caller. The run ends before anything needs one.
-fn nobody(name: &FunctionName) -> Result<Call, String> {
+pub(crate) fn nobody(name: &FunctionName) -> Result<Call, String> {
     let spec = FunctionSpec {
         memory_limit_mb: MEMORY_MAX_MB,
         ..FunctionSpec::default()

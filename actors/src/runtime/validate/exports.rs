@@ -15,10 +15,7 @@ struct Exports<'a> {
 
 /// `needs_allocator` names an import that returns bytes to the guest.
 pub(super) fn check(types: TypesRef<'_>, needs_allocator: Option<&str>) -> Result<(), String> {
-    let exports = Exports {
-        types,
-        by_name: types.core_exports().into_iter().flatten().collect(),
-    };
+    let exports = Exports::of(types);
     if !exports.has("memory") {
         return Err("the module does not export its memory as `memory`".into());
     }
@@ -35,7 +32,20 @@ pub(super) fn check(types: TypesRef<'_>, needs_allocator: Option<&str>) -> Resul
     Ok(())
 }
 
-impl Exports<'_> {
+/// The engine of a script is a command that is loaded first.
+pub(super) fn check_engine(types: TypesRef<'_>) -> Result<(), String> {
+    let exports = Exports::of(types);
+    exports.function("orama_alloc", &[I32], &[I32])?;
+    exports.function("orama_load", &[I32, I32], &[I32])?;
+    exports.function("_start", &[], &[])
+}
+
+impl<'a> Exports<'a> {
+    fn of(types: TypesRef<'a>) -> Self {
+        let by_name = types.core_exports().into_iter().flatten().collect();
+        Self { types, by_name }
+    }
+
     fn has(&self, name: &str) -> bool {
         self.by_name.contains_key(name)
     }

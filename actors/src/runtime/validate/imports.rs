@@ -4,16 +4,23 @@ use orama_proto::manifest::nearest;
 use wasmparser::types::{EntityType, TypesRef};
 
 use super::super::import::{Imports, Signature};
-use super::{fits, kind, shown, shown_signature, shown_type, signature};
+use super::{Kind, fits, kind, shown, shown_signature, shown_type, signature};
 
 /// Most errors in one message, so that the author can fix them together.
 const MOST_FAULTS: usize = 5;
 
 /// Returns an imported function that needs the guest's allocator, as `module.name`.
-pub(super) fn check(types: TypesRef<'_>, imports: &Imports) -> Result<Option<String>, String> {
+pub(super) fn check(
+    types: TypesRef<'_>,
+    imports: &Imports,
+    of: Kind,
+) -> Result<Option<String>, String> {
     let mut needs_allocator = None;
     let mut faults = Vec::new();
     for (module, name, entity) in types.core_imports().into_iter().flatten() {
+        if of == Kind::Engine && matches!(entity, EntityType::Memory(_)) {
+            continue;
+        }
         match known(imports, types, module, name, &entity) {
             Ok(import) if import.returns_bytes => {
                 needs_allocator.get_or_insert_with(|| format!("{module}.{name}"));

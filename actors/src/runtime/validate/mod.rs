@@ -25,6 +25,23 @@ const FEATURES: WasmFeatures = WasmFeatures::WASM2
 
 /// Checks a whole module except the bodies of its functions, which the compiler checks.
 pub(crate) fn check(wasm: &[u8], known: &Imports) -> Result<(), String> {
+    check_as(Kind::Function, wasm, known)
+}
+
+/// The same for the engine of a script.
+pub(crate) fn check_engine(wasm: &[u8], known: &Imports) -> Result<(), String> {
+    check_as(Kind::Engine, wasm, known)
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    /// It has a memory of its own.
+    Function,
+    /// It imports its memory, which is the state of a script.
+    Engine,
+}
+
+fn check_as(kind: Kind, wasm: &[u8], known: &Imports) -> Result<(), String> {
     header(wasm)?;
     // Memories are checked by hand, with words of their own, before the validator's terse ones.
     let features = FEATURES
@@ -50,9 +67,15 @@ pub(crate) fn check(wasm: &[u8], known: &Imports) -> Result<(), String> {
         }
         if let ValidPayload::End(types) = validator.payload(&payload).map_err(|e| invalid(&e))? {
             let types = types.as_ref();
-            let needs_allocator = imports::check(types, known)?;
+            let needs_allocator = imports::check(types, known, kind)?;
             shape.check()?;
-            exports::check(types, needs_allocator.as_deref())?;
+            match kind {
+                Kind::Function => exports::check(types, needs_allocator.as_deref())?,
+                Kind::Engine if types.memory_count() == 1 && shape.memories.is_empty() => {
+                    exports::check_engine(types)?;
+                }
+                Kind::Engine => return Err("the engine of a script must import one memory".into()),
+            }
         }
     }
     Ok(())

@@ -27,7 +27,8 @@ pub enum FunctionCommand {
     ///
     /// Runs `build.command` of function.yaml when there is one. Otherwise Go
     /// files are compiled with TinyGo if it is installed, else with Go 1.24 or
-    /// newer, and a Cargo.toml with cargo.
+    /// newer, and a Cargo.toml with cargo. A function.js or function.ts needs no
+    /// compiler.
     Build(BuildArgs),
     /// Deploy a project as the function's next version
     ///

@@ -6,6 +6,7 @@ mod golang;
 mod homes;
 mod inputs;
 mod own_group;
+mod script;
 
 use std::fmt::{self, Display, Formatter};
 use std::fs;
@@ -155,6 +156,7 @@ pub async fn build(
             let made = cargo::build(project, program, part, &record).await?;
             (inputs, fresh) = (made.inputs, made.fresh);
         }
+        Tool::Script(entry) => script::build(project, entry, part)?,
         Tool::Command(line) => by_command(project, line, &part_name, out).await?,
     }
     let mut bytes = file_bytes(part, BUILT_MAX_BYTES)?;
@@ -231,18 +233,25 @@ async fn by_command(
     out.progress(format_args!("  with build.command: {line}"));
     let wasm = project.wasm();
     // After this, an existing file is the result of this run.
-    match fs::remove_file(&wasm) {
-        Ok(()) => {}
-        Err(e) if e.kind() == std::io::ErrorKind::NotFound => {}
-        Err(e) => return Err(CliError::file("cannot remove", &wasm)(e)),
+    for result in [WASM, script::BUNDLE, script::SOURCE_MAP] {
+        let path = project.dir.join(result);
+        match fs::remove_file(&path) {
+            Ok(()) => {}
+            Err(e) if e.kind() == std::io::ErrorKind::NotFound => {}
+            Err(e) => return Err(CliError::file("cannot remove", &path)(e)),
+        }
     }
     let mut command = Command::new("sh");
     command.arg("-c").arg(line);
     finish(project, &mut command, "build.command").await?;
+    if !wasm.is_file() && project.has(script::BUNDLE) {
+        return script::build(project, script::BUNDLE, &project.dir.join(part));
+    }
     if !wasm.is_file() {
         return Err(CliError::Build(format!(
-            "build.command succeeded and left no {WASM} in {}",
-            project.dir.display()
+            "build.command succeeded and left no {WASM} in {}, and no {}",
+            project.dir.display(),
+            script::BUNDLE
         )));
     }
     fs::rename(&wasm, project.dir.join(part)).map_err(CliError::file("cannot move", &wasm))

@@ -18,6 +18,12 @@ pub enum Language {
     Go,
     /// For cargo with the target wasm32-wasip1
     Rust,
+    /// JavaScript, which needs nothing installed
+    #[value(alias = "javascript")]
+    Js,
+    /// TypeScript, which needs nothing installed
+    #[value(alias = "typescript")]
+    Ts,
 }
 
 /// What a new project does.
@@ -120,6 +126,59 @@ const RUST: Template = Template {
     ],
 };
 
+/// The settings of a script, with the command of a bundler as a comment.
+macro_rules! script_settings {
+    ($entry:literal) => {
+        (
+            YAML.0,
+            concat!(
+                include_str!("scaffold/function.yaml"),
+                "# For packages from npm, after `npm install esbuild`:\n# build:\n#   command: npx esbuild ",
+                $entry,
+                " --bundle --format=esm --external:orama --sourcemap --sources-content=false --outfile=function.bundle.js\n",
+            ),
+        )
+    };
+}
+
+const DECLARATIONS: File = ("orama.d.ts", orama_js::DECLARATIONS);
+const EDITORS: File = ("tsconfig.json", include_str!("scaffold/js/tsconfig.json"));
+const SCRIPT_IGNORED: File = (
+    ".gitignore",
+    "*.wasm\n/function.bundle.js*\n/node_modules/\n",
+);
+const FOR_EDITORS: (&str, &str) = (DECLARATIONS.0, "what functions can do, for editors");
+
+const JAVASCRIPT: Template = Template {
+    project: &[
+        ("function.js", include_str!("scaffold/js/function.js.txt")),
+        script_settings!("function.js"),
+        EDITORS,
+        SCRIPT_IGNORED,
+    ],
+    package: &[DECLARATIONS],
+    shown: &[
+        ("function.js", "the handler"),
+        (YAML.0, "its settings"),
+        FOR_EDITORS,
+    ],
+};
+
+const TYPESCRIPT: Template = Template {
+    project: &[
+        ("function.ts", include_str!("scaffold/js/function.ts.txt")),
+        script_settings!("function.ts"),
+        EDITORS,
+        SCRIPT_IGNORED,
+    ],
+    package: &[DECLARATIONS],
+    shown: &[
+        ("function.ts", "the handler"),
+        (YAML.0, "its settings"),
+        FOR_EDITORS,
+    ],
+};
+
 /// The name of the Rust package in its manifest.
 const RUST_PACKAGE: &str = "[package]\nname = \"orama-fn\"\n";
 
@@ -133,8 +192,10 @@ fn template(language: Language, purpose: Purpose) -> Result<Template, CliError> 
     match (language, purpose) {
         (Language::Go, Purpose::Greeting) => Ok(GO),
         (Language::Rust, Purpose::Greeting) => Ok(RUST),
+        (Language::Js, Purpose::Greeting) => Ok(JAVASCRIPT),
+        (Language::Ts, Purpose::Greeting) => Ok(TYPESCRIPT),
         (Language::Go, Purpose::Accounts) => Ok(ACCOUNTS),
-        (Language::Rust, Purpose::Accounts) => Err(CliError::Usage(
+        (_, Purpose::Accounts) => Err(CliError::Usage(
             "the template `accounts` is written in Go; leave --language away".into(),
         )),
     }
@@ -223,7 +284,12 @@ mod tests {
 
     #[test]
     fn the_scaffold_is_complete_and_valid() {
-        for (template, handler) in [(GO, "function.go"), (RUST, "src/main.rs")] {
+        for (template, handler) in [
+            (GO, "function.go"),
+            (RUST, "src/main.rs"),
+            (JAVASCRIPT, "function.js"),
+            (TYPESCRIPT, "function.ts"),
+        ] {
             let dir = tempfile::tempdir().unwrap();
             let files = scaffold(dir.path(), "my-function", &template).unwrap();
             let read =

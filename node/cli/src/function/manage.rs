@@ -6,8 +6,9 @@ use orama_proto::api::{
     EnabledResponse, FunctionList, Message, RollbackRequest, RollbackResponse, TriggerChanges,
     VersionList,
 };
-use orama_proto::function::FunctionStatus;
+use orama_proto::function::{FunctionInfo, FunctionStatus};
 use orama_proto::limits::EVENTS_RETURNING_PER_SEC;
+use orama_proto::topology::Release;
 use reqwest::Method;
 use serde_json::Value;
 
@@ -72,6 +73,18 @@ pub async fn list(app: &mut App) -> Result<(), CliError> {
             "\nTotal: {} function(s); calls are those of the last 24 hours",
             list.functions.len()
         ))?;
+    }
+    for FunctionInfo { name, engine, .. } in &list.functions {
+        let own = env!("CARGO_PKG_VERSION");
+        if let Some(engine) = engine
+            .as_ref()
+            .filter(|e| Release::of(e) < Release::of(own))
+        {
+            app.out.line(format!(
+                "{name} runs on the JavaScript engine of release {}; a deploy gives it that of {own}",
+                printable(engine)
+            ))?;
+        }
     }
     Ok(())
 }

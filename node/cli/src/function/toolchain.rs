@@ -9,6 +9,9 @@ use super::project::Project;
 /// The first version of Go that supports GOOS=wasip1.
 const GO_MINOR_MIN: u32 = 21;
 
+/// The files that a script may begin with.
+const SCRIPTS: [&str; 2] = ["function.ts", "function.js"];
+
 /// The tool that builds the module.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Tool {
@@ -20,6 +23,8 @@ pub enum Tool {
     Go(PathBuf),
     /// Rust's cargo.
     Cargo(PathBuf),
+    /// This program, for a script that begins with this file.
+    Script(&'static str),
 }
 
 impl Tool {
@@ -30,6 +35,7 @@ impl Tool {
             Self::TinyGo(_) => "tinygo",
             Self::Go(_) => "go",
             Self::Cargo(_) => "cargo",
+            Self::Script(_) => "orama",
         }
     }
 }
@@ -139,9 +145,12 @@ impl Finder {
         if project.has("Cargo.toml") {
             return self.cargo();
         }
+        if let Some(entry) = SCRIPTS.into_iter().find(|file| project.has(file)) {
+            return Ok(Tool::Script(entry));
+        }
         Err(CliError::Toolchain {
             message: format!(
-                "nothing to build in {}: no Go file, no Cargo.toml, no build.command in function.yaml",
+                "nothing to build in {}: no function.js or function.ts, no Go file, no Cargo.toml, no build.command in function.yaml",
                 project.dir.display()
             ),
             hint: "build.command may be any shell command that leaves function.wasm behind".into(),

@@ -1,0 +1,19 @@
+//! `get_trigger`: what has started the call, for guests that have a handler for each kind.
+
+use orama_proto::invocation::Trigger;
+use wasmtime::Caller;
+
+use crate::runtime::guest::Guest;
+use crate::runtime::import::{Import, import};
+
+pub(super) const FAMILY: &[Import] = &[import!(get_trigger() -> u32 = trigger)];
+
+fn trigger(caller: &mut Caller<'_, Guest>) -> u32 {
+    match caller.data().trigger {
+        Trigger::Http => 0,
+        Trigger::Websocket => 1,
+        Trigger::Pubsub => 2,
+        Trigger::Cron => 3,
+        Trigger::Function => 4,
+    }
+}

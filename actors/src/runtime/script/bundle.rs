@@ -1,0 +1,95 @@
+//! Takes apart what is deployed: the module of an engine, with a script's files in a custom section.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use orama_proto::ContentId;
+use wasm_encoder::{Module, RawSection};
+use wasmparser::{Data, DataKind, Operator, Parser, Payload};
+
+/// The custom section with the script's files. Only the engine knows their format.
+const FILES: &str = "orama.script";
+/// The custom section with the version of the release that the engine is from.
+const RELEASE: &str = "orama.engine";
+const RELEASE_MAX_BYTES: usize = 32;
+
+pub(crate) struct Bundle {
+    /// The engine without data, start function and custom sections, which is the same for all scripts that it runs.
+    pub(crate) code: Bytes,
+    pub(crate) engine: ContentId,
+    pub(super) release: String,
+    /// The engine's data, each piece with its address.
+    pub(super) data: Vec<(usize, Bytes)>,
+    pub(super) files: Bytes,
+}
+
+/// Whether a module carries a script.
+pub(crate) fn is_script(wasm: &[u8]) -> bool {
+    let mut payloads = Parser::new(0).parse_all(wasm).map_while(Result::ok);
+    payloads.any(|part| matches!(part, Payload::CustomSection(custom) if custom.name() == FILES))
+}
+
+impl Bundle {
+    /// `None` for a module without a script. This does not validate the code.
+    pub(crate) fn of(wasm: &Bytes) -> Result<Option<Self>, String> {
+        if !is_script(wasm) {
+            return Ok(None);
+        }
+        let invalid = |e: wasmparser::BinaryReaderError| format!("the module is not valid: {e}");
+        let (mut code, mut data) = (Module::new(), Vec::new());
+        let (mut files, mut release) = (Bytes::new(), String::new());
+        for payload in Parser::new(0).parse_all(wasm) {
+            match payload.map_err(invalid)? {
+                Payload::CustomSection(custom) => match (custom.name(), custom.data()) {
+                    (FILES, bytes) => files = wasm.slice_ref(bytes),
+                    (RELEASE, bytes) => release = version(bytes),
+                    _ => {}
+                },
+                // The linker adds a start function that clears variables, which would undo the top level in each call.
+                Payload::DataCountSection { .. } | Payload::StartSection { .. } => {}
+                Payload::DataSection(section) => {
+                    for piece in section {
+                        let piece = piece.map_err(invalid)?;
+                        let at = address(&piece)
+                            .ok_or("the data of a script's engine must have fixed addresses")?;
+                        data.push((at, wasm.slice_ref(piece.data)));
+                    }
+                }
+                other => copy(&mut code, other.as_section(), wasm)?,
+            }
+        }
+        let code = Bytes::from(code.finish());
+        Ok(Some(Self {
+            engine: ContentId::of(&code),
+            code,
+            release,
+            data,
+            files,
+        }))
+    }
+}
+
+fn copy(to: &mut Module, section: Option<(u8, Range<usize>)>, wasm: &[u8]) -> Result<(), String> {
+    if let Some((id, range)) = section {
+        let data = wasm.get(range).ok_or("the module ends within a section")?;
+        to.section(&RawSection { id, data });
+    }
+    Ok(())
+}
+
+fn address(piece: &Data<'_>) -> Option<usize> {
+    let DataKind::Active { offset_expr, .. } = &piece.kind else {
+        return None;
+    };
+    match offset_expr.get_operators_reader().read() {
+        Ok(Operator::I32Const { value }) => usize::try_from(value).ok(),
+        _ => None,
+    }
+}
+
+/// A version is shown to people, so it keeps only what versions consist of.
+fn version(bytes: &[u8]) -> String {
+    let fits = |byte: &&u8| byte.is_ascii_alphanumeric() || b".-+".contains(byte);
+    let kept = bytes.iter().filter(fits).take(RELEASE_MAX_BYTES);
+    kept.copied().map(char::from).collect()
+}

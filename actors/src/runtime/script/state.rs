@@ -1,0 +1,60 @@
+//! The state of a script: a module that has nothing but a memory and its data.
+//!
+//! It is compiled, cached and mapped copy-on-write like any other. It also exports its memory under a second name,
+//! which is its [`Description`] as JSON, so that the compiled file says all that is needed to run it.
+
+use orama_proto::ContentId;
+use serde::{Deserialize, Serialize};
+use wasm_encoder::{
+    ConstExpr, DataSection, ExportKind, ExportSection, MemorySection, MemoryType, Module,
+};
+
+use super::super::headroom::PAGE;
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Description {
+    /// The content id of the engine's code.
+    pub(crate) engine: ContentId,
+    /// The version of the release that the engine is from.
+    pub(crate) release: String,
+    /// Whether the script has a handler for HTTP requests.
+    pub(crate) reads_request: bool,
+    /// Whether it has one for the frames of WebSockets.
+    pub(crate) serves_sockets: bool,
+}
+
+impl Description {
+    /// `None` unless the module is a script's state. No uploaded module passes for one: each exports a function.
+    pub(crate) fn of(module: &wasmtime::Module) -> Option<Self> {
+        if module.exports().any(|export| export.ty().func().is_some()) {
+            return None;
+        }
+        let mut names = module.exports().map(|export| export.name());
+        names.find_map(|name| serde_json::from_str(name).ok())
+    }
+}
+
+/// Writes the module whose memory begins as this one.
+pub(super) fn module(memory: &[u8], description: &Description) -> serde_json::Result<Vec<u8>> {
+    let mut memories = MemorySection::new();
+    memories.memory(MemoryType {
+        minimum: (memory.len() / PAGE) as u64,
+        maximum: None,
+        memory64: false,
+        shared: false,
+        page_size_log2: None,
+    });
+    let mut exports = ExportSection::new();
+    exports.export("memory", ExportKind::Memory, 0);
+    exports.export(&serde_json::to_string(description)?, ExportKind::Memory, 0);
+    // One piece, since wasmtime copies scattered data into each instance instead of mapping it.
+    let first = memory.iter().position(|byte| *byte != 0).unwrap_or(0);
+    let end = memory.iter().rposition(|byte| *byte != 0);
+    let used = &memory[first..end.map_or(first, |last| last + 1)];
+    let at = ConstExpr::i32_const(i32::try_from(first).unwrap_or(i32::MAX));
+    let mut data = DataSection::new();
+    data.active(0, &at, used.iter().copied());
+    let mut module = Module::new();
+    module.section(&memories).section(&exports).section(&data);
+    Ok(module.finish())
+}

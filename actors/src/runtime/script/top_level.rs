@@ -1,0 +1,145 @@
+//! Runs the top level of a script, in the sandbox and outside of any call.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use orama_proto::FunctionName;
+use orama_proto::invocation::LogLevel;
+use orama_proto::limits::MIB;
+use wasmtime::{Engine, Linker, Memory, Module, Store};
+
+use super::super::call::GuestError;
+use super::super::error::ModuleError;
+use super::super::failure::Failure;
+use super::super::guest::{Allocator, Guest, Stdout};
+use super::super::headroom::Headroom;
+use super::super::import::{ImportTable, Imports};
+use super::super::output::LineStream;
+use super::super::run::{call, finish, len32};
+use super::super::{slices, snapshot};
+use super::state::{self, Description};
+use super::{Bundle, ScriptEngine};
+use crate::budget::Holder;
+
+/// How long reading a script and running its top level may take.
+const TIMEOUT_SECONDS: u32 = 20;
+/// The memory that they may take. The state is no larger.
+const MEMORY_MB: u32 = 128;
+/// The memory that is reserved at first. It is enough for most scripts, and grows for the others.
+const USUAL_MEMORY: usize = 8 * MIB;
+const MEMORY_TIMEOUT: Duration = Duration::from_secs(20);
+/// How often the time is checked.
+const TICK: Duration = Duration::from_millis(50);
+
+/// The bits of what `orama_load` answers.
+const READS_REQUEST: u32 = 1;
+const SERVES_SOCKETS: u32 = 2;
+
+/// Returns the machine code of the script's state. This computes for as long as the script does, so it belongs on a
+/// thread that may block.
+pub(crate) async fn state_after_top_level(
+    code: &Module,
+    bundle: &Bundle,
+    budget: &Arc<Holder>,
+) -> Result<Vec<u8>, ModuleError> {
+    let reserved = tokio::time::timeout(MEMORY_TIMEOUT, budget.wait_for(USUAL_MEMORY)).await;
+    let name = FunctionName::parse("script").map_err(unavailable)?;
+    let mut nobody = snapshot::nobody(&name).map_err(unavailable)?;
+    nobody.memory = Some(Arc::new(reserved.map_err(|_| ModuleError::NoMemory)?));
+    let spec = &mut Arc::make_mut(&mut nobody.function).spec;
+    (spec.timeout_seconds, spec.memory_limit_mb) = (TIMEOUT_SECONDS, MEMORY_MB);
+    let stdout = Stdout::Log(LineStream::new(LogLevel::Info));
+    let guest = Guest::new(nobody, Allocator::None, stdout, Headroom::default());
+    let limit = guest.deadline.after;
+    let mut store = Store::new(code.engine(), guest);
+    store.limiter(|guest| &mut guest.account);
+    store.epoch_deadline_callback(slices::at_tick);
+    store.set_epoch_deadline(1);
+
+    let ticks = tokio::spawn(tick(code.engine().clone()));
+    let loaded = tokio::time::timeout(limit, load(code, bundle, &mut store)).await;
+    ticks.abort();
+    let (memory, handles) = match loaded.unwrap_or(Err(Failure::Timeout)) {
+        Ok(loaded) => loaded,
+        Err(failure) => return Err(refusal(finish(store.data_mut(), Err(failure)).result.err())),
+    };
+    let description = Description {
+        engine: bundle.engine,
+        release: bundle.release.clone(),
+        reads_request: handles & READS_REQUEST != 0,
+        serves_sockets: handles & SERVES_SOCKETS != 0,
+    };
+    let memory = memory.data(&store);
+    // The module and its compiled form each hold the memory once more.
+    let copies = store.data().account.keep(2 * memory.len());
+    copies.map_err(|_| ModuleError::NoMemory)?;
+    let state = state::module(memory, &description).map_err(unavailable)?;
+    // It has no code, so compiling it needs neither a process of its own nor limits.
+    code.engine().precompile_module(&state).map_err(unavailable)
+}
+
+/// Moves the guests' clock, which stands still on a node that runs no call.
+async fn tick(engine: Engine) {
+    loop {
+        tokio::time::sleep(TICK).await;
+        engine.increment_epoch();
+    }
+}
+
+async fn load(
+    code: &Module,
+    bundle: &Bundle,
+    store: &mut Store<Guest>,
+) -> Result<(Memory, u32), Failure> {
+    // Only WASI is there. The state serves every function with these bytes, so it must have nothing of one of them.
+    let mut linker = Linker::new(code.engine());
+    let wasi = Imports::new(ImportTable::default()).link(&mut linker);
+    wasi.and_then(|()| linker.define_unknown_imports_as_traps(code))
+        .map_err(Failure::Instance)?;
+    let wanted = code.imports().find_map(|i| i.ty().memory().cloned());
+    let wanted = wanted.ok_or_else(|| wrong("it imports no memory"))?;
+    let memory = Memory::new(&mut *store, wanted).map_err(Failure::Instance)?;
+    store.data_mut().memory = Some(memory);
+    for (at, data) in &bundle.data {
+        let written = memory.write(&mut *store, *at, data);
+        written.map_err(|_| wrong("its data is not within its memory"))?;
+    }
+    let engine = ScriptEngine::new(code.clone(), Arc::new(linker));
+    let instance = engine.instantiate(store, memory).await;
+    let instance = instance.map_err(Failure::Instance)?;
+
+    let length = len32(bundle.files.len());
+    let allocate = instance.get_typed_func::<u32, u32>(&mut *store, "orama_alloc");
+    let at = call(&allocate.map_err(Failure::Run)?, store, length).await?;
+    if at == 0
+        || memory
+            .write(&mut *store, at as usize, &bundle.files)
+            .is_err()
+    {
+        return Err(wrong("it has no memory for the files"));
+    }
+    let load = instance.get_typed_func::<(u32, u32), u32>(&mut *store, "orama_load");
+    let handles = call(&load.map_err(Failure::Run)?, store, (at, length)).await?;
+    Ok((memory, handles))
+}
+
+fn wrong(why: &str) -> Failure {
+    Failure::Run(wasmtime::Error::msg(format!("the engine fails: {why}")))
+}
+
+fn refusal(error: Option<GuestError>) -> ModuleError {
+    ModuleError::Invalid(match error {
+        Some(GuestError::NodeMemory) => return ModuleError::NoMemory,
+        Some(GuestError::Instance(why)) => return ModuleError::Unavailable(why),
+        Some(GuestError::Exit { detail, .. }) => format!("the script does not start: {detail}"),
+        Some(GuestError::Timeout { .. }) => {
+            format!("the script's top level has not ended after {TIMEOUT_SECONDS} seconds")
+        }
+        Some(error) => format!("the script's top level fails: {error}"),
+        None => "the script's engine exits at the top level".to_owned(),
+    })
+}
+
+fn unavailable(why: impl std::fmt::Display) -> ModuleError {
+    ModuleError::Unavailable(format!("the state of a script cannot be made: {why}"))
+}

@@ -1,0 +1,133 @@
+//! Compiles the engine for scripts to WebAssembly: QuickJS, and the C files of `engine/`.
+//!
+//! This needs clang with wasi-libc. Without them the program is built without an engine, and says so when it is given
+//! a script. `ORAMA_BUILD_JS_ENGINE=required` makes that an error here instead.
+
+use std::error::Error;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::{env, fs};
+
+type Result<T> = std::result::Result<T, Box<dyn Error>>;
+
+const QUICKJS: [&str; 4] = ["quickjs", "libregexp", "libunicode", "dtoa"];
+const OWN: [&str; 4] = ["main", "files", "host", "system"];
+/// The stack in the engine's memory. It is used up before the 512 KiB that a node gives to the machine code, so
+/// that a recursion without end is an exception with a line.
+const STACK_BYTES: usize = 192 * 1024;
+const TARGET: &str = "--target=wasm32-wasi";
+const FLAGS: &[&str] = &[
+    TARGET,
+    "-O2",
+    "-mbulk-memory",
+    "-msign-ext",
+    "-mnontrapping-fptoint",
+    "-D_GNU_SOURCE",
+    "-DNDEBUG",
+    // QuickJS then interprets with a `switch`, whose frames on the stack are a fifth smaller.
+    "-DEMSCRIPTEN",
+];
+
+fn main() -> Result<()> {
+    println!("cargo::rerun-if-changed=engine");
+    println!("cargo::rerun-if-env-changed=ORAMA_BUILD_JS_ENGINE");
+    let out = PathBuf::from(env::var("OUT_DIR")?);
+    let engine = out.join("engine.wasm");
+    let quickjs = match can_compile(&out).and_then(|()| quickjs_sources()) {
+        Ok(quickjs) => quickjs,
+        Err(why) if env::var("ORAMA_BUILD_JS_ENGINE").is_ok_and(|is| is == "required") => {
+            return Err(why);
+        }
+        Err(why) => {
+            let why = why.to_string().replace('\n', " ");
+            println!("cargo::warning=built without the engine for JavaScript: {why}");
+            return Ok(fs::write(engine, [])?);
+        }
+    };
+    let mut objects = compile_quickjs(&quickjs, &out)?.to_vec();
+    for name in OWN {
+        let object = out.join(format!("{name}.o"));
+        run(clang()
+            .arg(format!("-DSTACK_BYTES={STACK_BYTES}"))
+            .args(["-c", &format!("engine/{name}.c"), "-I"])
+            .arg(&quickjs)
+            .arg("-o")
+            .arg(&object))?;
+        objects.push(object);
+    }
+    // Without `-O2`, which would have clang run wasm-opt on machines that have it.
+    run(Command::new("clang")
+        .arg(TARGET)
+        .args(objects)
+        .args(["-nostartfiles", "-Wl,--no-entry,--strip-all"])
+        // The memory is a script's state. A stack at its beginning traps when it overflows.
+        .arg("-Wl,--import-memory,--stack-first")
+        .arg(format!("-Wl,-z,stack-size={STACK_BYTES}"))
+        .arg("-o")
+        .arg(engine))?;
+    Ok(())
+}
+
+fn clang() -> Command {
+    let mut command = Command::new("clang");
+    command.args(FLAGS);
+    command
+}
+
+/// Returns what the command has printed.
+fn run(command: &mut Command) -> Result<String> {
+    let program = command.get_program().display().to_string();
+    let output = command.output().map_err(|e| format!("{program}: {e}"))?;
+    match output.status.success() {
+        true => Ok(String::from_utf8(output.stdout)?),
+        false => Err(format!("{program}: {}", String::from_utf8_lossy(&output.stderr)).into()),
+    }
+}
+
+fn can_compile(out: &Path) -> Result<()> {
+    let probe = out.join("probe.c");
+    fs::write(&probe, "#include <stdio.h>\nint main(void) { return 0; }\n")?;
+    let compiled = run(clang()
+        .arg("-O0")
+        .arg(&probe)
+        .arg("-o")
+        .arg(out.join("probe.wasm")));
+    let needs = "it needs clang, lld, wasi-libc and libclang-rt-dev-wasm32";
+    Ok(compiled.map(drop).map_err(|e| format!("{needs} ({e})"))?)
+}
+
+/// Has cargo fetch the crate that `engine/sources/Cargo.toml` names, and returns the directory of QuickJS in it.
+fn quickjs_sources() -> Result<PathBuf> {
+    let cargo = env::var("CARGO")?;
+    let metadata = |flags: &[&str]| {
+        run(Command::new(&cargo)
+            .args(["metadata", "--format-version=1", "--locked"])
+            .arg("--manifest-path=engine/sources/Cargo.toml")
+            .args(flags))
+    };
+    let metadata = metadata(&["--offline"]).or_else(|_| metadata(&[]))?;
+    let manifests = metadata.split(r#""manifest_path":""#).skip(1);
+    let found = manifests
+        .filter_map(|rest| Path::new(rest.split('"').next()?).parent())
+        .map(|package| package.join("quickjs"))
+        .find(|dir| dir.join("quickjs.c").is_file());
+    Ok(found.ok_or("cargo names no crate with the sources of QuickJS")?)
+}
+
+/// Compiles QuickJS, which takes half a minute, unless that was done with the same sources and compiler.
+fn compile_quickjs(sources: &Path, out: &Path) -> Result<[PathBuf; 4]> {
+    let objects = QUICKJS.map(|name| out.join(format!("{name}.o")));
+    let compiler = run(clang().arg("--version"))?;
+    let made_from = format!("{}\n{FLAGS:?}\n{compiler}", sources.display());
+    let record = out.join("quickjs.txt");
+    if fs::read_to_string(&record).is_ok_and(|recorded| recorded == made_from) {
+        return Ok(objects);
+    }
+    fs::write(&record, "")?;
+    for (name, object) in QUICKJS.iter().zip(&objects) {
+        let source = sources.join(format!("{name}.c"));
+        run(clang().args(["-w", "-c"]).arg(source).arg("-o").arg(object))?;
+    }
+    fs::write(record, made_from)?;
+    Ok(objects)
+}

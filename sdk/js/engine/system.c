@@ -1,0 +1,190 @@
+// What the runtime needs below JavaScript: UTF-8, input and output, time, random numbers and the queue of jobs.
+#include <sys/time.h>
+#include <wasi/api.h>
+
+#include "engine.h"
+
+#define FUNCTION(name) static JSValue name(JSContext *js, JSValueConst this, int count, JSValueConst *arguments)
+
+// QuickJS writes half of a surrogate pair as three bytes. They become U+FFFD, which has three too.
+static void replace_surrogates(uint8_t *text, size_t length) {
+    uint8_t *end = text + length;
+    for (uint8_t *at = text; (at = memchr(at, 0xED, end - at)); at++)
+        if (at[1] >= 0xA0) memcpy(at, "\xEF\xBF\xBD", 3);
+}
+
+bool bytes_of(JSContext *js, JSValueConst value, Bytes *bytes) {
+    *bytes = (Bytes){0};
+    if (JS_GetTypedArrayType(value) == JS_TYPED_ARRAY_UINT8) {
+        bytes->start = JS_GetUint8Array(js, &bytes->length, value);
+        return bytes->start || !JS_HasException(js);
+    }
+    bytes->text = JS_ToCStringLen(js, &bytes->length, value);
+    if (!bytes->text) return false;
+    // Only a text that is not ASCII is changed, and that is a copy.
+    replace_surrogates((uint8_t *)bytes->text, bytes->length);
+    bytes->start = (const uint8_t *)bytes->text;
+    return true;
+}
+
+void bytes_free(JSContext *js, Bytes *bytes) { JS_FreeCString(js, bytes->text); }
+
+JSValue bytes_adopt(JSContext *js, uint8_t *start, size_t length) {
+    JSValue array = JS_NewUint8ArrayCopy(js, length ? start : (const uint8_t *)"", length);
+    free(start);
+    return array;
+}
+
+JSValue read_input(JSContext *js) {
+    uint8_t *input = NULL;
+    size_t length = 0;
+    // A read that does not fill the room has reached the end.
+    for (size_t room = 2048, read;; room *= 2) {
+        if (!(input = realloc(input, room))) return JS_ThrowOutOfMemory(js);
+        __wasi_iovec_t rest = {input + length, room - length};
+        if (__wasi_fd_read(0, &rest, 1, (__wasi_size_t *)&read) != 0) break;
+        if ((length += read) < room) break;
+    }
+    return bytes_adopt(js, input, length);
+}
+
+void write_all(int descriptor, const uint8_t *start, size_t length) {
+    for (__wasi_size_t written; length > 0; start += written, length -= written) {
+        __wasi_ciovec_t rest = {start, length};
+        if (__wasi_fd_write(descriptor, &rest, 1, &written) != 0) return;
+    }
+}
+
+// Takes the place of the C library's. The top level sees no time, so that it leaves the same state on every node.
+int gettimeofday(struct timeval *now, void *zone) {
+    __wasi_timestamp_t nanos = 0;
+    if (!at_top_level) (void)__wasi_clock_time_get(__WASI_CLOCKID_REALTIME, 1000, &nanos);
+    *now = (struct timeval){nanos / 1000000000, nanos % 1000000000 / 1000};
+    return 0;
+}
+
+// The length of the character at `at`, or the negated length of what one U+FFFD replaces, by the Encoding Standard.
+static int character_length(const uint8_t *at, const uint8_t *end) {
+    uint8_t first = *at;
+    if (first < 0x80) return 1;
+    if (first < 0xC2 || first > 0xF4) return -1;
+    int length = first < 0xE0 ? 2 : first < 0xF0 ? 3 : 4;
+    uint8_t lowest = first == 0xE0 ? 0xA0 : first == 0xF0 ? 0x90 : 0x80;
+    uint8_t highest = first == 0xED ? 0x9F : first == 0xF4 ? 0x8F : 0xBF;
+    for (int i = 1; i < length; i++, lowest = 0x80, highest = 0xBF)
+        if (at + i == end || at[i] < lowest || at[i] > highest) return -i;
+    return length;
+}
+
+// decode(bytes, strictly): the text. What is not UTF-8 is replaced, or with `strictly` makes the answer undefined.
+FUNCTION(decode) {
+    Bytes bytes;
+    if (!bytes_of(js, arguments[0], &bytes)) return JS_EXCEPTION;
+    const uint8_t *at = bytes.start, *end = at + bytes.length;
+    for (int step; at < end && (step = character_length(at, end)) > 0;) at += step;
+    JSValue text = JS_UNDEFINED;
+    if (at == end) {
+        text = JS_NewStringLen(js, (const char *)bytes.start, bytes.length);
+    } else if (!JS_ToBool(js, arguments[1])) {
+        char *mended = js_malloc(js, 3 * bytes.length), *to = mended;
+        for (at = bytes.start; mended && at < end;) {
+            int step = character_length(at, end), length = step > 0 ? step : 3;
+            memcpy(to, step > 0 ? (const char *)at : "\xEF\xBF\xBD", length);
+            to += length;
+            at += abs(step);
+        }
+        text = mended ? JS_NewStringLen(js, mended, to - mended) : JS_EXCEPTION;
+        js_free(js, mended);
+    }
+    bytes_free(js, &bytes);
+    return text;
+}
+
+FUNCTION(encode) {
+    Bytes bytes;
+    if (!bytes_of(js, arguments[0], &bytes)) return JS_EXCEPTION;
+    JSValue array = JS_NewUint8ArrayCopy(js, bytes.start, bytes.length);
+    bytes_free(js, &bytes);
+    return array;
+}
+
+// write(descriptor, data)
+FUNCTION(write_to) {
+    Bytes bytes;
+    if (!bytes_of(js, arguments[1], &bytes)) return JS_EXCEPTION;
+    write_all(JS_VALUE_GET_INT(arguments[0]), bytes.start, bytes.length);
+    bytes_free(js, &bytes);
+    return JS_UNDEFINED;
+}
+
+FUNCTION(exit_with) { __wasi_proc_exit(JS_VALUE_GET_INT(arguments[0])); }
+
+// The milliseconds of a clock that never goes back.
+FUNCTION(now) {
+    __wasi_timestamp_t nanos = 0;
+    if (!at_top_level) (void)__wasi_clock_time_get(__WASI_CLOCKID_MONOTONIC, 1000, &nanos);
+    return JS_NewFloat64(js, nanos / 1e6);
+}
+
+FUNCTION(sleep_for) {
+    double milliseconds;
+    if (JS_ToFloat64(js, &milliseconds, arguments[0])) return JS_EXCEPTION;
+    __wasi_subscription_t timer = {.u.tag = __WASI_EVENTTYPE_CLOCK};
+    timer.u.u.clock = (__wasi_subscription_clock_t){.id = __WASI_CLOCKID_MONOTONIC, .timeout = milliseconds * 1e6};
+    __wasi_event_t event;
+    __wasi_size_t events;
+    (void)__wasi_poll_oneoff(&timer, &event, 1, &events);
+    return JS_UNDEFINED;
+}
+
+static bool fill_randomly(JSContext *js, void *start, size_t length) {
+    if (at_top_level)
+        JS_ThrowPlainError(js, "random values cannot be made at the top level, which runs once for all calls: "
+                               "make them in a handler");
+    else if (__wasi_random_get(start, length) != 0)
+        JS_ThrowPlainError(js, "there are no random bytes");
+    else
+        return true;
+    return false;
+}
+
+FUNCTION(fill) {
+    size_t length;
+    uint8_t *start = JS_GetUint8Array(js, &length, arguments[0]);
+    return start && fill_randomly(js, start, length) ? JS_UNDEFINED : JS_EXCEPTION;
+}
+
+// `Math.random`. QuickJS seeds its own at the start, so that all calls would get the same numbers. This one is
+// SplitMix64, seeded when an instance first uses it.
+FUNCTION(random_number) {
+    static uint64_t state;
+    if (state == 0 && !fill_randomly(js, &state, sizeof state)) return JS_EXCEPTION;
+    uint64_t mixed = state += 0x9E3779B97F4A7C15;
+    mixed = (mixed ^ mixed >> 30) * 0xBF58476D1CE4E5B9;
+    mixed = (mixed ^ mixed >> 27) * 0x94D049BB133111EB;
+    return JS_NewFloat64(js, ((mixed ^ mixed >> 31) >> 11) * 0x1p-53);
+}
+
+// Runs reactions of promises until there are none. Throws what a callback of `queueMicrotask` throws.
+FUNCTION(run_jobs) {
+    JSContext *job;
+    int ran;
+    while ((ran = JS_ExecutePendingJob(JS_GetRuntime(js), &job)) > 0) {}
+    return ran < 0 ? JS_EXCEPTION : JS_UNDEFINED;
+}
+
+void add_system_functions(JSContext *js, JSValueConst object) {
+    static const struct {
+        const char *name;
+        int arguments;
+        JSCFunction *function;
+    } functions[] = {
+        {"decode", 2, decode}, {"encode", 1, encode}, {"write", 2, write_to},
+        {"exit", 1, exit_with}, {"now", 0, now},       {"sleep", 1, sleep_for},
+        {"fill", 1, fill},     {"random", 0, random_number}, {"runJobs", 0, run_jobs},
+    };
+    for (size_t i = 0; i < COUNT(functions); i++) {
+        JSValue function = JS_NewCFunction(js, functions[i].function, functions[i].name, functions[i].arguments);
+        JS_SetPropertyStr(js, object, functions[i].name, function);
+    }
+}

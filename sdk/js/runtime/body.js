@@ -1,0 +1,127 @@
+// What `Request` and `Response` have in common: a body that can be read once.
+import { Blob, contentOf } from "./blob.js";
+import { bytesOf, concat, decode, encode, isBinary } from "./bytes.js";
+import { FormData, readForm, writeForm } from "./form-data.js";
+import { ReadableStream, stateOf, streamOf } from "./readable-stream.js";
+import { URLSearchParams } from "./search-params.js";
+
+/** The content of a body, which is null, a text, bytes or a stream; and its content type, if it has one. */
+export function extract(body) {
+  if (body === undefined || body === null) return [null];
+  if (typeof body === "object") {
+    if (isBinary(body)) return [bytesOf(body).slice()];
+    if (body instanceof Blob) return [contentOf(body).slice(), body.type];
+    if (body instanceof FormData) return writeForm(body);
+    if (body instanceof URLSearchParams) return [`${body}`, "application/x-www-form-urlencoded;charset=UTF-8"];
+    if (body instanceof ReadableStream) {
+      if (body.locked || stateOf(body).isDisturbed) throw unusable();
+      return [body];
+    }
+  }
+  return [`${body}`, "text/plain;charset=UTF-8"];
+}
+
+const unusable = () => new TypeError("Body is unusable: Body has already been read");
+const asBytes = (content) => (typeof content === "string" ? encode(content) : content);
+
+function asText(content) {
+  const text = typeof content === "string" ? content.toWellFormed() : decode(content);
+  return text[0] === "\ufeff" ? text.slice(1) : text;
+}
+
+/** Calls a function with each chunk of a body's stream. */
+export async function eachChunk(stream, take) {
+  const reader = stream.getReader();
+  for (let read; !(read = await reader.read()).done; ) {
+    if (!(read.value instanceof Uint8Array)) throw new TypeError("Received non-Uint8Array chunk");
+    take(read.value);
+  }
+}
+
+async function collect(stream) {
+  const chunks = [];
+  await eachChunk(stream, (chunk) => chunks.push(chunk));
+  return concat(chunks);
+}
+
+export let setContent;
+/** Takes the content away, for another request. */
+export let takeContent;
+/** The content for a clone. */
+export let copyContent;
+/** Reads the body: a text or bytes, and a promise of bytes only for a stream. */
+export let consume;
+/** Whether the body is a stream to which more may be written. */
+export let isUnfinished;
+
+export class Body {
+  // It becomes a stream only when somebody asks for one.
+  #content = null;
+  #isUsed = false;
+
+  static {
+    setContent = (body, content) => (body.#content = content);
+    takeContent = (body) => {
+      body.#checkUsable();
+      body.#isUsed = body.#content !== null;
+      return body.#content;
+    };
+    copyContent = (body) => {
+      body.#checkUsable();
+      if (!(body.#content instanceof ReadableStream)) return body.#content?.slice() ?? null;
+      const [own, copy] = body.#content.tee();
+      body.#content = own;
+      return copy;
+    };
+    isUnfinished = (body) => body.#content instanceof ReadableStream && stateOf(body.#content).isOpen;
+    consume = (body) => {
+      const content = takeContent(body) ?? "";
+      return content instanceof ReadableStream ? collect(content) : content;
+    };
+  }
+
+  #checkUsable() {
+    if (this.bodyUsed || this.#content?.locked) throw unusable();
+  }
+
+  async #read(convert) {
+    const content = consume(this);
+    return convert(content instanceof Promise ? await content : content);
+  }
+
+  get body() {
+    if (this.#content !== null && !(this.#content instanceof ReadableStream)) {
+      this.#content = streamOf(asBytes(this.#content));
+      if (this.#isUsed) this.#content.getReader();
+    }
+    return this.#content;
+  }
+
+  get bodyUsed() {
+    return this.#isUsed || (this.#content instanceof ReadableStream && stateOf(this.#content).isDisturbed);
+  }
+
+  text() {
+    return this.#read(asText);
+  }
+
+  json() {
+    return this.#read((content) => JSON.parse(asText(content)));
+  }
+
+  bytes() {
+    return this.#read(asBytes);
+  }
+
+  arrayBuffer() {
+    return this.#read((content) => asBytes(content).buffer);
+  }
+
+  blob() {
+    return this.#read((content) => new Blob([content], { type: this.headers.get("content-type")?.replaceAll("; ", ";") ?? "" }));
+  }
+
+  formData() {
+    return this.#read((content) => readForm(asBytes(content), this.headers.get("content-type") ?? ""));
+  }
+}

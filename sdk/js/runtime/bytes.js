@@ -1,0 +1,37 @@
+// Bytes and UTF-8.
+import { system } from "orama:native";
+
+export const { encode, decode } = system;
+
+export const isBinary = (value) => value instanceof ArrayBuffer || ArrayBuffer.isView(value);
+
+/** The bytes of an ArrayBuffer or of a view of one, not copied. */
+export function bytesOf(source) {
+  if (source instanceof ArrayBuffer) return new Uint8Array(source);
+  if (ArrayBuffer.isView(source)) return new Uint8Array(source.buffer, source.byteOffset, source.byteLength);
+  throw new TypeError("expected an ArrayBuffer or a view of one, such as a Uint8Array");
+}
+
+export function concat(pieces) {
+  const whole = new Uint8Array(pieces.reduce((sum, piece) => sum + piece.length, 0));
+  let at = 0;
+  for (const piece of pieces) {
+    whole.set(piece, at);
+    at += piece.length;
+  }
+  return whole;
+}
+
+/** A text with one character for each byte. */
+export function latin1(bytes) {
+  let text = "";
+  for (let at = 0; at < bytes.length; at += 8192) text += String.fromCharCode.apply(null, bytes.subarray(at, at + 8192));
+  return text;
+}
+
+/** Gives classes the names that `Object.prototype.toString` shows. */
+export function tag(...classes) {
+  for (const { name, prototype } of classes) {
+    Object.defineProperty(prototype, Symbol.toStringTag, { value: name, configurable: true });
+  }
+}

@@ -1,0 +1,36 @@
+// `console` writes to the log of the invocation.
+import { host, system } from "orama:native";
+import { format } from "./inspect.js";
+
+const counts = new Map();
+const began = new Map();
+/** The top level has no invocation, and so no log. */
+let hasLog = false;
+
+export function openLog() {
+  hasLog = true;
+}
+
+const info = (...values) => void (hasLog && host.log_info(format(values)));
+const error = (...values) => void (hasLog && host.log_error(format(values)));
+const timeLog = (label = "default") => info(`${label}: ${(system.now() - began.get(label)).toFixed(3)}ms`);
+
+export const console = {
+  log: info,
+  info,
+  debug: info,
+  dir: info,
+  table: info,
+  group: info,
+  groupCollapsed: info,
+  groupEnd() {},
+  warn: error,
+  error,
+  trace: (...values) => error(Object.assign(new Error(format(values)), { name: "Trace" })),
+  assert: (holds, ...values) => void (holds || error("Assertion failed", ...values)),
+  count: (label = "default") => info(`${label}: ${counts.set(label, (counts.get(label) ?? 0) + 1).get(label)}`),
+  countReset: (label = "default") => void counts.delete(label),
+  time: (label = "default") => void began.set(label, system.now()),
+  timeLog,
+  timeEnd: timeLog,
+};

@@ -1,0 +1,56 @@
+// The places of an exception in the author's own files.
+import sourceMap from "./source-map.js";
+
+const BASE64 = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+/** The numbers of a mapping: line and column in the bundle, then file, line and column that they came from. */
+const WIDTH = 5;
+const IN_BUNDLE = /function\.bundle\.js:(\d+):(\d+)/;
+
+/** Read at the top level, so that no call pays for it. */
+const mappings = sourceMap?.mappings ? readMappings(sourceMap.mappings) : [];
+
+/** Reads the mappings of a source map. Their numbers are differences, with five bits in each character. */
+function readMappings(text) {
+  const values = new Int8Array(128);
+  for (let value = 0; value < 64; value++) values[BASE64.charCodeAt(value)] = value;
+  const all = [];
+  const sums = [0, 0, 0, 0, 0];
+  text.split(";").forEach((segments, line) => {
+    sums[0] = 0;
+    for (const segment of segments.split(",")) {
+      let field = 0;
+      for (let at = 0, number = 0, shift = 0; at < segment.length; at++) {
+        const digit = values[segment.charCodeAt(at)];
+        number |= (digit & 31) << shift;
+        shift += 5;
+        if (digit & 32) continue;
+        sums[field++] += number & 1 ? -(number >> 1) : number >> 1;
+        number = shift = 0;
+      }
+      if (field >= 4) all.push(line, sums[0], sums[1], sums[2], sums[3]);
+    }
+  });
+  return new Int32Array(all);
+}
+
+/** The author's place for one in the bundle. Lines and columns count from 1. */
+function original(place, line, column) {
+  let [low, high] = [0, mappings.length / WIDTH];
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    const isBefore = (mappings[middle * WIDTH] - (line - 1) || mappings[middle * WIDTH + 1] - (column - 1)) <= 0;
+    if (isBefore) low = middle + 1;
+    else high = middle;
+  }
+  const at = (low - 1) * WIDTH;
+  if (mappings[at] !== line - 1) return place;
+  return `${sourceMap.sources[mappings[at + 2]]}:${mappings[at + 3] + 1}:${mappings[at + 4] + 1}`;
+}
+
+/** An error with its stack, but without the frames of the runtime. */
+export function errorText(error) {
+  const frames = `${error.stack ?? ""}`.split("\n").filter((line) => /^\s+at /.test(line) && !/[( ]orama:|\(native\)/.test(line));
+  const code = typeof error.code === "string" ? ` [${error.code}]` : "";
+  const head = `${error.name}${code}${error.message ? `: ${error.message}` : ""}`;
+  return [head, ...frames.map((frame) => frame.replace(IN_BUNDLE, original))].join("\n");
+}

@@ -1,0 +1,74 @@
+// `FormData`, and its two forms in a body.
+import { Blob, File, contentOf } from "./blob.js";
+import { concat, decode, encode, latin1, tag } from "./bytes.js";
+import { crypto } from "./crypto.js";
+import { PairList, URLSearchParams, wellFormed } from "./search-params.js";
+
+function entry(value, name) {
+  if (!(value instanceof Blob)) return wellFormed(value);
+  if (value instanceof File && name === undefined) return value;
+  return new File([value], name ?? "blob", { type: value.type, lastModified: value.lastModified });
+}
+
+export class FormData extends PairList {
+  append(name, value, fileName) {
+    super.append(name, entry(value, fileName));
+  }
+
+  set(name, value, fileName) {
+    super.set(name, entry(value, fileName));
+  }
+}
+
+tag(FormData);
+
+const withCrLf = (text) => text.replace(/\r?\n|\r/g, "\r\n");
+const quoted = (name) => `"${name.replace(/["\r\n]/g, encodeURIComponent)}"`;
+
+/** The bytes of a form, and their content type. */
+export function writeForm(form) {
+  const boundary = `----form-${crypto.randomUUID()}`;
+  const pieces = [...form].flatMap(([name, value]) => {
+    const head = `--${boundary}\r\nContent-Disposition: form-data; name=${quoted(withCrLf(name))}`;
+    if (typeof value === "string") return [encode(`${head}\r\n\r\n${withCrLf(value)}\r\n`)];
+    const type = value.type || "application/octet-stream";
+    return [encode(`${head}; filename=${quoted(value.name)}\r\nContent-Type: ${type}\r\n\r\n`), contentOf(value), encode("\r\n")];
+  });
+  return [concat([...pieces, encode(`--${boundary}--\r\n`)]), `multipart/form-data; boundary=${boundary}`];
+}
+
+/** A parameter of a header, such as `name` in `form-data; name="a"`. */
+function parameter(header, wanted) {
+  for (const [, name, inQuotes, plain] of header.matchAll(/;\s*([^=;\s]+)=(?:"([^"]*)"|([^;\s]*))/g)) {
+    if (name.toLowerCase() === wanted) return (inQuotes ?? plain).replace(/%(?:22|0D|0A)/gi, decodeURIComponent);
+  }
+}
+
+export function readForm(bytes, type) {
+  const form = new FormData();
+  if (/^application\/x-www-form-urlencoded\b/i.test(type)) {
+    for (const [name, value] of new URLSearchParams(`&${decode(bytes)}`)) form.append(name, value);
+    return form;
+  }
+  const boundary = /^multipart\/form-data\b/i.test(type) && parameter(type, "boundary");
+  if (!boundary) throw new TypeError('Content-Type is not "multipart/form-data" or "application/x-www-form-urlencoded"');
+  const damaged = () => new TypeError("Failed to parse body as FormData");
+  // Offsets in this text are those in the bytes.
+  const text = latin1(bytes);
+  let at = text.indexOf(`--${boundary}`);
+  if (at < 0) throw damaged();
+  for (at += 2 + boundary.length; !text.startsWith("--", at); ) {
+    const headEnd = text.indexOf("\r\n\r\n", at);
+    const end = text.indexOf(`\r\n--${boundary}`, headEnd + 2);
+    if (headEnd < 0 || end < 0) throw damaged();
+    const head = decode(bytes.subarray(at, headEnd));
+    const disposition = /^content-disposition:(.*)/im.exec(head)?.[1] ?? "";
+    const [name, fileName] = [parameter(disposition, "name"), parameter(disposition, "filename")];
+    if (name === undefined) throw damaged();
+    const content = bytes.subarray(headEnd + 4, end);
+    const type = /^content-type:(.*)/im.exec(head)?.[1].trim() ?? "text/plain";
+    form.append(name, fileName === undefined ? decode(content) : new File([content], fileName, { type }));
+    at = end + 4 + boundary.length;
+  }
+  return form;
+}

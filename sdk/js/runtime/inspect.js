@@ -1,0 +1,66 @@
+// Values as text for the log, much as Node shows them, in one line.
+import { errorText } from "./errors.js";
+
+const DEPTH_MAX = 4;
+const ITEMS_MAX = 100;
+
+const quoted = (text) => `'${JSON.stringify(text).slice(1, -1).replaceAll('\\"', '"').replaceAll("'", "\\'")}'`;
+
+export function inspect(value, within = []) {
+  switch (typeof value) {
+    case "string":
+      return quoted(value);
+    case "bigint":
+      return `${value}n`;
+    case "function":
+      return value.name ? `[Function: ${value.name}]` : "[Function (anonymous)]";
+    case "object":
+      return value === null ? "null" : inspectObject(value, within);
+    default:
+      return Object.is(value, -0) ? "-0" : String(value);
+  }
+}
+
+function inspectObject(value, within) {
+  if (within.includes(value)) return "[Circular]";
+  const name = Object.getPrototypeOf(value)?.constructor?.name ?? "Object";
+  if (within.length > DEPTH_MAX) return `[${name}]`;
+  const inner = (item) => inspect(item, [...within, value]);
+  if (value instanceof Error) return errorText(value) + (value.cause === undefined ? "" : `\ncaused by ${inner(value.cause)}`);
+  if (value instanceof Date) return value.toJSON() ?? "Invalid Date";
+  if (value instanceof RegExp || value instanceof URL) return String(value);
+  const enclosed = (head, [open, close], items, count, show) => {
+    const shown = Iterator.from(items).take(ITEMS_MAX).map(show).toArray();
+    if (count > ITEMS_MAX) shown.push(`... ${count - ITEMS_MAX} more items`);
+    return shown.length === 0 ? head + open + close : `${head}${open} ${shown.join(", ")} ${close}`;
+  };
+  const pair = ([key, item]) => `${inner(key)} => ${inner(item)}`;
+  if (Array.isArray(value)) return enclosed("", "[]", value, value.length, inner);
+  if (ArrayBuffer.isView(value) && "length" in value) return enclosed(`${name}(${value.length}) `, "[]", value, value.length, inner);
+  if (value instanceof Set) return enclosed(`Set(${value.size}) `, "{}", value, value.size, inner);
+  if (value instanceof Map) return enclosed(`Map(${value.size}) `, "{}", value, value.size, pair);
+  if ([Headers, URLSearchParams, FormData].some((kind) => value instanceof kind)) return enclosed(`${name} `, "{}", value, 0, pair);
+  let keys = Object.keys(value);
+  if (value instanceof Request) keys = ["method", "url", "headers"];
+  if (value instanceof Response) keys = ["status", "headers"];
+  const property = (key) => `${/^[A-Za-z_][\w]*$/.test(key) ? key : quoted(key)}: ${inner(value[key])}`;
+  return enclosed(name === "Object" ? "" : `${name} `, "{}", keys, keys.length, property);
+}
+
+/** The arguments of `console.log`, of which the first may have placeholders such as `%s`. */
+export function format(values) {
+  const plain = (value) => (typeof value === "string" ? value : inspect(value));
+  if (typeof values[0] !== "string" || values.length === 1) return values.map(plain).join(" ");
+  const [first, ...rest] = values;
+  const filled = first.replace(/%([sdifjoOc%])/g, (placeholder, kind) => {
+    if (kind === "%") return "%";
+    if (rest.length === 0) return placeholder;
+    const value = rest.shift();
+    if (kind === "c") return "";
+    if (kind === "s") return plain(value);
+    if (kind === "j") return JSON.stringify(value);
+    const number = { d: Number, i: parseInt, f: parseFloat }[kind];
+    return inspect(number && typeof value !== "bigint" ? number(value) : value);
+  });
+  return [filled, ...rest.map(plain)].join(" ");
+}

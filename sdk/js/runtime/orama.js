@@ -1,0 +1,102 @@
+// The module "orama". ../orama.d.ts describes it.
+import { host } from "orama:native";
+import { bytesOf, decode, encode, isBinary } from "./bytes.js";
+import { OramaError, done, jsonOrBytes, parsed, payload, readAs, seconds, textOf } from "./platform.js";
+
+export { db, sql } from "./database.js";
+export { waitUntil } from "./loop.js";
+export { OramaError, fail } from "./platform.js";
+export { bridge, broadcast, clearState, send, setState, socketClient, states, unbridge } from "./sockets.js";
+
+export const env = (name) => textOf(host.get_env(name));
+export const secret = (name) => textOf(host.get_secret(name));
+export const requestId = () => textOf(host.get_request_id());
+
+export const caller = () => ({
+  wallet: textOf(host.get_caller_wallet()),
+  subject: textOf(host.get_caller_jwt_subject()),
+  claim: (name) => textOf(host.get_caller_claim(name)),
+});
+
+/** What `cache_put_if_absent` answers when it has set the value. */
+const SET = 1;
+
+export const cache = {
+  async get(key, form = "text") {
+    const bytes = host.cache_get(key);
+    return bytes ? readAs(form, bytes) : undefined;
+  },
+  set: async (key, value, { ttl } = {}) => void done("cache.set", host.cache_put(key, payload(value), seconds(ttl))),
+  setIfAbsent: async (key, value, { ttl } = {}) => done("cache.setIfAbsent", host.cache_put_if_absent(key, payload(value), seconds(ttl))) === SET,
+  delete: async (key) => void done("cache.delete", host.cache_delete(key)),
+  add: async (key, by = 1, { ttl } = {}) => (ttl ? host.cache_incr_ttl(key, by, seconds(ttl)) : host.cache_incr_by(key, by)),
+};
+
+export const storage = {
+  async put(name, content) {
+    if (content instanceof Blob) content = await content.bytes();
+    return decode(done("storage.put", host.storage_put(name, payload(content))));
+  },
+
+  async get(cid, { from = 0, length } = {}) {
+    const bytes = length === 0 ? null : host.storage_get(cid, from, length ?? 0);
+    if (bytes) return bytes;
+    // The host answers the same when it has failed, and when there is nothing to read.
+    const size = host.storage_size(cid);
+    if (size < 0) return undefined;
+    done("storage.get", from >= size || length === 0);
+    return new Uint8Array();
+  },
+
+  async size(cid) {
+    const size = host.storage_size(cid);
+    return size < 0 ? undefined : size;
+  },
+
+  url: async (cid, { type = "", ttl } = {}) => decode(done("storage.url", host.storage_url(cid, type, seconds(ttl)))),
+  delete: async (cid) => void done("storage.delete", host.storage_delete(cid)),
+};
+
+export async function publish(topic, message) {
+  done("publish", host.pubsub_publish(topic, payload(message)));
+}
+
+export async function publishBatch(messages) {
+  const base64 = (data) => (isBinary(data) ? bytesOf(data) : encode(payload(data))).toBase64();
+  const batch = messages.map(({ topic, data }) => ({ topic, data_base64: base64(data) }));
+  done("publishBatch", host.pubsub_publish_batch(JSON.stringify(batch)));
+}
+
+export async function invoke(name, input, form = "json") {
+  const output = host.function_invoke(name, jsonOrBytes(input));
+  if (!output) throw new OramaError(`${name} failed; the log has the reason`);
+  return readAs(form, output);
+}
+
+export async function invokeAsync(name, input) {
+  done("invokeAsync", host.function_invoke_async(name, jsonOrBytes(input)));
+}
+
+export async function issueToken(subject, { claims, ttl } = {}) {
+  const asked = { subject, custom: claims, expires_in: seconds(ttl) || undefined };
+  const { access_token, error } = parsed("issueToken", host.issue_token(JSON.stringify(asked)));
+  if (error) throw new OramaError(error);
+  return access_token;
+}
+
+function checkedPassword(password) {
+  if (typeof password !== "string") throw new TypeError("a password is a string");
+  return password;
+}
+
+export const hashPassword = async (password) => decode(done("hashPassword", host.hash_password(checkedPassword(password))));
+export const checkPassword = async (password, hash) => host.check_password(checkedPassword(password), hash ?? "") === 1;
+
+export async function push(user, { pushToken, ...notification }) {
+  const report = parsed("push", host.push_send_v2(user, JSON.stringify({ ...notification, push_token: pushToken })));
+  const deliveries = (report.results ?? []).map(({ device_id, ...rest }) => ({ deviceId: device_id, ...rest }));
+  if (report.ok) return deliveries;
+  const missed = deliveries.find(({ success, unregistered }) => !success && !unregistered);
+  const message = report.error ?? (missed ? `device ${missed.deviceId} was not reached: ${missed.message}` : "not sent");
+  throw Object.assign(new OramaError(message), { deliveries });
+}

@@ -1,0 +1,101 @@
+// `Request`.
+import { Body, copyContent, extract, setContent, takeContent } from "./body.js";
+import { decode, tag } from "./bytes.js";
+import { AbortSignal } from "./events.js";
+import { Headers, TOKEN, headersFrom, listsOf } from "./headers.js";
+import { URL } from "./url.js";
+
+const METHODS = ["DELETE", "GET", "HEAD", "OPTIONS", "POST", "PUT"];
+/** In place of a URL: the runtime fills the request itself. */
+const EMPTY = Symbol();
+
+function checkedMethod(method) {
+  if (!TOKEN.test(method)) throw new TypeError(`'${method}' is not a valid HTTP method`);
+  const upper = `${method}`.toUpperCase();
+  return METHODS.includes(upper) ? upper : `${method}`;
+}
+
+/** The request that has started the call. `head` is what `get_http_request` answers. */
+export let incomingRequest;
+/** The signal that was given for a request, if any. */
+export let signalOf;
+
+export class Request extends Body {
+  /** Method, URL and headers. Those of an incoming request are bytes until they are asked for. */
+  #head;
+  #headers;
+  #signal;
+  #redirect;
+
+  static {
+    incomingRequest = (head, body) => {
+      const request = new Request(EMPTY);
+      request.#head = head ?? { method: "POST", url: "http://function/", headers: {} };
+      if (body.length > 0) setContent(request, body);
+      return request;
+    };
+    signalOf = (request) => request.#signal;
+  }
+
+  constructor(input, init) {
+    super();
+    if (input === EMPTY) return;
+    const from = input instanceof Request ? input : undefined;
+    const method = checkedMethod(init?.method ?? from?.method ?? "GET");
+    this.#head = { method, url: from?.url ?? new URL(input).href };
+    this.#headers = new Headers(init?.headers ?? from?.headers);
+    this.#signal = init?.signal ?? from?.#signal;
+    this.#redirect = init?.redirect ?? from?.#redirect;
+    let [content, type] = extract(init?.body);
+    content ??= from ? takeContent(from) : null;
+    if (content !== null && (method === "GET" || method === "HEAD")) throw new TypeError("Request with GET/HEAD method cannot have body");
+    if (type) listsOf(this.#headers)["content-type"] ??= [type];
+    setContent(this, content);
+  }
+
+  get #parsed() {
+    if (this.#head instanceof Uint8Array) {
+      const { method, host, path, query, headers, client } = JSON.parse(decode(this.#head));
+      const scheme = headers["X-Forwarded-Proto"]?.[0] === "https" ? "https" : "http";
+      this.#head = { method, url: `${scheme}://${host || "function"}${path}${query ? `?${query}` : ""}`, headers, client };
+    }
+    return this.#head;
+  }
+
+  get method() {
+    return this.#parsed.method;
+  }
+
+  get url() {
+    return this.#parsed.url;
+  }
+
+  get headers() {
+    return (this.#headers ??= headersFrom(this.#parsed.headers));
+  }
+
+  /** The address that an incoming request came from. This is not of the standard. */
+  get client() {
+    return this.#parsed.client;
+  }
+
+  get signal() {
+    return (this.#signal ??= new AbortSignal());
+  }
+
+  get redirect() {
+    return this.#redirect ?? "follow";
+  }
+
+  clone() {
+    const copy = new Request(EMPTY);
+    setContent(copy, copyContent(this));
+    copy.#head = this.#head;
+    copy.#headers = headersFrom(listsOf(this.headers));
+    copy.#signal = this.#signal;
+    copy.#redirect = this.#redirect;
+    return copy;
+  }
+}
+
+tag(Request);

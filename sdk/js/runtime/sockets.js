@@ -1,0 +1,60 @@
+// The clients of WebSockets.
+import { host } from "orama:native";
+import { decode, isBinary } from "./bytes.js";
+import { done, parsed, payload, textOf } from "./platform.js";
+
+export const socketClient = () => textOf(host.get_ws_client_id());
+
+/** Bytes are a binary frame, and everything else is a text frame. */
+export async function send(client, data) {
+  done("send", host.ws_send_as(client, payload(data), isBinary(data)));
+}
+
+export async function broadcast(topic, data) {
+  done("broadcast", host.ws_broadcast(topic, payload(data)));
+}
+
+export async function bridge(client, topic) {
+  done("bridge", host.ws_pubsub_bridge(client, topic));
+}
+
+export async function unbridge(client, topic) {
+  done("unbridge", host.ws_pubsub_unbridge(client, topic));
+}
+
+export async function setState(topic, key, value, { ttl = 0 } = {}) {
+  done("setState", host.ephemeral_state_set(topic, key, payload(value), Math.ceil(ttl * 1000)));
+}
+
+export async function clearState(topic, key) {
+  done("clearState", host.ephemeral_state_clear(topic, key));
+}
+
+export async function states(topic) {
+  return parsed("states", host.ephemeral_state_list(topic)).entries.map((entry) => ({
+    key: entry.key,
+    client: entry.client_id,
+    value: textOrBytes(Uint8Array.fromBase64(entry.payload ?? "")),
+    ttl: entry.expires_in_ms / 1000,
+  }));
+}
+
+export const textOrBytes = (bytes) => decode(bytes, true) ?? bytes;
+
+/** The client, as the handlers get it. */
+export class Socket {
+  closed = false;
+
+  constructor(id, protocol = "") {
+    Object.assign(this, { id, protocol });
+  }
+
+  send(data) {
+    return send(this.id, data);
+  }
+
+  /** The connection ends when the handler has. */
+  close() {
+    this.closed = true;
+  }
+}

@@ -1,0 +1,12 @@
+//! Makes a function of JavaScript or TypeScript: a module that has the engine and the script's files. See
+//! OVERVIEW.md.
+
+mod imports;
+mod module;
+mod syntax;
+
+pub use imports::{Files, Script, ScriptError};
+pub use module::NoEngine;
+
+/// The declarations of the module `orama`, for editors.
+pub const DECLARATIONS: &str = include_str!("../orama.d.ts");

@@ -1,0 +1,100 @@
+//! Writes the module that is deployed: the engine, followed by custom sections with its release and the files.
+
+use crate::Script;
+use crate::imports::json_module;
+
+/// Empty when the build had no compiler for it.
+const ENGINE: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/engine.wasm"));
+
+macro_rules! runtime {
+    ($($file:literal)*) => {
+        &[$((concat!("orama:", $file), include_str!(concat!("../runtime/", $file)))),*]
+    };
+}
+
+/// The files of `runtime/`, by the names under which the engine looks for them.
+const RUNTIME: &[(&str, &str)] = runtime!(
+    "blob.js" "body.js" "bytes.js" "clone.js" "console.js" "crypto.js" "database.js" "der.js" "encoding.js"
+    "errors.js" "events.js" "fetch.js" "form-data.js" "globals.js" "headers.js" "host-name.js" "inspect.js" "keys.js"
+    "loop.js" "main.js" "orama.js" "platform.js" "readable-stream.js" "request.js" "response.js" "search-params.js"
+    "sockets.js" "url.js" "writable-stream.js"
+);
+
+/// This program has no engine.
+#[derive(Debug, thiserror::Error)]
+#[error("this orama was built without the engine for JavaScript")]
+pub struct NoEngine;
+
+impl Script {
+    /// The module that runs this script. `source_map` belongs to its first file, if a bundler has made that.
+    ///
+    /// # Errors
+    /// See [`NoEngine`].
+    pub fn module(&self, source_map: Option<&str>) -> Result<Vec<u8>, NoEngine> {
+        if ENGINE.is_empty() {
+            return Err(NoEngine);
+        }
+        // `engine/files.c` reads this list.
+        let mut list = Vec::new();
+        let mut add = |key: &str, value: &str| {
+            for text in [key, value] {
+                // A script is far smaller.
+                list.extend(u32::try_from(text.len()).unwrap_or(u32::MAX).to_le_bytes());
+                list.extend(text.as_bytes());
+                list.push(0);
+            }
+        };
+        for (name, source) in RUNTIME {
+            add(name, source);
+        }
+        let map = json_module(source_map.unwrap_or("null"));
+        add("orama:source-map.js", &map);
+        add("orama:main.js\nscript", &self.entry);
+        for ((importer, specifier), name) in &self.imports {
+            add(&format!("{importer}\n{specifier}"), name);
+        }
+        for (name, source) in &self.sources {
+            add(name, source);
+        }
+        let mut module = ENGINE.to_vec();
+        let release = env!("CARGO_PKG_VERSION");
+        add_section(&mut module, "orama.engine", release.as_bytes());
+        add_section(&mut module, "orama.script", &list);
+        Ok(module)
+    }
+}
+
+fn add_section(module: &mut Vec<u8>, name: &str, content: &[u8]) {
+    const CUSTOM: u8 = 0;
+    let mut head = leb128(name.len());
+    head.extend(name.as_bytes());
+    module.push(CUSTOM);
+    module.extend(leb128(head.len() + content.len()));
+    module.extend(head);
+    module.extend(content);
+}
+
+fn leb128(mut number: usize) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    while number >= 0x80 {
+        bytes.push(number as u8 | 0x80);
+        number >>= 7;
+    }
+    bytes.push(number as u8);
+    bytes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn modules_get_the_whole_runtime() {
+        let dir = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/runtime")).unwrap();
+        let name = |entry: std::fs::DirEntry| format!("orama:{}", entry.file_name().display());
+        let mut files: Vec<String> = dir.map(Result::unwrap).map(name).collect();
+        files.sort();
+        let listed: Vec<&str> = RUNTIME.iter().map(|(name, _)| *name).collect();
+        assert_eq!(files, listed);
+    }
+}

@@ -1,0 +1,145 @@
+use proptest::prelude::*;
+
+use super::*;
+
+/// TypeScript in which `«` and `»` enclose what is to become blanks. A `;` behind `«` is not part of the text: it is
+/// what the blank begins with.
+const MARKED: &[&str] = &[
+    "let a«: Map<string, Array<[number, ...B[]]>>»= 1, b«!»«: T»;",
+    "function f«<const T extends { a: 1 } = {}>»(«this: X,» a«?»«: T», { b }«: B» = {}, ...c«: T[]»)«: a is T» {}",
+    "«;function f(a: 1): void;» function f(a) {}",
+    "«;export default interface A<T> extends B<T>, C { m(): `a${T}}` }»",
+    "«;type A<T> = T extends [infer U extends string] ? U : T extends (infer V)[] ? keyof V : never;»",
+    "«;type F = | (new () => A) | (<T>(a: T) => asserts a) | typeof import('x').y<-1>;»",
+    "«;type Same<A, B> = (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false;»",
+    "«;import type A from './a';» import { «type B,» type as c, «type D as E» } from './b';",
+    "import type from './a'; «;export type { A } from './a';» export { «type A,» b };",
+    "«;declare global { var x: number }» «;declare enum E { A = 1 }» «;export declare const c: 1;»",
+    "«;namespace N.M { export type A = 1; interface B {} }»",
+    "«abstract» class A«<T>» extends B«<T>» «implements C, D<T>» { «;abstract m(): void;» «;declare x: 1;» }",
+    "class A { «;private» static «readonly» a«?»«: T» = 1; «;[key: string]: 1;» get«<T>»() {} readonly = 1 }",
+    "x = a«!».b«!»[0] «as unknown» «as T[]» «satisfies U» ?? f«<T>»(1) + new Map«<A, B<C>>»();",
+    "x = a < b || c > (d); y = a < b > c; z = a << b >>> c >= d; w = f(a < b, c > d); w >>= 1;",
+    "x = a ? (b) : c => d; y = a ? (b)«: c» => d : e; z = async «<T,>»(a«: T»)«: Promise<T>» => a;",
+    "x = ()«: (() => void)» => () => {}; y = (a)«: (A | B)[]» => a; z = f?.«<T>»(`${a «as T»}`);",
+    "x = a / b / c + /[/]'/g.test(d); if (a) /\"/.exec(b); y = a?.5:1..toFixed() + 0xe+1;",
+    "for (const a«: T» of b «as T[]») try {} catch (e«: unknown») {}",
+    "type = declare + namespace; module.exports = abstract; as: for (;;) break as;",
+    "x = { async *a«<T>»()«: T» {}, get b()«: 1» {}, get: 1, async, [c «as K»]: d«!» };",
+    "{ x = a «;as T»\n(b) }",
+    "class A { a = 1\n«;public» ['b']() {} }",
+    "switch (a) { case (b): c => d; default: }",
+];
+
+/// The text, and what is to become of it.
+fn unmark(marked: &str) -> (String, String) {
+    let (mut text, mut blanked) = (String::new(), String::new());
+    for part in marked.split('«') {
+        let (types, code) = part.split_once('»').unwrap_or(("", part));
+        let first = if types.starts_with(';') { ";" } else { "" };
+        let types = &types[first.len()..];
+        text += &format!("{types}{code}");
+        blanked += &format!("{first:<0$}{code}", types.len());
+    }
+    (text, blanked)
+}
+
+fn javascript(text: &str) -> String {
+    match read(text, Dialect::TypeScript) {
+        Ok((javascript, _)) => javascript,
+        Err(wrong) => panic!("{}: {} before {}", text, wrong.message, &text[wrong.at..]),
+    }
+}
+
+#[test]
+fn types_become_blanks() {
+    for marked in MARKED {
+        let (text, blanked) = unmark(marked);
+        assert_eq!(javascript(&text), blanked);
+    }
+}
+
+#[test]
+fn no_line_ends_where_an_arrow_function_forbids_it() {
+    assert_eq!(
+        javascript("x = async <\nT>(a): A<\nT> => a"),
+        "x = async (\n   a     \n ) => a"
+    );
+}
+
+#[test]
+fn what_is_more_than_types_is_refused_by_name() {
+    for (text, name) in [
+        ("export const enum A { B }", "`enum`"),
+        ("namespace A { export const b = 1 }", "`namespace`"),
+        (
+            "class A { constructor(private b: 1) {} }",
+            "parameter property",
+        ),
+        ("import a = require('a')", "`import … =`"),
+        ("export = a", "`export =`"),
+        ("x = <T>y", "`<Type>value`"),
+        ("class A { @b c }", "decorator"),
+    ] {
+        let wrong = read(text, Dialect::TypeScript).unwrap_err();
+        assert!(wrong.message.contains(name), "{text}: {wrong:?}");
+    }
+    assert!(read("let a: T", Dialect::JavaScript).is_err());
+}
+
+#[test]
+fn deep_nesting_is_refused_and_long_chains_are_not() {
+    for opening in [
+        "(",
+        "(a = ",
+        "[",
+        "{",
+        "a<",
+        "`${",
+        "x as (",
+        "a ? (b): c => ",
+        "class extends ",
+        "declare ",
+    ] {
+        assert!(
+            read(&opening.repeat(1000), Dialect::TypeScript).is_err(),
+            "{opening}"
+        );
+    }
+    for link in ["a ? b : ", "if (a) b; else ", "a = ", "!", "a + "] {
+        javascript(&(link.repeat(2000) + "c"));
+    }
+}
+
+fn pieces() -> impl Strategy<Value = String> {
+    let words = MARKED
+        .iter()
+        .flat_map(|marked| marked.split([' ', '«', '»']));
+    let words: Vec<&str> = words
+        .chain(["\n", "é", "\\", "/*", "'", "`", "#"])
+        .collect();
+    prop::collection::vec(prop::sample::select(words), 0..12).prop_map(|words| words.join(" "))
+}
+
+proptest! {
+    #[test]
+    fn statements_are_blanked_alike_wherever_they_stand(
+        chosen in prop::collection::vec(prop::sample::select(MARKED), 1..6),
+        between in prop::sample::select(&["\n", " ", " /* é\n */ ", " // '\n"][..]),
+    ) {
+        let (text, blanked) = unmark(&chosen.join(between));
+        prop_assert_eq!(javascript(&text), blanked.clone());
+        prop_assert_eq!(read(&blanked, Dialect::JavaScript).unwrap().0, blanked);
+    }
+
+    #[test]
+    fn any_text_keeps_its_lines_and_columns_or_has_a_mistake_within_it(text in prop_oneof![pieces(), ".{0,40}"]) {
+        match read(&text, Dialect::TypeScript) {
+            Ok((blanked, _)) => {
+                let lengths = |text: &str| text.split('\n').map(str::len).collect::<Vec<_>>();
+                prop_assert_eq!(lengths(&blanked), lengths(&text));
+            }
+            Err(wrong) => prop_assert!(text.is_char_boundary(wrong.at)),
+        }
+    }
+}

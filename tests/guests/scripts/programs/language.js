@@ -1,0 +1,90 @@
+// The language itself, and the order in which things happen.
+import { NUMBERS, TEXTS, VALUES, outcome, twenty } from "./inputs.js";
+
+export const echo = { inputs: VALUES, run: (value) => [value, JSON.stringify(value, null, 2)] };
+
+export const numbers = {
+  inputs: NUMBERS,
+  run: (n) => [`${n}`, n.toFixed(2), n.toPrecision(4), n.toExponential(3), Math.round(n), n | 0, n >>> 1, Math.sqrt(n), Math.fround(n), (n | 0).toString(7)],
+};
+
+export const strings = {
+  inputs: TEXTS,
+  run: (text) => [text.toUpperCase(), text.toLowerCase(), text.normalize("NFKD"), [...text].length, text.trim().padStart(9, "ab"), text.split(/\s+/), text.at(-1)],
+};
+
+export const expressions = {
+  inputs: TEXTS,
+  run: (text) => [text.match(/\p{L}+/gu), text.replace(/(?<first>\w)(?=\w)/, "[$<first>]"), /(?<!\d)[.,]/.exec(text)?.index, text.search(/[^\x00-\x7f]/)],
+};
+
+export const dates = {
+  inputs: twenty((n) => (n - 5) * 98765432109),
+  run(time) {
+    const date = new Date(time);
+    const later = new Date(Date.UTC(date.getUTCFullYear(), date.getUTCMonth() + 13, 31));
+    return [date, date.toUTCString(), date.getUTCDay(), later, Date.parse(date.toUTCString()), Date.parse(date.toISOString().slice(0, 10))];
+  },
+};
+
+export const bigIntegers = {
+  inputs: twenty((n) => n * 7),
+  run(n) {
+    let product = 1n;
+    for (let factor = 2n; factor <= n; factor++) product *= factor;
+    return [`${product}`, (product % 1000003n).toString(16), `${BigInt.asIntN(64, product - 1n)}`];
+  },
+};
+
+export const collections = {
+  inputs: TEXTS,
+  run(text) {
+    const counts = new Map();
+    for (const c of text) counts.set(c, (counts.get(c) ?? 0) + 1);
+    return [[...counts].sort((a, b) => b[1] - a[1]), [...new Set(text)].toReversed(), Object.fromEntries(counts)];
+  },
+};
+
+export const classes = {
+  inputs: twenty((n) => n),
+  run(n) {
+    class Sequence {
+      static #made = 0;
+      #length = n + Sequence.#made++;
+      *[Symbol.iterator]() {
+        for (let [a, b, left] = [0, 1, this.#length]; left-- > 0; [a, b] = [b, a + b]) yield a;
+      }
+    }
+    const depth = (left) => (left === 0 ? 0 : 1 + depth(left - 1));
+    return [[...new Sequence()], [...new (class extends Sequence {})()], depth(n * 25), new Proxy({}, { get: (_, key) => key + n }).key];
+  },
+};
+
+export const order = {
+  inputs: twenty((n) => [n % 3, (n * 7) % 5, n % 2].map((delay) => delay * 4)),
+  async run(delays) {
+    const seen = [];
+    // One delay only, as Node orders others by when it has read its clock.
+    const timers = delays.map((_, at) => new Promise((resolve) => setTimeout((word) => resolve(seen.push(word)), delays[0], `timer ${at}`)));
+    clearTimeout(setTimeout(() => seen.push("cleared"), 0));
+    queueMicrotask(() => seen.push("microtask"));
+    Promise.reject(1).catch(() => seen.push("caught")).finally(() => seen.push("finally"));
+    seen.push("now");
+    await Promise.all(timers);
+    await new Promise((resolve) => {
+      const interval = setInterval(() => seen.push("again") > 8 + (delays[1] % 3) && resolve(clearInterval(interval)), 1);
+    });
+    return seen;
+  },
+};
+
+export const clones = {
+  inputs: VALUES,
+  async run(value) {
+    const original = { value, date: new Date(5), map: new Map([[1, value]]), set: new Set([value]), bytes: new Uint16Array([1, 2]).subarray(1), error: new RangeError("far"), pattern: /a/gi };
+    original.self = original;
+    const { self, ...copy } = structuredClone(original);
+    const shared = copy.map.get(1) === copy.value && self.self === self;
+    return [copy, shared, copy.value === value, [...copy.set], `${copy.error} ${copy.pattern}`, await outcome(() => structuredClone({ value, f() {} }))];
+  },
+};

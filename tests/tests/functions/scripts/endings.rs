@@ -1,0 +1,124 @@
+//! How scripts end that do not simply answer.
+
+use std::time::{Duration, Instant, SystemTime};
+
+use orama_proto::ErrorCode;
+use orama_tests::{Deploy, Tenant, await_record, guests};
+use serde_json::json;
+
+pub async fn the_top_level_is_no_call(tenant: &Tenant) {
+    for (statement, words) in [
+        (
+            "Math.random()",
+            "random values cannot be made at the top level",
+        ),
+        (
+            "crypto.randomUUID()",
+            "random values cannot be made at the top level",
+        ),
+        (
+            "setTimeout(() => {})",
+            "timers cannot be set at the top level",
+        ),
+        (
+            "await fetch('http://127.0.0.1/')",
+            "cannot be asked at the top level",
+        ),
+        ("secret('KEY')", "cannot be asked at the top level"),
+        ("null.x", "TypeError"),
+    ] {
+        let source =
+            format!("import {{ secret }} from 'orama';\n{statement};\nexport default () => 1");
+        let refused = tenant
+            .try_deploy(Deploy::new("top", &guests::script(&source)))
+            .await;
+        refused.expect_error(ErrorCode::ValidationFailed, &[words, "function.ts:2:"]);
+    }
+    for (source, words) in [
+        ("await new Promise(() => {})", "nothing is left to settle"),
+        ("new Uint8Array(200e6)", "memory limit exceeded (128 MB)"),
+    ] {
+        let refused = tenant
+            .try_deploy(Deploy::new("top", &guests::script(source)))
+            .await;
+        refused.expect_error(ErrorCode::ValidationFailed, &[words]);
+    }
+}
+
+pub async fn each_has_a_clear_answer(tenant: &Tenant) {
+    let module = guests::script(include_str!("../../../guests/scripts/endings.js"));
+    tenant.deploy(Deploy::new("ends", &module)).await;
+    let end = async |ending: &str| {
+        tenant
+            .invoke("ends", json!({"ending": ending}).to_string())
+            .await
+    };
+    for (ending, words) in [
+        ("thrown", &["TypeError", "thrown (function.ts:9:"][..]),
+        ("pending", &["nothing is left to settle"]),
+        (
+            "unhandled",
+            &["RangeError: nobody listens", "function.ts:16:"],
+        ),
+        ("timer", &["SyntaxError", "function.ts:18:"]),
+        (
+            "recursion",
+            &[
+                "RangeError: Maximum call stack size exceeded",
+                "function.ts:19:",
+            ],
+        ),
+        ("nested", &["stack"]),
+        ("strings", &["memory limit exceeded (64 MB)"]),
+        ("text", &["Uncaught 'just a text'"]),
+        ("response", &["only the handler `fetch`"]),
+    ] {
+        end(ending)
+            .await
+            .expect_error(ErrorCode::FunctionExecutionFailed, words);
+    }
+    let no_json = tenant.invoke("ends", "{").await;
+    no_json.expect_error(ErrorCode::ValidationFailed, &["the input is not JSON"]);
+    end("expected")
+        .await
+        .expect_error(ErrorCode::NotFound, &["no such item"]);
+    for (ending, words) in [
+        ("thrown", "function.ts:9:"),
+        ("forgotten", "before 1 of its timers"),
+        (
+            "logs",
+            "one of 2 { a: [ 1n, 'b' ], m: Map(1) { 1 => null } }",
+        ),
+    ] {
+        let record = await_record(tenant, "ends", &end(ending).await.request_id()).await;
+        let mut lines = record.wasm_logs.iter();
+        assert!(lines.any(|line| line.message.contains(words)), "{record:?}");
+    }
+    end("awaited").await.expect(200);
+    // The last is what the handler `close` of the socket has stored.
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while end("cached").await.json()[3].is_null() && Instant::now() < deadline {
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    assert_eq!(
+        end("cached").await.json(),
+        json!([null, "done", "done", "handler_closed"])
+    );
+
+    let began = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis();
+    let (first, second) = (end("fresh").await.json(), end("fresh").await.json());
+    assert_eq!((&first["calls"], &second["calls"]), (&json!(1), &json!(1)));
+    assert_ne!(first["random"][0], second["random"][0]);
+    assert_ne!(first["random"][1], second["random"][1]);
+    assert!(u128::from(first["now"].as_u64().unwrap()) >= began);
+
+    tenant.deploy(Deploy::new("ends", &module).timeout(1)).await;
+    end("loop").await.expect_error(ErrorCode::Timeout, &[]);
+
+    let module = guests::script("export default { fetch: async () => ({ a: 1 }) }");
+    tenant.deploy(Deploy::new("ends", &module)).await;
+    let words = ["must answer a Response, not { a: 1 }"];
+    end("")
+        .await
+        .expect_error(ErrorCode::FunctionExecutionFailed, &words);
+}

@@ -1,0 +1,140 @@
+//! Comparisons with Node and esbuild, which `scripts/install-test-tools.sh` installs with the packages used here.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use orama_js::{Files, Script};
+use orama_tests::{Orama, Tenant};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+fn guests() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("guests/scripts")
+}
+
+fn packages() -> PathBuf {
+    let found = Path::new(env!("CARGO_MANIFEST_DIR")).join("../.build/npm/node_modules");
+    found
+        .canonicalize()
+        .expect("scripts/install-test-tools.sh installs them")
+}
+
+fn node(dir: &Path, args: &[&str]) -> String {
+    let mut node = Command::new("node");
+    let node = node
+        .args(args)
+        .current_dir(dir)
+        .env("NODE_PATH", packages());
+    let output = node
+        .output()
+        .expect("scripts/install-test-tools.sh installs Node");
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    String::from_utf8(output.stdout).unwrap()
+}
+
+#[derive(Deserialize)]
+struct Case {
+    program: String,
+    request: String,
+    answer: String,
+}
+
+/// The programs are bundled by the command that a new project has as a comment.
+pub async fn programs_answer_alike(tenant: &Tenant) {
+    let orama = Orama::of(tenant).env("npm_config_offline", "true");
+    orama
+        .ok(&["function", "init", "programs", "--language", "js"])
+        .await;
+    let dir = orama.home().join("programs");
+    for file in std::fs::read_dir(guests().join("programs")).unwrap() {
+        let file = file.unwrap();
+        std::fs::copy(file.path(), dir.join(file.file_name())).unwrap();
+    }
+    std::os::unix::fs::symlink(packages(), dir.join("node_modules")).unwrap();
+    std::fs::write(dir.join("package.json"), r#"{"type":"module"}"#).unwrap();
+    let settings = std::fs::read_to_string(dir.join("function.yaml")).unwrap();
+    let settings = settings.replace("# build:\n# ", "build:\n");
+    std::fs::write(dir.join("function.yaml"), settings).unwrap();
+    orama.ok_in(&dir, &["function", "deploy"]).await;
+
+    let cases: Vec<Case> = serde_json::from_str(&node(&dir, &["in-node.mjs"])).unwrap();
+    let (mut values, mut wrong) = (BTreeMap::new(), Vec::new());
+    for Case {
+        program,
+        request,
+        answer,
+    } in &cases
+    {
+        let reply = tenant.invoke("programs", request.as_str()).await;
+        if reply.text() != answer {
+            wrong.push(format!(
+                "{request:.300}\n  here {:.600}\n  Node {answer:.600}",
+                reply.text()
+            ));
+        }
+        *values.entry(program).or_insert(0) += usize::from(answer.starts_with(r#"{"value""#));
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(values.len() >= 30 && cases.len() == 20 * values.len());
+    // A program that fails everywhere would compare nothing.
+    assert!(values.values().all(|count| *count >= 10), "{values:?}");
+
+    // The source map leads from the bundle to the author's line.
+    let reply = tenant.invoke("programs", "null").await.expect(500);
+    assert!(reply.text().contains("(function.js:10:"), "{reply:?}");
+}
+
+/// One file, whose imports are empty.
+struct Alone(String);
+
+impl Files for Alone {
+    fn has(&self, _: &str) -> bool {
+        true
+    }
+
+    fn read(&self, name: &str) -> Result<String, String> {
+        Ok(if name == "alone.ts" {
+            self.0.clone()
+        } else {
+            String::new()
+        })
+    }
+}
+
+#[test]
+fn blanks_leave_what_esbuild_makes_of_real_typescript() {
+    let mut files: Vec<Value> = Vec::new();
+    for dir in ["core", "classic", "mini"] {
+        for file in std::fs::read_dir(packages().join("zod/src/v4").join(dir)).unwrap() {
+            let path = file.unwrap().path();
+            let Ok(typed) = std::fs::read_to_string(&path) else {
+                continue;
+            };
+            match Script::read(&Alone(typed.clone()), "alone.ts") {
+                Ok(script) => {
+                    let (_, blanked) = script
+                        .sources()
+                        .find(|(name, _)| *name == "alone.ts")
+                        .unwrap();
+                    files.push(json!([path, typed, blanked]));
+                }
+                Err(error) => assert!(
+                    error.to_string().contains("more than a type"),
+                    "{path:?}: {error}"
+                ),
+            }
+        }
+    }
+    assert!(files.len() > 30, "{}", files.len());
+    let list = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&list, Value::from(files).to_string()).unwrap();
+    assert_eq!(
+        node(&guests(), &["same-code.cjs", list.path().to_str().unwrap()]),
+        ""
+    );
+}
