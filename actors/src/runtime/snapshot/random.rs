@@ -5,7 +5,7 @@
 //! `crypto/rand` too. A snapshot would repeat them in every instance. So the generators' states are looked for in the
 //! image, where they prove themselves by numbers that only they can have made, and every start gives them fresh seeds.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::iter::successors;
 
 use serde::{Deserialize, Serialize};
@@ -287,7 +287,7 @@ fn only(changed: Vec<u32>, is_generator: impl Fn(&u32) -> bool) -> Option<Option
 }
 
 /// The global variables of which a module's code makes their next value, by their places in memory: those of 32 bits
-/// and those of 64. Such code puts the variable's address down twice, for writing and for reading it.
+/// and those of 64. Such a function has the variable's address twice, for reading and for writing it, in any order.
 fn variables(wasm: &[u8]) -> Result<(BTreeSet<u32>, BTreeSet<u32>), String> {
     let unreadable = |e: wasmparser::BinaryReaderError| e.to_string();
     let (mut words, mut longs) = (BTreeSet::new(), BTreeSet::new());
@@ -295,24 +295,29 @@ fn variables(wasm: &[u8]) -> Result<(BTreeSet<u32>, BTreeSet<u32>), String> {
         let Payload::CodeSectionEntry(body) = payload.map_err(unreadable)? else {
             continue;
         };
-        let mut addresses = [None, None];
+        let (mut constants, mut loads) = (HashMap::<u32, usize>::new(), Vec::new());
+        let mut constant = None;
         for operator in body.get_operators_reader().map_err(unreadable)? {
             let operator = operator.map_err(unreadable)?;
-            let place = |offset: u64| {
-                let [first, second] = addresses;
-                let base: u32 = first.filter(|_| first == second)?;
-                Some(u32::try_from(offset).ok()?.wrapping_add(base))
-            };
-            match &operator {
-                Operator::I32Load { memarg } => words.extend(place(memarg.offset)),
-                Operator::I64Load { memarg } => longs.extend(place(memarg.offset)),
+            match (&operator, constant.take()) {
+                (Operator::I32Const { value }, _) => {
+                    constant = Some(value.cast_unsigned());
+                    *constants.entry(value.cast_unsigned()).or_default() += 1;
+                }
+                (Operator::I32Load { memarg }, Some(base)) => {
+                    loads.push((base, memarg.offset, false))
+                }
+                (Operator::I64Load { memarg }, Some(base)) => {
+                    loads.push((base, memarg.offset, true))
+                }
                 _ => {}
             }
-            let address = match operator {
-                Operator::I32Const { value } => Some(value.cast_unsigned()),
-                _ => None,
-            };
-            addresses = [addresses[1], address];
+        }
+        for (base, offset, is_long) in loads {
+            if constants.get(&base).is_some_and(|count| *count > 1) {
+                let places = if is_long { &mut longs } else { &mut words };
+                places.extend(u32::try_from(offset).map(|offset| offset.wrapping_add(base)));
+            }
         }
     }
     Ok((words, longs))
@@ -382,8 +387,9 @@ mod tests {
     #[test]
     fn generators_of_tinygo_are_found_and_renewed() {
         let wasm = wat::parse_str(
-            "(module (memory 1) (func
-               (i32.store (i32.const 1024) (i32.add (i32.load (i32.const 1024)) (i32.const 1)))
+            "(module (memory 1) (func (local $state i32)
+               (local.set $state (i32.load (i32.const 1024)))
+               (i32.store (i32.const 1024) (i32.add (local.get $state) (i32.const 1)))
                (i64.store (i32.const 1032) (i64.add (i64.load (i32.const 1032)) (i64.const 1)))))",
         );
         let wasm = wasm.unwrap();
