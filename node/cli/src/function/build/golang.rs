@@ -63,7 +63,8 @@ impl<'a> Compiler<'a> {
         command.args(["build", "-o", part]);
         let name = if self.tiny {
             out.progress(format_args!("  with TinyGo ({})", self.program.display()));
-            command.args(["-target", "wasi"]);
+            // TinyGo optimises for size unless it is told otherwise. Flags of the project come later, and win.
+            command.args(["-target", "wasi", "-opt=2", "-no-debug"]);
             "tinygo"
         } else {
             let version = go_version(self.program)?;
