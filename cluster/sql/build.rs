@@ -31,10 +31,6 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     }
     // Not to be asked for; without it, times are computed under a lock.
     build.define("HAVE_LOCALTIME_R", "1");
-    if matches!(std::env::var("OPT_LEVEL").as_deref(), Ok("0" | "1")) {
-        // Debug builds and tests run real databases.
-        build.opt_level(2);
-    }
     build.try_compile("orama_sqlite3")?;
     Ok(())
 }

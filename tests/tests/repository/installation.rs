@@ -52,6 +52,9 @@ async fn from_a_git_url() {
             .args(["install", "--locked", "--debug", "--no-track", "--git"])
             .arg(format!("file://{}", root().display()))
             .arg("orama-node")
+            // Nobody debugs this program, and it runs for seconds: both would take minutes to prepare for.
+            .args(["--config", "profile.dev.debug=false"])
+            .args(["--config", "profile.dev.package.orama-sql.opt-level=0"])
             .arg("--root")
             .arg(dir.path())
             .arg("--target-dir")
