@@ -4,6 +4,7 @@
 //! `cargo build --release --workspace --bins && cargo run --release -p orama-benches --bin languages [NAME=FILE.wasm …]`
 //!
 //! Further modules, by TinyGo say, are given by their files. Each must answer any JSON with some JSON.
+//! `LANGUAGES_MEMORY` is the node's `--memory-limit`; the chart has 2GiB.
 
 use std::fmt::Write as _;
 use std::process::ExitCode;
@@ -55,16 +56,18 @@ async fn compare() -> anyhow::Result<()> {
     let begins = modules.clone();
     let begins = tokio::task::spawn_blocking(move || in_process(&begins)).await??;
     let workerd = Workerd::start(JAVASCRIPT).await?;
-    let node = Node::builder()
+    let mut node = Node::builder()
         .env("ORAMA_WORKERS", "2")
-        .env("ORAMA_LOG", "warn")
-        .start()
-        .await;
+        .env("ORAMA_LOG", "warn");
+    if let Ok(limit) = std::env::var("LANGUAGES_MEMORY") {
+        node = node.env("ORAMA_MEMORY_LIMIT", limit);
+    }
+    let node = node.start().await;
     let tenant = node.tenant("bench").await;
 
     let mut report = Report::new("Languages: one node beside workerd", "languages");
     let mut table = format!(
-        "## The specification's first function\n\n{}, one process, answers the same JSON from JavaScript. {CONNECTIONS} keep-alive connections, in turns, {} s each, median of {rounds}. Goals: TinyGo 1.3 of workerd, stock Go 0.7; a snapshot at least 4 times a plain start of stock Go.\n\n| function | start | req/s | p50 | p99 | of workerd |\n|---|---|---|---|---|---|\n",
+        "## The specification's first function\n\n{}, one process, answers the same JSON from JavaScript. {CONNECTIONS} keep-alive connections, in turns, {} s each, median of {rounds}. Goals, with the package: TinyGo 1.5 of workerd, stock Go 1.0.\n\n| function | start | req/s | p50 | p99 | of workerd |\n|---|---|---|---|---|---|\n",
         workerd.version,
         length.as_secs()
     );
@@ -150,7 +153,7 @@ async fn settled(tenant: &Tenant, function: &str) -> anyhow::Result<String> {
             let micros = start.micros.unwrap_or_default();
             return Ok(format!("snapshot, {micros} µs"));
         }
-        if !reason.contains("being made") && !reason.contains("once it was called") {
+        if !reason.contains("being made") {
             return Ok("plain".into());
         }
         tokio::time::sleep(Duration::from_millis(25)).await;
