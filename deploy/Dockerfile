@@ -1,5 +1,5 @@
 # syntax=docker/dockerfile:1
-# One static-enough binary on a base without a shell.
+# One static binary on a base without a shell.
 #
 #   docker build -f deploy/Dockerfile -t orama \
 #     --build-arg ORAMA_BUILD_COMMIT="$(git rev-parse HEAD)" .
@@ -20,15 +20,18 @@ WORKDIR /src
 COPY . .
 ARG ORAMA_BUILD_COMMIT
 ARG ORAMA_BUILD_TIME
+# For a small image the program brings its part of the C library, has functions with the same code once, and has
+# no names of functions. A panic still names its file and line.
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/target \
-    CARGO_TARGET_DIR=/target cargo build --release --locked -p orama-node \
+    CARGO_TARGET_DIR=/target scripts/build-release -C target-feature=+crt-static \
+        $([ "$(uname -m)" != x86_64 ] || echo -C link-arg=-Wl,--icf=all,-z,pack-relative-relocs) \
     && mkdir -p /out/data \
-    && strip --strip-debug -o /out/orama /target/release/orama \
+    && strip -o /out/orama /target/release/orama \
     && chmod 0755 /out/orama
 
-# The same Debian as the builder's: the C library fits. Has CA certificates.
-FROM gcr.io/distroless/cc-debian12:nonroot
+# Has CA certificates, and no programs or libraries.
+FROM gcr.io/distroless/static-debian12:nonroot
 COPY --from=build /out/orama /usr/local/bin/orama
 # A named volume takes owner and mode of what it is mounted over.
 COPY --from=build --chown=65532:65532 --chmod=0700 /out/data /var/lib/orama

@@ -77,7 +77,9 @@ fn manifests() -> BTreeSet<PathBuf> {
 fn the_image_gets_all_files_that_the_program_is_made_of() {
     let (root, rules) = (root(), std::fs::read_to_string(root().join(IGNORE_FILE)));
     let rules = rules.unwrap();
-    let needed: BTreeSet<PathBuf> = compiled().union(&manifests()).cloned().collect();
+    let mut needed: BTreeSet<PathBuf> = compiled().union(&manifests()).cloned().collect();
+    let scripts = ["build-release", "link-hot-first", "hot-functions.txt"];
+    needed.extend(scripts.map(|name| root.join("scripts").join(name).canonicalize().unwrap()));
     let own = needed
         .iter()
         .filter_map(|file| file.strip_prefix(&root).ok());
