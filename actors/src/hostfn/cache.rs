@@ -205,7 +205,7 @@ fn read_entry(
 }
 
 /// How long an entry lives that is given this many seconds; `None` means for ever.
-fn lifetime(ttl: i64) -> Result<Option<Duration>, String> {
+pub(super) fn lifetime(ttl: i64) -> Result<Option<Duration>, String> {
     match u64::try_from(ttl) {
         Ok(0) => Ok(None),
         Ok(seconds) if seconds <= CACHE_TTL_MAX_SECS => Ok(Some(Duration::from_secs(seconds))),

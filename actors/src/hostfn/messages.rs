@@ -104,7 +104,7 @@ async fn publish_batch(
     send(caller, topics, "pubsub_publish_batch", messages).await
 }
 
-fn read_batch(json: &[u8]) -> Result<Vec<Message>, String> {
+pub(super) fn read_batch(json: &[u8]) -> Result<Vec<Message>, String> {
     let batch: Vec<PublishRequest> = serde_json::from_slice(json)
         .map_err(|error| format!("expected [{{\"topic\",\"data_base64\"}}]: {error}"))?;
     if batch.len() > MESSAGES_PER_BATCH {

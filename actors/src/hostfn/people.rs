@@ -66,12 +66,8 @@ async fn issue(
         (asked, asked_len),
         JSON_BODY_MAX_BYTES,
     );
-    let issued = asked.and_then(|asked| {
-        let asked = serde_json::from_str(&asked).map_err(|error| {
-            format!("the request must be JSON such as {{\"subject\":\"ada\"}}: {error}")
-        })?;
-        people.issue(&caller.data().function.namespace, asked)
-    });
+    let namespace = &caller.data().function.namespace;
+    let issued = asked.and_then(|asked| issued(&*people, namespace, &asked));
     // Both can always be serialized.
     let answer = match issued {
         Ok(token) => serde_json::to_vec(&token),
@@ -82,6 +78,18 @@ async fn issue(
     };
     let answer = Zeroizing::new(answer.unwrap_or_default());
     give(&mut caller, &answer).await
+}
+
+/// The token that a request in JSON asks for.
+pub(super) fn issued(
+    people: &dyn People,
+    namespace: &Namespace,
+    asked: &str,
+) -> Result<TokenResponse, String> {
+    let asked = serde_json::from_str(asked).map_err(|error| {
+        format!("the request must be JSON such as {{\"subject\":\"ada\"}}: {error}")
+    })?;
+    people.issue(namespace, asked)
 }
 
 /// Answers a text to store, or nothing and a line in the log.

@@ -17,7 +17,7 @@ use zeroize::Zeroizing;
 use super::Refusal;
 use crate::vault::hex;
 
-const ISSUER: &str = "orama-gateway";
+pub(super) const ISSUER: &str = "orama-gateway";
 const AUDIENCE: &str = "gateway";
 /// The audience of tokens that stand for a limited API key. Nodes of releases that know no limits refuse it.
 const LIMITED_AUDIENCE: &str = "gateway/limited";

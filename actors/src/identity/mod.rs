@@ -1,21 +1,29 @@
-//! Authentication: API keys, tokens of end users, the operator's token.
+//! Authentication: API keys, tokens of end users and of other issuers, wallets, the operator's token.
 //!
 //! It depends on the platform's own keys: a pepper under which credentials are hashed, and the seed of the
 //! signing key. They are replicated, wrapped by the master key, so that every node of a cluster accepts the
 //! same credentials.
 
 mod api_key;
+mod foreign_token;
 mod jwt;
 mod keys;
 mod passwords;
+mod sign_in_message;
 #[cfg(test)]
 mod tests;
+mod wallet;
+mod wallet_tokens;
 
 pub use api_key::mask_key;
 
 pub(crate) use api_key::{new_key, new_key_id};
+pub(crate) use foreign_token::{ForeignRefusal, ForeignToken, IssuerKey};
 pub(crate) use keys::PlatformKeys;
 pub(crate) use passwords::Passwords;
+pub(crate) use sign_in_message::SignInMessage;
+pub(crate) use wallet::Wallet;
+pub(crate) use wallet_tokens::RefreshToken;
 
 use std::collections::BTreeMap;
 use std::future::Future;

@@ -8,6 +8,8 @@ mod events;
 mod fresh;
 mod functions;
 mod guest_secrets;
+mod issuer_keys;
+mod issuers;
 mod master_keys;
 mod members;
 mod open_topics;
@@ -28,6 +30,8 @@ mod triggers;
 mod upkeep;
 mod usage;
 mod visible;
+mod wallet_sessions;
+mod wallets;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -57,11 +61,14 @@ pub use requests::{
     StoredModule, Triggers,
 };
 pub use triggers::TriggersAfter;
+pub use wallets::SignInSite;
 
 use crate::cache::Cache;
 use crate::clients::Clients;
 use crate::events::Events;
 use crate::files::Storage;
+use crate::hostfn::HostForTests;
+use crate::identity::ForeignToken;
 use crate::journal::{Gather, Journal};
 use crate::keyed_semaphore::KeyedSemaphore;
 use crate::outbound::Outbound;
@@ -91,6 +98,8 @@ struct Inner {
     outbound: Arc<Outbound>,
     push: Arc<push::Push>,
     credentials: Arc<credentials::Credentials>,
+    issuer_keys: issuer_keys::IssuerKeys,
+    host_for_tests: HostForTests,
     invoker: Arc<Invoker>,
     router: Router,
     events: Events,
@@ -302,6 +311,10 @@ impl Platform {
         start::conversations(self.inner.invoker.admission.limits().running)
     }
 
+    pub fn host_for_tests(&self) -> &HostForTests {
+        &self.inner.host_for_tests
+    }
+
     pub fn clients(&self) -> &Clients {
         &self.inner.clients
     }
@@ -431,9 +444,10 @@ impl Platform {
         self.inner.credentials.now().jwks()
     }
 
-    /// What a valid token says about itself, for whoami.
+    /// What a token says about itself. It must have been authenticated, as one of another issuer is not checked here.
     pub fn token_facts(&self, token: &str) -> Option<WhoAmI> {
-        self.inner.credentials.now().token_facts(token)
+        let own = self.inner.credentials.now().token_facts(token);
+        own.or_else(|| Some(ForeignToken::parse(token)?.facts()))
     }
 
     /// Wraps every data key again with the active master key.

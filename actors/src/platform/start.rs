@@ -15,6 +15,7 @@ use tokio::sync::{Semaphore, watch};
 use super::credentials::Credentials;
 use super::deploy::DEPLOYS_AT_ONCE;
 use super::guest_secrets::NodeSecrets;
+use super::issuer_keys::IssuerKeys;
 use super::people::NodePeople;
 use super::push::Push;
 use super::{Inner, Platform, PlatformOptions, StartError, master_keys, prepare, upkeep, visible};
@@ -23,7 +24,7 @@ use crate::cache::Cache;
 use crate::clients::Clients;
 use crate::events::Events;
 use crate::files::Storage;
-use crate::hostfn::{self, HostServices};
+use crate::hostfn::{self, HostForTests, HostServices};
 use crate::identity::Passwords;
 use crate::identity::PlatformKeys;
 use crate::journal::{Gather, Journal, JournalOptions};
@@ -182,7 +183,7 @@ pub(super) async fn start(
         registry,
     )?;
     let clients = Clients::new(cluster.clone(), sql.clone(), registry)?;
-    let host_functions = hostfn::table(HostServices {
+    let services = HostServices {
         clients: Arc::new(clients.clone()),
         files: Arc::new(storage.clone()),
         cache: Arc::new(cache.clone()),
@@ -201,7 +202,9 @@ pub(super) async fn start(
             meta: meta.clone(),
             passwords: Passwords::default(),
         }),
-    });
+    };
+    let host_for_tests = HostForTests::of(&services);
+    let host_functions = hostfn::table(services);
     let memory = usize::try_from(options.memory).unwrap_or(usize::MAX);
     let budget = MemoryBudget::register(memory, registry)?;
     let runtime = Runtime::new(
@@ -274,9 +277,11 @@ pub(super) async fn start(
         storage,
         pages,
         clients,
+        issuer_keys: IssuerKeys::new(Arc::clone(&outbound)),
         outbound,
         push,
         credentials,
+        host_for_tests,
         invoker,
         router,
         events,

@@ -21,6 +21,7 @@ use super::cache::CacheCommand;
 use super::domain::DomainCommand;
 use super::logs::{LogsCommand, TraceArgs};
 use super::push::PushCommand;
+use super::sign_in::{IssuersCommand, WalletsCommand};
 use super::storage::StorageCommand;
 use crate::node_settings::{DevArgs, NodeRecoverArgs, NodeRunArgs};
 
@@ -144,7 +145,7 @@ pub enum Command {
     /// Manage environments: named gateways
     #[command(subcommand, arg_required_else_help = true)]
     Env(EnvCommand),
-    /// Log in to a gateway and out again
+    /// Log in to a gateway and out again, and say how people sign in
     #[command(subcommand, arg_required_else_help = true)]
     Auth(AuthCommand),
     /// Print the completions of a shell, for it to load
@@ -265,6 +266,12 @@ pub enum AuthCommand {
         #[arg(long, value_name = "TIME", default_value = "15m", value_parser = operator::waiting_time)]
         lives: Duration,
     },
+    /// Let people sign in with wallets of Ethereum and Solana
+    #[command(subcommand, arg_required_else_help = true)]
+    Wallets(WalletsCommand),
+    /// Accept the tokens of other services, such as Auth0, Keycloak, Supabase or Google
+    #[command(subcommand, arg_required_else_help = true)]
+    Issuers(IssuersCommand),
     /// Remove stored credentials for the gateway, all or those of --namespace
     Logout,
 }

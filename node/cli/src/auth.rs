@@ -12,6 +12,7 @@ use super::credentials::{Credentials, Default as DefaultKey};
 use super::error::CliError;
 use super::output::short_time;
 use super::prompt;
+use super::sign_in;
 use super::target::Token;
 
 /// # Errors
@@ -31,6 +32,8 @@ pub async fn run(app: &mut App, command: AuthCommand) -> Result<(), CliError> {
         }
         AuthCommand::Whoami => whoami(app).await,
         AuthCommand::Logout => logout(app),
+        AuthCommand::Wallets(command) => sign_in::wallets(app, command).await,
+        AuthCommand::Issuers(command) => sign_in::issuers(app, command).await,
         AuthCommand::Token {
             user,
             claims,

@@ -35,6 +35,7 @@ pub mod quantities;
 #[cfg(test)]
 mod scripted;
 mod secrets;
+mod sign_in;
 mod socket;
 mod storage;
 mod table;

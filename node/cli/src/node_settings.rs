@@ -17,6 +17,9 @@ pub struct NodeRunArgs {
 /// Flags of `orama dev`.
 #[derive(Debug, Clone, Default, Args)]
 pub struct DevArgs {
+    /// Deploy this directory as `orama deploy` does, now and whenever a file in it is saved; pages reload
+    #[arg(long, value_name = "DIR")]
+    pub watch: Option<PathBuf>,
     #[command(flatten)]
     pub settings: SettingArgs,
 }

@@ -3,6 +3,8 @@
 
 use std::io::Write;
 use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
+use std::sync::Arc;
 
 use anyhow::Context;
 use base64::Engine;
@@ -15,11 +17,15 @@ use orama_proto::{Namespace, RequestId};
 use zeroize::Zeroizing;
 
 use super::stored_secret;
+use super::watch::Watch;
 use crate::config::{Config, Secret};
+use crate::gateway::Reload;
 use orama_cli::development::{self, RegisteredNode};
 
 /// The namespace for development.
 const NAMESPACE: &str = "default";
+/// The file in the data directory that has the operator's token, if none is given.
+const ADMIN_TOKEN_FILE: &str = "dev-admin-token";
 
 /// Generates the secrets that were not given, once.
 ///
@@ -37,7 +43,7 @@ pub(super) fn fill_secrets(config: &mut Config, dir: &DataDir) -> anyhow::Result
         config.master_key = Some(key);
     }
     if config.admin_token.is_none() {
-        let file = dir.path().join("dev-admin-token");
+        let file = dir.path().join(ADMIN_TOKEN_FILE);
         config.admin_token = Some(stored_secret::find_or_make(&file, random_token)?);
     }
     Ok(())
@@ -56,6 +62,8 @@ pub(super) struct Development {
     pub(super) greeting: String,
     /// `None` when the command line's directory cannot be used.
     pub(super) _introduced: Option<RegisteredNode>,
+    /// What is deployed on each save, once the node is ready.
+    pub(super) watch: Option<Watch>,
 }
 
 /// Creates the namespace and its key if necessary, and stores them for the command line.
@@ -68,6 +76,7 @@ pub(super) async fn prepare(
     addr: SocketAddr,
     base_domain: &str,
     admin_token: &Secret,
+    watched: Option<(PathBuf, Arc<Reload>)>,
 ) -> anyhow::Result<Development> {
     let namespace = Namespace::parse(NAMESPACE)?;
     let key = api_key(platform, dir, &namespace).await?;
@@ -87,6 +96,20 @@ pub(super) async fn prepare(
         addr.port()
     )?;
     writeln!(text, "  API key    {key_text}")?;
+    let token_file = data.join(ADMIN_TOKEN_FILE);
+    match stored_secret::find(&token_file) {
+        Ok(Some(kept)) if kept.expose().as_str() == admin_token => {
+            writeln!(
+                text,
+                "  Operator   the token is in {}",
+                token_file.display()
+            )?;
+        }
+        _ => writeln!(
+            text,
+            "  Operator   the token is the one that you gave (ORAMA_ADMIN_TOKEN)"
+        )?,
+    }
     writeln!(text, "  Data       {}", data.display())?;
     writeln!(text, "  Functions  reach this machine too (http_fetch)\n")?;
     let mut orama = "orama".to_owned();
@@ -122,7 +145,18 @@ pub(super) async fn prepare(
         text,
         "  {orama} function invoke hello --data '{{\"name\":\"you\"}}'\n"
     )?;
+    let watch = watched.map(|(dir, pages)| Watch {
+        dir,
+        // By its environment, so that the settings of that stage count.
+        gateway: match &introduced {
+            Ok(node) => ["--env".into(), node.environment.clone()],
+            Err(_) => ["--api-url".into(), url],
+        },
+        api_key: key.expose().clone(),
+        pages,
+    });
     Ok(Development {
+        watch,
         greeting: String::from_utf8(text)?,
         _introduced: introduced.ok(),
     })

@@ -9,9 +9,13 @@ mod node;
 mod pod_names;
 pub mod reexec;
 mod signals;
+mod source_files;
 pub mod statefulset;
 mod stop;
 mod stored_secret;
+mod watch;
+
+use std::path::PathBuf;
 
 use anyhow::Context;
 use tokio::runtime::{Builder, Runtime};
@@ -33,7 +37,7 @@ fn environment(name: &str) -> Option<String> {
 /// # Errors
 /// What keeps the node from starting or from stopping in order; for the operator.
 pub fn run_node(args: NodeRunArgs) -> anyhow::Result<()> {
-    run(Config::for_node(&args, &environment)?)
+    run(Config::for_node(&args, &environment)?, None)
 }
 
 /// Runs a development platform until it is told to stop.
@@ -47,10 +51,13 @@ pub fn run_dev(args: DevArgs) -> anyhow::Result<()> {
     config
         .base_domain
         .get_or_insert_with(|| "localhost".to_owned());
-    run(config)
+    if let Some(dir) = &args.watch {
+        anyhow::ensure!(dir.is_dir(), "--watch: {} is no directory", dir.display());
+    }
+    run(config, args.watch)
 }
 
-fn run(config: Config) -> anyhow::Result<()> {
+fn run(config: Config, watched: Option<PathBuf>) -> anyhow::Result<()> {
     let log_format = logging::start(&config)?;
     let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     for (variable, similar) in unknown_variables(names) {
@@ -64,7 +71,7 @@ fn run(config: Config) -> anyhow::Result<()> {
     // Control actors run on this thread, and consensus, mesh and other tasks on the runtime's own. Functions
     // run on neither, but on the threads of the gateway and of forwarded invocations.
     let system = actix::System::with_tokio_rt(move || runtime);
-    let ended = system.block_on(node::serve(config));
+    let ended = system.block_on(node::serve(config, watched));
     if let Err(error) = &ended
         && log_format == LogFormat::Json
     {

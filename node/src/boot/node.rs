@@ -7,6 +7,8 @@
 use std::convert::Infallible;
 use std::io::Write;
 use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
@@ -25,7 +27,7 @@ use super::statefulset;
 use super::stop::{self, Parts, Reason, StopTimes};
 use crate::config::{ADMIN_TOKEN, Config, MASTER_KEY, Mode};
 use crate::gateway::health::Health;
-use crate::gateway::{self, Gateway, GatewayOptions, NodeFacts};
+use crate::gateway::{self, Gateway, GatewayOptions, NodeFacts, Reload};
 use crate::metrics::{self, MetricsServer};
 
 /// How long one request to leave the cluster waits for the end of it.
@@ -47,14 +49,14 @@ struct Running {
     /// Holds the lock until everything has stopped.
     _dir: DataDir,
     /// Removes the node's environment from the command line when it is dropped.
-    _development: Option<dev::Development>,
+    development: Option<dev::Development>,
 }
 
 /// Runs a node on the current actix system until it is told to stop.
 ///
 /// # Errors
 /// A text for the operator.
-pub(super) async fn serve(config: Config) -> anyhow::Result<()> {
+pub(super) async fn serve(config: Config, watched: Option<PathBuf>) -> anyhow::Result<()> {
     let mut signals = StopSignals::new().context("signals cannot be received")?;
     let times = StopTimes {
         delay: config.drain_delay,
@@ -63,7 +65,7 @@ pub(super) async fn serve(config: Config) -> anyhow::Result<()> {
     let is_worker = config.worker;
     let (data_dir, statefulset) = (config.data_dir.clone(), config.statefulset.clone());
     let running = tokio::select! {
-        running = start(config) => running?,
+        running = start(config, watched) => running?,
         signal = signals.next() => {
             tracing::info!(%signal, "stopped before the node was ready");
             return Ok(());
@@ -78,7 +80,7 @@ pub(super) async fn serve(config: Config) -> anyhow::Result<()> {
         metrics,
         health,
         _dir,
-        _development,
+        development,
     } = running;
     let Gateway {
         handle,
@@ -95,6 +97,9 @@ pub(super) async fn serve(config: Config) -> anyhow::Result<()> {
         health.set_ready();
         announce(&announcement);
         tracing::info!(after = ?began.elapsed(), "ready");
+        if let Some(watch) = development.as_ref().and_then(|dev| dev.watch.as_ref()) {
+            watch.run().await;
+        }
         std::future::pending::<Infallible>().await
     };
     let reason = tokio::select! {
@@ -206,7 +211,7 @@ fn cluster_options(config: &mut Config) -> ClusterOptions {
     }
 }
 
-async fn start(mut config: Config) -> anyhow::Result<Running> {
+async fn start(mut config: Config, watched: Option<PathBuf>) -> anyhow::Result<Running> {
     let began = Instant::now();
     let health = Health::starting();
     let registry = Registry::new();
@@ -265,6 +270,7 @@ async fn start(mut config: Config) -> anyhow::Result<Running> {
     let platform = Platform::start(options, cluster, blobs, journal, &registry)
         .await
         .map_err(plain)?;
+    let watched = watched.map(|dir| (dir, Arc::<Reload>::default()));
     let gateway = gateway::start(
         GatewayOptions {
             addr: config.http_addr,
@@ -273,6 +279,7 @@ async fn start(mut config: Config) -> anyhow::Result<Running> {
             base_domain: config.base_domain.clone(),
             body_max_bytes: config.body_max_bytes,
             drain_timeout: config.drain_timeout,
+            reload: watched.as_ref().map(|(_, pages)| Arc::clone(pages)),
             facts: NodeFacts {
                 node_id: node_id.to_string(),
                 node_name: config.node_name.clone(),
@@ -287,7 +294,8 @@ async fn start(mut config: Config) -> anyhow::Result<Running> {
         Mode::Node => None,
         Mode::Dev => {
             let domain = config.base_domain.as_deref().unwrap_or("localhost");
-            let settled = dev::prepare(&platform, &dir, gateway.addr, domain, &admin_token);
+            let settled =
+                dev::prepare(&platform, &dir, gateway.addr, domain, &admin_token, watched);
             Some(settled.await?)
         }
     };
@@ -314,7 +322,7 @@ async fn start(mut config: Config) -> anyhow::Result<Running> {
         metrics,
         health,
         _dir: dir,
-        _development: development,
+        development,
     })
 }
 

@@ -23,7 +23,7 @@ use super::credential::{self, Credentials, forbidden, unauthorized};
 use super::headers::{ALLOW, TRACEPARENT, X_REQUEST_ID};
 use super::health::Health;
 use super::metrics::Metrics;
-use super::path::FunctionRef;
+use super::path::{self, FunctionRef};
 use super::respond;
 use super::routes::{Endpoint, Policy, ROUTES, Route, RouteMatch, Table, UNMATCHED};
 use super::sockets;
@@ -94,8 +94,13 @@ impl Call {
 pub(crate) trait Backend: 'static {
     /// Checks a credential with local data, without waiting.
     fn authenticate(&self, credential: &str) -> Result<Principal, ApiError>;
-    /// Checks a refused credential again, after confirming that local data is up to date.
-    async fn authenticate_confirmed(&self, credential: &str) -> Result<Principal, ApiError> {
+    /// Checks a refused credential again, after confirming that local data is up to date. It may also be a token
+    /// of another issuer, if the namespace that the request names has that issuer.
+    async fn authenticate_confirmed(
+        &self,
+        credential: &str,
+        _namespace: Option<&Namespace>,
+    ) -> Result<Principal, ApiError> {
         self.authenticate(credential)
     }
     /// The namespace that a domain was added for.
@@ -269,7 +274,8 @@ impl<B: Backend> Front<B> {
     ) -> Result<(Arc<Principal>, Option<Namespace>), ApiError> {
         let policy = route.policy;
         if policy == Policy::Public {
-            return Ok((self.anonymous.clone(), None));
+            let selected = self.host_namespace(request).unwrap_or_default();
+            return Ok((self.anonymous.clone(), selected));
         }
         let headers = request.headers();
         let in_query = match route.endpoint.is_socket() {
@@ -283,7 +289,8 @@ impl<B: Backend> Front<B> {
         let found = match credential::identify(credentials, |text| self.backend.authenticate(text))
         {
             Err(error) if error.code == ErrorCode::Unauthorized => {
-                self.identify_confirmed(credentials).await?
+                let named = self.named_namespace(request, route);
+                self.identify_confirmed(credentials, named.as_ref()).await?
             }
             known => known?,
         };
@@ -341,17 +348,29 @@ impl<B: Backend> Front<B> {
         namespace.is_some_and(|namespace| self.backend.answers_options(&namespace, function))
     }
 
+    /// The namespace that a request names beside its credential: in its path, by its host, or in its query.
+    fn named_namespace(&self, request: &HttpRequest, route: &Route) -> Option<Namespace> {
+        if route.endpoint == Endpoint::InvokeIn {
+            return Namespace::parse(request.path().split('/').nth(3)?).ok();
+        }
+        self.host_namespace(request).ok()?.or_else(|| {
+            let named = path::query(request.query_string(), "namespace").ok()??;
+            Namespace::parse(&named).ok()
+        })
+    }
+
     /// Checks refused credentials again, since another node may have just created one.
     async fn identify_confirmed(
         &self,
         credentials: Credentials<'_>,
+        namespace: Option<&Namespace>,
     ) -> Result<Option<Principal>, ApiError> {
         let mut checked = Vec::with_capacity(2);
         for text in [credentials.first, credentials.second]
             .into_iter()
             .flatten()
         {
-            let answer = self.backend.authenticate_confirmed(text).await?;
+            let answer = self.backend.authenticate_confirmed(text, namespace).await?;
             checked.push((text, answer));
         }
         credential::identify(credentials, |text| {

@@ -16,6 +16,7 @@ mod metrics;
 mod multipart;
 mod path;
 mod policy;
+mod reload;
 mod request_head;
 mod respond;
 mod routes;
@@ -39,6 +40,7 @@ use prometheus::Registry;
 use front::{Front, FrontOptions};
 use health::Health;
 pub use orama_proto::api::node::NodeFacts;
+pub use reload::Reload;
 pub use sockets::Sockets;
 
 /// The memory for all modules that are being deployed.
@@ -57,6 +59,8 @@ pub struct GatewayOptions {
     pub body_max_bytes: usize,
     /// How long a stop may take.
     pub drain_timeout: Duration,
+    /// Under `orama dev --watch`: what pages are told about builds.
+    pub reload: Option<Arc<Reload>>,
     /// Facts for `/v1/status`.
     pub facts: NodeFacts,
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix_http::{HttpService, KeepAlive};
-use actix_service::{IntoServiceFactory, ServiceFactoryExt, fn_service, map_config};
+use actix_service::{IntoServiceFactory, Service, ServiceFactoryExt, fn_service, map_config};
 use actix_web::dev::{AppConfig, Server};
 use actix_web::{App, HttpRequest, web};
 use socket2::{SockRef, TcpKeepalive};
@@ -17,7 +17,7 @@ use tokio::net::TcpStream;
 use super::connection::{ActiveRequest, Connection};
 use super::front::{Backend, Front};
 use super::sockets::Sockets;
-use super::{Gateway, GatewayError, GatewayOptions};
+use super::{Gateway, GatewayError, GatewayOptions, Reload};
 
 /// The timeout for the first request head of a connection.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
@@ -49,7 +49,7 @@ where
     // Again, for a longer queue than the standard library asks for.
     SockRef::from(&listener).listen(BACKLOG).map_err(unheard)?;
     let addr = listener.local_addr().map_err(unheard)?;
-    let front = Arc::new(front);
+    let (front, reload) = (Arc::new(front), options.reload.clone());
     let server = Server::build()
         .workers(options.workers)
         .max_concurrent_connections(options.max_connections)
@@ -58,14 +58,24 @@ where
     let stopping = server.graceful_shutdown_signal();
     let server = server.listen("gateway", listener, move || {
         let (front, stopping) = (front.clone(), stopping.clone());
-        let app =
-            App::new().default_service(web::to(move |request: HttpRequest, body: web::Payload| {
-                let front = front.clone();
-                async move {
-                    let _under_way = ActiveRequest::begin(&request);
-                    front.answer(request, body.into_inner()).await
-                }
-            }));
+        let (reload, reloads) = (reload.clone(), reload.is_some());
+        let app = App::new().wrap_fn(move |mut request, service| {
+            if reloads {
+                Reload::prepare(request.headers_mut());
+            }
+            service.call(request)
+        });
+        let app = app.default_service(web::to(move |request: HttpRequest, body: web::Payload| {
+            let (front, reload) = (front.clone(), reload.clone());
+            async move {
+                let _under_way = ActiveRequest::begin(&request);
+                let Some(reload) = reload else {
+                    return front.answer(request, body.into_inner()).await;
+                };
+                let usual = Box::pin(front.answer(request.clone(), body.into_inner()));
+                reload.answer(&request, usual).await
+            }
+        }));
         let app = app.into_factory().map_err(|error| error.error_response());
         let http = HttpService::build()
             .keep_alive(KeepAlive::Timeout(KEEP_ALIVE_TIMEOUT))

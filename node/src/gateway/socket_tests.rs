@@ -47,6 +47,7 @@ fn node() -> Node {
         base_domain: None,
         body_max_bytes: MIB,
         drain_timeout: Duration::from_secs(30),
+        reload: None,
         facts: NodeFacts {
             node_id: String::new(),
             node_name: String::new(),
@@ -248,6 +249,7 @@ async fn a_used_address_is_named() {
         base_domain: None,
         body_max_bytes: MIB,
         drain_timeout: Duration::ZERO,
+        reload: None,
         facts: NodeFacts {
             node_id: Namespace::parse("aa").unwrap().into(),
             node_name: String::new(),

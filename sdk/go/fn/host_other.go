@@ -8,46 +8,26 @@ import (
 	"unsafe"
 )
 
-// Without the platform there is nothing to answer. Log lines go to stderr.
+// Outside of the platform these answer nothing; host_node.go has those that a node answers. Log lines go to stderr.
 
-func getCallerWallet() uint64                                         { return 0 }
-func getCallerJWTSubject() uint64                                     { return 0 }
-func getCallerClaim(unsafe.Pointer, uint32) uint64                    { return 0 }
-func getRequestID() uint64                                            { return 0 }
-func getHTTPRequest() uint64                                          { return 0 }
-func getEnv(unsafe.Pointer, uint32) uint64                            { return 0 }
-func getSecret(unsafe.Pointer, uint32) uint64                         { return 0 }
-func dbQuery(unsafe.Pointer, uint32, unsafe.Pointer, uint32) uint64   { return 0 }
-func dbExecute(unsafe.Pointer, uint32, unsafe.Pointer, uint32) uint64 { return 0 }
-func dbTransaction(unsafe.Pointer, uint32) uint64                     { return 0 }
-func dbQueryBatch(unsafe.Pointer, uint32) uint64                      { return 0 }
+func getCallerWallet() uint64                      { return 0 }
+func getCallerJWTSubject() uint64                  { return 0 }
+func getCallerClaim(unsafe.Pointer, uint32) uint64 { return 0 }
+func getRequestID() uint64                         { return 0 }
+func getHTTPRequest() uint64                       { return 0 }
+func getEnv(unsafe.Pointer, uint32) uint64         { return 0 }
+func getSecret(unsafe.Pointer, uint32) uint64      { return 0 }
 
-func execAndPublish(unsafe.Pointer, uint32, unsafe.Pointer, uint32, unsafe.Pointer, uint32) uint64 {
-	return 0
-}
-func pubsubPublish(unsafe.Pointer, uint32, unsafe.Pointer, uint32) uint32           { return 0 }
-func pubsubPublishBatch(unsafe.Pointer, uint32) uint32                              { return 0 }
-func functionInvoke(unsafe.Pointer, uint32, unsafe.Pointer, uint32) uint64          { return 0 }
-func functionInvokeAsync(unsafe.Pointer, uint32, unsafe.Pointer, uint32) uint32     { return 0 }
-func cacheGet(unsafe.Pointer, uint32) uint64                                        { return 0 }
-func cachePut(unsafe.Pointer, uint32, unsafe.Pointer, uint32, int64) uint32         { return 0 }
-func cachePutIfAbsent(unsafe.Pointer, uint32, unsafe.Pointer, uint32, int64) uint32 { return 0 }
-func cacheDelete(unsafe.Pointer, uint32) uint32                                     { return 0 }
-func cacheAdd(unsafe.Pointer, uint32, int64) int64                                  { return 0 }
-func cacheAddFor(unsafe.Pointer, uint32, int64, int64) int64                        { return 0 }
-func storagePut(unsafe.Pointer, uint32, unsafe.Pointer, uint32) uint64              { return 0 }
-func storageGet(unsafe.Pointer, uint32, int64, int64) uint64                        { return 0 }
-func storageSize(unsafe.Pointer, uint32) int64                                      { return -1 }
-func storageURL(unsafe.Pointer, uint32, unsafe.Pointer, uint32, int64) uint64       { return 0 }
-func storageDelete(unsafe.Pointer, uint32) uint32                                   { return 0 }
-func getWSClientID() uint64                                                         { return 0 }
-func wsSend(unsafe.Pointer, uint32, unsafe.Pointer, uint32) uint32                  { return 0 }
-func wsSendAs(unsafe.Pointer, uint32, unsafe.Pointer, uint32, uint32) uint32        { return 0 }
-func wsBroadcast(unsafe.Pointer, uint32, unsafe.Pointer, uint32) uint32             { return 0 }
-func wsBridge(unsafe.Pointer, uint32, unsafe.Pointer, uint32) uint32                { return 0 }
-func wsUnbridge(unsafe.Pointer, uint32, unsafe.Pointer, uint32) uint32              { return 0 }
-func ephemeralClear(unsafe.Pointer, uint32, unsafe.Pointer, uint32) uint32          { return 0 }
-func ephemeralList(unsafe.Pointer, uint32) uint64                                   { return 0 }
+func functionInvoke(unsafe.Pointer, uint32, unsafe.Pointer, uint32) uint64      { return 0 }
+func functionInvokeAsync(unsafe.Pointer, uint32, unsafe.Pointer, uint32) uint32 { return 0 }
+func getWSClientID() uint64                                                     { return 0 }
+func wsSend(unsafe.Pointer, uint32, unsafe.Pointer, uint32) uint32              { return 0 }
+func wsSendAs(unsafe.Pointer, uint32, unsafe.Pointer, uint32, uint32) uint32    { return 0 }
+func wsBroadcast(unsafe.Pointer, uint32, unsafe.Pointer, uint32) uint32         { return 0 }
+func wsBridge(unsafe.Pointer, uint32, unsafe.Pointer, uint32) uint32            { return 0 }
+func wsUnbridge(unsafe.Pointer, uint32, unsafe.Pointer, uint32) uint32          { return 0 }
+func ephemeralClear(unsafe.Pointer, uint32, unsafe.Pointer, uint32) uint32      { return 0 }
+func ephemeralList(unsafe.Pointer, uint32) uint64                               { return 0 }
 func ephemeralSet(unsafe.Pointer, uint32, unsafe.Pointer, uint32, unsafe.Pointer, uint32, int64) uint32 {
 	return 0
 }
@@ -56,9 +36,6 @@ func httpFetch(unsafe.Pointer, uint32, unsafe.Pointer, uint32, unsafe.Pointer, u
 }
 func setHTTPResponse(int32, unsafe.Pointer, uint32, unsafe.Pointer, uint32) uint32 { return 0 }
 func streamHTTPResponse(unsafe.Pointer, uint32) uint32                             { return 0 }
-func issueToken(unsafe.Pointer, uint32) uint64                                     { return 0 }
-func hashPassword(unsafe.Pointer, uint32) uint64                                   { return 0 }
-func checkPassword(unsafe.Pointer, uint32, unsafe.Pointer, uint32) uint32          { return 0 }
 func pushSend(unsafe.Pointer, uint32, unsafe.Pointer, uint32) uint64               { return 0 }
 
 func logInfo(message unsafe.Pointer, length uint32) {
@@ -66,7 +43,3 @@ func logInfo(message unsafe.Pointer, length uint32) {
 }
 
 func logError(message unsafe.Pointer, length uint32) { logInfo(message, length) }
-
-func turn() struct{} { return struct{}{} }
-
-func taken(struct{}, uint64) []byte { return nil }

@@ -33,7 +33,7 @@ func OnOpen(handler func(client string) error) { onOpen = handler }
 func OnFrame(handler func(client string, frame []byte) error) { onFrame = handler }
 
 // OnClose tells a function that its client is gone, and why: client_disconnect, server_shutdown,
-// idle_timeout or handler_closed. One that panicked or ran out of time cannot be called again; what
+// new_version, idle_timeout or handler_closed. One that panicked or ran out of time cannot be called again; what
 // SetState has set is cleared also then.
 func OnClose(handler func(client, reason string)) { onClose = handler }
 

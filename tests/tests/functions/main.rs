@@ -13,6 +13,7 @@ mod large_bodies;
 mod lifecycle;
 mod modules;
 mod outbound;
+mod own_tests;
 mod packages;
 mod pages;
 mod projects;

@@ -163,6 +163,31 @@ async fn clients_are_answered_in_their_protocol_and_kind_and_hear_the_end_at_onc
 }
 
 #[tokio::test]
+async fn clients_come_to_the_new_version_one_after_the_other() {
+    let node = Node::start().await;
+    let tenant = node.tenant("shop").await;
+    tenant.deploy(room()).await;
+    let mut pinned = Socket::open(&tenant, "room@1").await;
+    let mut sockets = Vec::new();
+    for _ in 0..12 {
+        sockets.push(Socket::open(&tenant, "room").await);
+    }
+    tenant.deploy(room()).await;
+    let mut new = Socket::open(&tenant, "room").await;
+    let closed = sockets.iter_mut().map(|socket| async move {
+        assert_eq!(socket.next().await, Err(Some(1012)));
+        Instant::now()
+    });
+    let closed = futures::future::join_all(closed).await;
+    // Twelve draws from ten seconds are within one second once in ten billion runs.
+    let spread = *closed.iter().max().unwrap() - *closed.iter().min().unwrap();
+    assert!(spread > Duration::from_secs(1), "{spread:?}");
+    for socket in [&mut pinned, &mut new] {
+        assert_eq!(socket.ask("count").await, "1");
+    }
+}
+
+#[tokio::test]
 async fn a_socket_ends_with_its_function_and_its_namespace() {
     let node = Node::start().await;
     let tenant = node.tenant("shop").await;

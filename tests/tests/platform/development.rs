@@ -4,14 +4,16 @@
 use std::process::Stdio;
 use std::time::Duration;
 
-use orama_tests::Orama;
-use tokio::io::{AsyncBufReadExt, BufReader};
+use orama_tests::{Orama, guests, http_client};
+use tokio::io::{AsyncBufReadExt, BufReader, Lines};
+use tokio::process::ChildStdout;
 
 /// A node started as a person does, in the home directory.
 struct Dev {
     process: tokio::process::Child,
     /// What it printed.
     said: String,
+    lines: Lines<BufReader<ChildStdout>>,
 }
 
 impl Dev {
@@ -23,16 +25,29 @@ impl Dev {
             .stderr(Stdio::null())
             .spawn()
             .unwrap();
-        let mut lines = BufReader::new(process.stdout.take().unwrap()).lines();
-        let mut said = String::new();
+        let lines = BufReader::new(process.stdout.take().unwrap()).lines();
+        let said = String::new();
+        let mut dev = Self {
+            process,
+            said,
+            lines,
+        };
         // The last of the commands to try.
-        while !said.contains("function invoke") {
-            let line = tokio::time::timeout(Duration::from_secs(60), lines.next_line()).await;
-            let line = line.expect("it says that it runs").unwrap();
+        dev.said = dev.until("function invoke").await;
+        dev
+    }
+    /// What it prints from now on, up to a line with this text.
+    async fn until(&mut self, text: &str) -> String {
+        let mut said = String::new();
+        while !said.contains(text) {
+            let line = tokio::time::timeout(Duration::from_secs(120), self.lines.next_line()).await;
+            let line = line
+                .unwrap_or_else(|_| panic!("no {text:?}: {said}"))
+                .unwrap();
             said += &line.unwrap_or_else(|| panic!("orama dev ended: {said}"));
             said.push('\n');
         }
-        Self { process, said }
+        said
     }
     fn after(&self, label: &str) -> &str {
         let line = self
@@ -127,4 +142,92 @@ async fn a_second_node_leaves_the_first_one_reachable() {
             .contains(next.after("URL"))
     );
     next.stop().await;
+}
+
+/// A function that answers a page with this text.
+fn page(text: &str) -> Vec<u8> {
+    guests::wat(&format!(
+        r#"(module
+            (import "env" "set_http_response" (func $respond (param i32 i32 i32 i32 i32) (result i32)))
+            (memory (export "memory") 1)
+            (data (i32.const 0) "{{\"content-type\":\"text/html\"}}") (data (i32.const 64) "{text}")
+            (func (export "_start")
+                (drop (call $respond (i32.const 200) (i32.const 0) (i32.const 28) (i32.const 64) (i32.const {})))))"#,
+        text.len()
+    ))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_is_saved_goes_online_and_pages_hear_of_it() {
+    const WATCHING: &str = "for changes";
+    // The terminal is set up for another cluster, which gets nothing.
+    let elsewhere = orama_tests::Upstream::start(|_| (500, String::new())).await;
+    let orama = Orama::new()
+        .env("ORAMA_API_URL", &elsewhere.url)
+        .env("ORAMA_TOKEN", "ak_other:shop");
+    let project = orama.home().join("shop");
+    std::fs::create_dir(&project).unwrap();
+    let save = |name: &str, content: &[u8]| std::fs::write(project.join(name), content).unwrap();
+    let settings = "name: shop\npublic: true\nraw_http_response: true\nbuild:\n  command: cp page.bin function.wasm\n";
+    save("function.yaml", settings.as_bytes());
+    save("page.bin", &page("<p>one"));
+    let mut dev = Dev::start(&orama, &["--watch", "shop"]).await;
+    let token = dev
+        .after("Operator")
+        .strip_prefix("the token is in ")
+        .unwrap();
+    let token = std::fs::read_to_string(token).unwrap();
+    let url = dev.after("URL").to_owned();
+    let get = async |path: &str, accept: &str| {
+        let request = http_client()
+            .get(format!("{url}{path}"))
+            .bearer_auth(token.trim());
+        let answer = request.header("accept", accept).send().await.unwrap();
+        answer.error_for_status().unwrap().text().await.unwrap()
+    };
+    let build = async || {
+        serde_json::from_str::<serde_json::Value>(&get("/_orama/build", "*/*").await).unwrap()
+    };
+    get("/v1/admin/namespaces", "*/*").await;
+
+    let said = dev.until(WATCHING).await;
+    assert!(said.contains("Deployed shop version 1"), "{said}");
+    let first = build().await;
+    let html = get("/v1/invoke/default/shop", "text/html").await;
+    assert!(
+        html.starts_with("<p>one<script") && html.contains(&first["deployed"].to_string()),
+        "{html}"
+    );
+    assert_eq!(get("/v1/invoke/default/shop", "*/*").await, "<p>one");
+    assert!(
+        get("/_orama/reload.js", "*/*")
+            .await
+            .contains("location.reload")
+    );
+
+    // A mistake is shown, and the version before stays.
+    save("function.yaml", format!("{settings}memroy: 1\n").as_bytes());
+    let said = dev.until(WATCHING).await;
+    assert!(
+        said.contains("function.yaml has changed") && said.contains("memroy"),
+        "{said}"
+    );
+    let failed = build().await;
+    assert!(
+        failed["error"].as_str().unwrap().contains("memroy"),
+        "{failed}"
+    );
+    assert_eq!(failed["deployed"], first["deployed"]);
+
+    save("page.bin", &page("<p>second"));
+    save("function.yaml", settings.as_bytes());
+    dev.until("Online").await;
+    assert_eq!(get("/v1/invoke/default/shop", "*/*").await, "<p>second");
+    let second = build().await;
+    assert!(
+        second["error"].is_null() && second["deployed"] != first["deployed"],
+        "{second}"
+    );
+    dev.stop().await;
+    assert_eq!(elsewhere.take(), []);
 }

@@ -3,8 +3,11 @@
 
 use std::time::Duration;
 
-use orama_proto::error::ErrorCode::{Forbidden, NotFound, Unauthorized, ValidationFailed};
-use orama_tests::{Deploy, Node, Orama, Reply, Socket, Tenant, guests};
+use orama_proto::error::ErrorCode::{
+    Forbidden, NotFound, ServiceUnavailable, Unauthorized, ValidationFailed,
+};
+use orama_tests::cluster::{Cluster, Options};
+use orama_tests::{Deploy, Node, Orama, Reply, Socket, Tenant, guests, orama_binary};
 use reqwest::Method;
 use serde_json::json;
 
@@ -182,4 +185,82 @@ async fn a_key_ends_with_its_tokens_and_sockets() {
     }
     let wrong = shop.with_credential("a.b.c");
     assert_eq!(listen(&wrong, "t").await.err(), Some(401));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs ORAMA_OLDER, the program of a release before 0.2.9"]
+async fn limits_and_rules_are_refused_while_a_member_is_older() {
+    let older = std::env::var("ORAMA_OLDER").expect("ORAMA_OLDER names the program");
+    let options = Options {
+        program: Some(older.into()),
+        ..Options::default()
+    };
+    let mut cluster = Cluster::start(3, options).await;
+    let shop = cluster.node(0).tenant("shop").await;
+    let upgrade = async |cluster: &mut Cluster, node: usize| {
+        cluster.stop(node).await;
+        cluster
+            .node_mut(node)
+            .reconfigure(|builder| builder.binary(orama_binary()));
+        cluster.start_node(node).await;
+    };
+    upgrade(&mut cluster, 0).await;
+
+    // Neither a node of this release nor an older one makes such a key while both are members.
+    let keys = "/v1/admin/namespaces/shop/keys";
+    let limited = cluster
+        .node(0)
+        .admin(Method::POST, keys, Some(json!({"scopes": ["read"]})));
+    limited.await.expect_error(ServiceUnavailable, &["older"]);
+    let words = ["key", "create", "-n", "shop", "--scope", "read"];
+    let said = operator(cluster.node(1))
+        .run(&words)
+        .await
+        .expect_code(1)
+        .all();
+    assert!(
+        said.contains("older release") && !said.contains("ak_"),
+        "{said}"
+    );
+    assert_eq!(
+        cluster.node(1).admin(Method::GET, keys, None).await.json()["count"],
+        1
+    );
+    for (path, rule) in [
+        ("/v1/pubsub/allowed", json!({"pattern": "news"})),
+        ("/v1/auth/wallets", json!({"enabled": true})),
+        (
+            "/v1/auth/issuers",
+            json!({"name": "a", "issuer": shop.url(), "audience": "a"}),
+        ),
+    ] {
+        let refused = shop.json(Method::PUT, path, &rule).await;
+        refused.expect_error(ServiceUnavailable, &["older"]);
+    }
+
+    upgrade(&mut cluster, 1).await;
+    upgrade(&mut cluster, 2).await;
+    limited_key(cluster.node(2), &shop, &["--scope", "read"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs ORAMA_OLDER, the program of a release from 0.2.5 to 0.2.8"]
+async fn an_older_release_knows_neither_a_limited_key_of_a_backup_nor_its_tokens() {
+    let older = std::env::var("ORAMA_OLDER").expect("ORAMA_OLDER names the program");
+    let node = Node::start().await;
+    let shop = node.tenant("shop").await;
+    let reader = limited_key(&node, &shop, &["--scope", "read"]).await;
+    let token = token_of(&reader).await;
+    let backup = tempfile::tempdir().unwrap();
+    let backup = backup.path().to_str().unwrap();
+    operator(&node).ok(&["backup", backup]).await;
+    let restored = Node::builder().binary(older).start().await;
+    operator(&restored).ok(&["restore", backup]).await;
+    for (who, status) in [(&shop, 200), (&reader, 401), (&token, 401)] {
+        restored
+            .tenant_of(who)
+            .get("/v1/functions")
+            .await
+            .expect(status);
+    }
 }

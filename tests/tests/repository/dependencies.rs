@@ -58,6 +58,9 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("tar", &["orama-proto"]),
     ("mime_guess", &["orama-actors"]),
     ("wasmtime", &["orama-actors"]),
+    ("k256", &["orama-actors"]),
+    ("sha3", &["orama-actors"]),
+    ("bs58", &["orama-actors"]),
     (
         "tokio",
         &[

@@ -95,7 +95,7 @@ const GO: Template = Template {
         GO_IGNORED,
     ],
     package: package!("go/fn":
-        "cache.go" "context.go" "database.go" "errors.go" "fn.go" "go.mod" "host_other.go"
+        "cache.go" "context.go" "database.go" "errors.go" "fn.go" "go.mod" "host_node.go" "host_other.go"
         "host_wasm.go" "http.go" "invoke.go" "memory.go" "memory_go.go" "memory_tinygo.go"
         "messages.go" "payload.go" "people.go" "prepare.go" "push.go" "request.go" "rows.go" "sockets.go"
         "sockets_wasm.go" "storage.go" "values.go" "web/web.go"),
@@ -116,7 +116,7 @@ const RUST: Template = Template {
     ],
     package: package!("rust/orama-fn":
         "Cargo.toml" "src/base64.rs" "src/cache.rs" "src/context.rs" "src/db.rs" "src/error.rs"
-        "src/host.rs" "src/http.rs" "src/json.rs" "src/lib.rs" "src/messages.rs" "src/people.rs" "src/request.rs" "src/sockets.rs"
+        "src/host.rs" "src/http.rs" "src/json.rs" "src/lib.rs" "src/messages.rs" "src/node.rs" "src/people.rs" "src/request.rs" "src/sockets.rs"
         "src/storage.rs" "src/typed.rs"),
     shown: &[
         ("src/main.rs", "the handler"),

@@ -11,7 +11,8 @@ use actix_ws::{AggregatedMessage, CloseCode, CloseReason};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use futures::{StreamExt, stream};
+use futures::future::FusedFuture;
+use futures::{FutureExt, StreamExt, stream};
 use orama_actors::Platform;
 use orama_actors::clients::{Connected, Outgoing};
 use orama_actors::platform::{Completed, Invoke};
@@ -23,7 +24,7 @@ use orama_proto::{ApiError, ErrorCode, Namespace, RequestId};
 use serde::de::IgnoredAny;
 use serde_json::json;
 use tokio::sync::mpsc;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::Api;
 use super::invoke::target;
@@ -33,6 +34,12 @@ use crate::gateway::sockets::{Frame, MessageResult, Received, SocketCredential, 
 
 /// A client is disconnected when its frames have waited for this long.
 const ROOM_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// After a deploy, the clients that have an instance of the version before are sent away within this time, so that
+/// they do not all come back at once.
+const REPLACEMENT_SPREAD: Duration = Duration::from_secs(10);
+/// The pause between two looks at the function while the metadata changes.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A frame of the client.
 struct Sent {
@@ -61,6 +68,7 @@ enum CloseCause {
     ClientLeft,
     NodeStops,
     Idle,
+    Replaced,
 }
 
 impl CloseCause {
@@ -69,6 +77,7 @@ impl CloseCause {
             Self::ClientLeft => "client_disconnect",
             Self::NodeStops => "server_shutdown",
             Self::Idle => "idle_timeout",
+            Self::Replaced => "new_version",
         }
     }
 }
@@ -276,10 +285,25 @@ impl Session {
             }
             Err(error) => return self.fail(&error),
         };
+        let mut replaced = pin!(self.replaced().fuse());
         let why = loop {
-            let sent = match self.next(&mut frames, &stopping).await {
+            let next = tokio::select! {
+                biased;
+                // The frames that wait already are still handled.
+                () = &mut replaced => {
+                    frames.close();
+                    continue;
+                }
+                next = self.next(&mut frames, &stopping) => next,
+            };
+            let sent = match next {
                 Ok(sent) => sent,
                 Err(over) => {
+                    let over = if replaced.is_terminated() {
+                        CloseCause::Replaced
+                    } else {
+                        over
+                    };
                     let principal = self.credential.principal();
                     conversation.close(&principal, over.as_str()).await;
                     return self.close_normally(over);
@@ -302,11 +326,31 @@ impl Session {
         conversation.close(&principal, why).await;
     }
 
+    /// Waits until another version answers for the function, and then for this client's turn to leave. A client
+    /// that has asked for a certain version stays with it.
+    async fn replaced(&self) {
+        let (meta, FunctionRef { name, version }) = (self.platform.meta(), &self.asked);
+        let mut changes = meta.changes();
+        loop {
+            let current =
+                meta.resolve(&self.namespace, name, version.filter(|number| *number != 0));
+            if current.is_some_and(|current| current.version != self.function.version) {
+                let share = f64::from(getrandom::u32().unwrap_or_default()) / f64::from(u32::MAX);
+                return sleep(REPLACEMENT_SPREAD.mul_f64(share)).await;
+            }
+            if changes.changed().await.is_err() {
+                return std::future::pending().await;
+            }
+            sleep(CHECK_INTERVAL).await;
+        }
+    }
+
     /// Closes the connection after all answers.
     fn close_normally(&self, over: CloseCause) {
         match over {
             CloseCause::Idle => self.client.close(NORMAL, "idle_timeout"),
             CloseCause::NodeStops => self.client.close(RESTART, "the node stops"),
+            CloseCause::Replaced => self.client.close(RESTART, "the function has a new version"),
             CloseCause::ClientLeft => {}
         }
     }

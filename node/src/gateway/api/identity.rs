@@ -28,7 +28,7 @@ impl Api {
         let known = |method: &str| WhoAmI {
             authenticated: true,
             method: method.to_owned(),
-            namespace,
+            namespace: namespace.clone(),
             ..WhoAmI::default()
         };
         let who = match &*call.principal {
@@ -39,10 +39,14 @@ impl Api {
                 expires_at: limits.and_then(KeyLimits::ends).map(Timestamp::secs),
                 ..known("api_key")
             },
-            Principal::Jwt { subject, .. } => self.platform.token_facts(given).unwrap_or(WhoAmI {
+            Principal::Jwt { subject, .. } => WhoAmI {
                 subject: Some(subject.clone()),
-                ..known("jwt")
-            }),
+                namespace: namespace.clone(),
+                ..self
+                    .platform
+                    .token_facts(given)
+                    .unwrap_or_else(|| known("jwt"))
+            },
         };
         let scopes = limits.map(KeyLimits::scopes).unwrap_or_default();
         respond::ok(&WhoAmI { scopes, ..who })

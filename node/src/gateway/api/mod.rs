@@ -11,6 +11,7 @@ mod events;
 mod fresh;
 mod function_socket;
 mod functions;
+mod host_calls;
 mod identity;
 mod invoke;
 mod logs;
@@ -18,6 +19,7 @@ mod pages;
 mod public_files;
 mod push;
 mod secrets;
+mod sign_in;
 mod status;
 mod storage;
 mod streams;
@@ -77,8 +79,12 @@ impl Backend for Api {
         self.platform.authenticate(credential)
     }
 
-    async fn authenticate_confirmed(&self, credential: &str) -> Result<Principal, ApiError> {
-        self.platform.authenticate_confirmed(credential).await
+    async fn authenticate_confirmed(
+        &self,
+        credential: &str,
+        namespace: Option<&Namespace>,
+    ) -> Result<Principal, ApiError> {
+        self.platform.authenticate_in(namespace, credential).await
     }
 
     fn domain(&self, name: &str) -> Option<Namespace> {
@@ -130,6 +136,8 @@ endpoints! { |api, call|
     StoreModule => api.store_module(call).await,
     StorePages => api.store_pages(call).await,
     PublishTogether => api.publish_together(call).await,
+
+    HostCall => api.host_call(call).await,
 
     SearchLogs => api.search_logs(&call).await,
     DeleteLogs => api.delete_logs(&call).await,
@@ -240,6 +248,15 @@ endpoints! { |api, call|
     IssueToken => api.issue_token(&call),
     IssueUsersToken => api.issue_users_token(call).await,
     Jwks => api.jwks(),
+    Challenge => api.challenge(call).await,
+    SignIn => api.sign_in(call).await,
+    RefreshSession => api.refresh_session(call).await,
+    LogOut => api.log_out(call).await,
+    WalletSettings => api.wallet_settings(&call).await,
+    SetWalletSettings => api.set_wallet_settings(call).await,
+    ListIssuers => api.list_issuers(&call).await,
+    PutIssuer => api.put_issuer(call).await,
+    DeleteIssuer => api.delete_issuer(&call).await,
 
     OpenApi => Ok(respond::json_bytes(StatusCode::OK, openapi::document())),
     Health => api.health(),

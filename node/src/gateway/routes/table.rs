@@ -15,8 +15,12 @@ use orama_proto::api::events::{
     DeadLettersMoved, InvocationAccepted, InvocationState, PublishBatchRequest, PublishRequest,
     Published, PublishedBatch, TriggerList,
 };
+use orama_proto::api::host_call::{HostAnswer, HostCall};
 use orama_proto::api::node::{Health, NetworkStatus, PeerList, Status, Version};
-use orama_proto::api::people::{OpenTopic, OpenTopicList};
+use orama_proto::api::people::{
+    Challenge, ChallengeRequest, Issuer, IssuerList, LogoutRequest, OpenTopic, OpenTopicList,
+    RefreshRequest, VerifyRequest, WalletSession, WalletSettings,
+};
 use orama_proto::api::push::{
     DeviceList, PushConfig, PushStatus, RegisterDeviceRequest, RegisterDeviceResponse,
     SendPushRequest, SetPushConfigRequest,
@@ -220,6 +224,33 @@ pub(crate) const ROUTES: &[Route] = &[
     on(POST, "/v1/auth/tokens", Owner, Endpoint::IssueUsersToken)
         .takes(json::<CreateTokenRequest>)
         .returns("A token for an end user, for back ends that know who that is.", &[(201, json::<TokenResponse>)]),
+    on(POST, "/v1/auth/challenge", Public, Endpoint::Challenge)
+        .takes(json::<ChallengeRequest>)
+        .returns("What a wallet signs to sign in, if the namespace has turned wallets on.", &[(200, json::<Challenge>)]),
+    on(POST, "/v1/auth/verify", Public, Endpoint::SignIn)
+        .takes(json::<VerifyRequest>)
+        .returns("Checks the signature of a wallet, and begins a session.", &[(200, json::<WalletSession>)]),
+    on(POST, "/v1/auth/api-key", Public, Endpoint::SignIn)
+        .takes(json::<VerifyRequest>)
+        .returns("The same as `/v1/auth/verify`.", &[(200, json::<WalletSession>)]),
+    on(POST, "/v1/auth/refresh", Public, Endpoint::RefreshSession)
+        .takes(json::<RefreshRequest>)
+        .returns("The next tokens of a wallet's session.", &[(200, json::<WalletSession>)]),
+    on(POST, "/v1/auth/logout", AnyCredential, Endpoint::LogOut)
+        .takes(json::<LogoutRequest>)
+        .returns("Ends a session of a wallet, or all of them.", &[(200, json::<Done>)]),
+    on(GET, "/v1/auth/wallets", READ, Endpoint::WalletSettings)
+        .returns("Whether people sign in with wallets.", &[(200, json::<WalletSettings>)]),
+    on(PUT, "/v1/auth/wallets", Owner, Endpoint::SetWalletSettings)
+        .takes(json::<WalletSettings>)
+        .returns("Turns that on or off.", &[(200, json::<WalletSettings>)]),
+    on(GET, "/v1/auth/issuers", READ, Endpoint::ListIssuers)
+        .returns("The other services whose tokens the namespace accepts.", &[(200, json::<IssuerList>)]),
+    on(PUT, "/v1/auth/issuers", Owner, Endpoint::PutIssuer)
+        .takes(json::<Issuer>)
+        .returns("Adds one, or replaces that of the same name.", &[(200, json::<IssuerList>)]),
+    on(DELETE, "/v1/auth/issuers/{issuer}", Owner, Endpoint::DeleteIssuer)
+        .returns("Removes one.", &[(200, json::<IssuerList>)]),
 
     on(GET, "/v1/functions", DEPLOY_OR_READ, Endpoint::ListFunctions)
         .with(&[CALLS])
@@ -260,6 +291,9 @@ pub(crate) const ROUTES: &[Route] = &[
     on(POST, "/v1/deployments", DEPLOY, Endpoint::PublishTogether)
         .takes(json::<PublishTogetherRequest>)
         .returns("Publishes versions of several functions at the same moment: all, or none.", &[(200, json::<PublishTogetherResponse>)]),
+    on(POST, "/v1/host-calls", Owner, Endpoint::HostCall)
+        .takes(json::<HostCall>)
+        .returns("Calls a host function of database, cache, files, messages or people, for `go test` and `cargo test`.", &[(200, json::<HostAnswer>)]),
     on(GET, "/v1/logs", READ, Endpoint::SearchLogs)
         .with(OF_SEARCH)
         .returns("Invocations of all functions of the namespace.", &[(200, json::<LogsPage>)]),

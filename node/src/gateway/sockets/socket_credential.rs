@@ -118,7 +118,7 @@ impl SocketCredential {
 
     /// Accepts another token of the same user, and returns the subject.
     fn renew(&self, token: &str) -> Result<String, &'static str> {
-        let given = self.platform.authenticate(token);
+        let given = self.platform.authenticate_known_in(&self.namespace, token);
         let given = given.map_err(|_| "the token is not valid")?;
         let mut current = self.current.write();
         let user = |principal: &Principal| match principal {
@@ -128,6 +128,9 @@ impl SocketCredential {
             _ => None,
         };
         match (user(&current.principal), user(&given)) {
+            (Some(_), Some(_)) if current.principal.key_limits() != given.key_limits() => {
+                Err("the token is another user's, or of a key with other limits")
+            }
             (Some(before), Some(after)) if before == after => {
                 current.principal = Arc::new(given);
                 current.key_id = self.platform.key_of_token(token);
@@ -165,7 +168,6 @@ impl SocketCredential {
     /// Waits until the end of the API key, if there is a key and it has one.
     async fn key_ends(&self) {
         let end = || self.principal().key_limits().and_then(KeyLimits::ends);
-        // A renewed token may stand for another key.
         while let Some(end) = end() {
             match end.0.saturating_sub(Timestamp::now().0) {
                 0 => return,

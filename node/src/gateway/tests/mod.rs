@@ -78,7 +78,11 @@ impl Backend for Fake {
         }
     }
 
-    async fn authenticate_confirmed(&self, credential: &str) -> Result<Principal, ApiError> {
+    async fn authenticate_confirmed(
+        &self,
+        credential: &str,
+        _: Option<&Namespace>,
+    ) -> Result<Principal, ApiError> {
         match credential {
             // Made on another node a moment ago.
             "new-shop" => self.authenticate("key-shop"),

@@ -2,6 +2,8 @@
 //! length in one number, see [`taken`]. A function that the program does not use is not in its
 //! module, so these may be more than the platform in use knows.
 
+#[cfg(not(target_family = "wasm"))]
+pub use crate::node::taken;
 use crate::{Error, Result};
 
 macro_rules! host_functions {
@@ -12,11 +14,11 @@ macro_rules! host_functions {
             $(pub fn $name($($argument: $type),*) $(-> $answer)?;)*
         }
         $(
-            /// Without the platform there is nothing to answer.
+            /// Outside of the platform a node may answer, see [`crate::node`].
             #[cfg(not(target_family = "wasm"))]
             #[allow(clippy::too_many_arguments)]
-            pub unsafe fn $name($(_: $type),*) $(-> $answer)? {
-                Default::default()
+            pub unsafe fn $name($($argument: $type),*) $(-> $answer)? {
+                crate::node::call(stringify!($name), &[$($argument.into()),*])
             }
         )*
     };
@@ -89,6 +91,7 @@ extern "C" fn orama_alloc(size: usize) -> *mut u8 {
 }
 
 /// An answer of the platform: `pointer << 32 | length`, and 0 for nothing.
+#[cfg(target_family = "wasm")]
 pub fn taken(answer: u64) -> Vec<u8> {
     let (start, length) = ((answer >> 32) as usize, answer as u32 as usize);
     if start == 0 {

@@ -17,7 +17,7 @@
 //!
 //! It needs nothing besides the standard library. With its feature `serde`, the module `typed` has the same
 //! functions for types of serde. On any other system than WebAssembly it compiles too, so that `cargo test` works: there
-//! the platform's functions answer as if nothing was there.
+//! database, cache, files and messages are those of the node that `ORAMA_API_URL` names, with the API key in `ORAMA_TOKEN`.
 
 #![warn(missing_docs)]
 
@@ -30,6 +30,8 @@ mod host;
 mod http;
 pub mod json;
 mod messages;
+#[cfg(not(target_family = "wasm"))]
+mod node;
 mod people;
 mod request;
 mod sockets;

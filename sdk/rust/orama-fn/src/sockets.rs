@@ -46,7 +46,7 @@ pub trait Socket: Sized + 'static {
         let _ = frame;
         ControlFlow::Continue(())
     }
-    /// The client is gone, and why: client_disconnect, server_shutdown, idle_timeout, handler_closed or
+    /// The client is gone, and why: client_disconnect, server_shutdown, new_version, idle_timeout, handler_closed or
     /// handler_error.
     fn close(self, reason: &str) {
         let _ = reason;

@@ -1,0 +1,320 @@
+//! Tokens of other issuers, and the keys that verify them (RFC 7515, 7517 and 7519).
+//!
+//! The library that checks the cluster's own tokens is set up to know one algorithm, so these are checked with ring
+//! directly. The key decides the algorithm, and a token can only agree with it.
+
+use std::collections::BTreeMap;
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use orama_proto::api::WhoAmI;
+use orama_proto::api::people::Issuer;
+use orama_proto::{ApiError, ErrorCode};
+use ring::signature::{
+    ECDSA_P256_SHA256_FIXED, ED25519, RSA_PKCS1_2048_8192_SHA256, RsaPublicKeyComponents,
+    UnparsedPublicKey,
+};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Map, Value};
+
+use super::jwt::{ISSUER, LEEWAY_SECS};
+use super::{CREDENTIAL_MAX_BYTES, Refusal};
+
+const ALGORITHMS: [&str; 3] = ["RS256", "ES256", "EdDSA"];
+/// Most keys that are kept of an issuer.
+const KEYS_MAX: usize = 32;
+/// The claims about the token itself, which functions do not get.
+const REGISTERED: [&str; 7] = ["iss", "sub", "aud", "exp", "nbf", "iat", "jti"];
+/// Google writes its name with this scheme or without.
+const GOOGLE: &str = "https://accounts.google.com";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum ForeignRefusal {
+    #[error("tokens of other issuers must be signed with RS256, ES256 or EdDSA")]
+    Algorithm,
+    #[error("the token's issuer has no key with its `kid` and `alg`")]
+    UnknownKey,
+    #[error("the token's signature is wrong")]
+    Signature,
+    #[error("the token is for another audience than the namespace has named")]
+    Audience,
+    #[error("the token lacks `sub` or `exp`")]
+    Incomplete,
+    #[error("the token is not valid yet")]
+    Early,
+    #[error("{}", Refusal::Expired)]
+    Expired,
+}
+
+impl From<ForeignRefusal> for ApiError {
+    fn from(refusal: ForeignRefusal) -> Self {
+        Self::new(ErrorCode::Unauthorized, refusal.to_string())
+    }
+}
+
+/// The subject and the claims that functions see.
+type Person = (String, BTreeMap<String, String>);
+
+#[derive(Deserialize)]
+struct Header {
+    alg: String,
+    kid: Option<String>,
+    /// Extensions that a reader must know. This one knows none.
+    crit: Option<Value>,
+}
+
+/// A token that says that it comes from another issuer. Nothing in it has been checked.
+pub(crate) struct ForeignToken<'a> {
+    header: Header,
+    claims: Map<String, Value>,
+    /// Header and claims as they were signed.
+    signed: &'a str,
+    signature: Vec<u8>,
+}
+
+impl<'a> ForeignToken<'a> {
+    /// `None` for the cluster's own tokens, and for what is no token.
+    pub(crate) fn parse(text: &'a str) -> Option<Self> {
+        fn json<T: DeserializeOwned>(part: &str) -> Option<T> {
+            serde_json::from_slice(&URL_SAFE_NO_PAD.decode(part).ok()?).ok()
+        }
+        let (signed, signature) = text
+            .rsplit_once('.')
+            .filter(|_| text.len() <= CREDENTIAL_MAX_BYTES)?;
+        let (header, claims) = signed.split_once('.')?;
+        let token = Self {
+            header: json(header)?,
+            claims: json(claims)?,
+            signed,
+            signature: URL_SAFE_NO_PAD.decode(signature).ok()?,
+        };
+        (token.text("iss")? != ISSUER).then_some(token)
+    }
+
+    fn text(&self, claim: &str) -> Option<&str> {
+        self.claims.get(claim)?.as_str()
+    }
+
+    /// A time in Unix seconds, which may have a fraction.
+    fn time(&self, claim: &str) -> Option<u64> {
+        Some(self.claims.get(claim)?.as_f64()? as u64)
+    }
+
+    /// Whether the token names this issuer. People write its URL with a last slash or without.
+    pub(crate) fn is_from(&self, issuer: &Issuer) -> bool {
+        let named = self.text("iss").unwrap_or_default().trim_end_matches('/');
+        let known = issuer.issuer.trim_end_matches('/');
+        named == known || (known == GOOGLE && GOOGLE.strip_prefix("https://") == Some(named))
+    }
+
+    pub(crate) fn is_for(&self, issuer: &Issuer) -> bool {
+        match self.claims.get("aud") {
+            Some(Value::Array(several)) => several.iter().any(|one| *one == issuer.audience),
+            one => one.is_some_and(|one| *one == issuer.audience),
+        }
+    }
+
+    /// Checks all but the issuer's name.
+    ///
+    /// # Errors
+    /// See [`ForeignRefusal`].
+    pub(crate) fn verify(
+        &self,
+        issuer: &Issuer,
+        keys: &[IssuerKey],
+        now: u64,
+    ) -> Result<Person, ForeignRefusal> {
+        let Header { alg, kid, crit } = &self.header;
+        if !ALGORITHMS.contains(&alg.as_str()) || crit.is_some() {
+            return Err(ForeignRefusal::Algorithm);
+        }
+        let key = keys
+            .iter()
+            .find(|key| key.id == *kid && key.material.algorithm() == alg);
+        let key = key.ok_or(ForeignRefusal::UnknownKey)?;
+        if !key
+            .material
+            .verifies(self.signed.as_bytes(), &self.signature)
+        {
+            return Err(ForeignRefusal::Signature);
+        }
+        let subject = self.text("sub").filter(|subject| !subject.is_empty());
+        let (subject, ends) = subject
+            .zip(self.time("exp"))
+            .ok_or(ForeignRefusal::Incomplete)?;
+        if !self.is_for(issuer) {
+            return Err(ForeignRefusal::Audience);
+        }
+        if ends.saturating_add(LEEWAY_SECS) < now {
+            return Err(ForeignRefusal::Expired);
+        }
+        if self
+            .time("nbf")
+            .is_some_and(|begins| begins > now + LEEWAY_SECS)
+        {
+            return Err(ForeignRefusal::Early);
+        }
+        let own = self
+            .claims
+            .iter()
+            .filter(|(name, _)| !REGISTERED.contains(&name.as_str()));
+        let claims = own.map(|(name, value)| {
+            let text = value
+                .as_str()
+                .map_or_else(|| value.to_string(), str::to_owned);
+            (name.clone(), text)
+        });
+        // No subject has a colon, which separates the parts of topics.
+        let subject = subject.replace('%', "%25").replace(':', "%3A");
+        Ok((format!("{}|{subject}", issuer.name), claims.collect()))
+    }
+
+    /// What the token says about itself. Its subject is left out, since that depends on the namespace.
+    pub(crate) fn facts(&self) -> WhoAmI {
+        WhoAmI {
+            authenticated: true,
+            method: "jwt".to_owned(),
+            issuer: self.text("iss").map(str::to_owned),
+            audience: self.text("aud").map(str::to_owned),
+            issued_at: self.time("iat"),
+            not_before: self.time("nbf"),
+            expires_at: self.time("exp"),
+            ..WhoAmI::default()
+        }
+    }
+}
+
+/// A public key of an issuer.
+pub(crate) struct IssuerKey {
+    id: Option<String>,
+    material: Material,
+}
+
+enum Material {
+    Rsa(RsaPublicKeyComponents<Vec<u8>>),
+    /// A point of P-256 that is not compressed.
+    P256(Vec<u8>),
+    Ed25519(Vec<u8>),
+}
+
+impl Material {
+    fn algorithm(&self) -> &'static str {
+        match self {
+            Self::Rsa(_) => "RS256",
+            Self::P256(_) => "ES256",
+            Self::Ed25519(_) => "EdDSA",
+        }
+    }
+
+    fn verifies(&self, signed: &[u8], signature: &[u8]) -> bool {
+        let verified = match self {
+            Self::Rsa(key) => key.verify(&RSA_PKCS1_2048_8192_SHA256, signed, signature),
+            Self::P256(point) => {
+                UnparsedPublicKey::new(&ECDSA_P256_SHA256_FIXED, point).verify(signed, signature)
+            }
+            Self::Ed25519(key) => UnparsedPublicKey::new(&ED25519, key).verify(signed, signature),
+        };
+        verified.is_ok()
+    }
+}
+
+impl IssuerKey {
+    /// The keys of a JWK set that can verify tokens here. Others, such as those for encryption, are left out.
+    pub(crate) fn read_set(set: &Value) -> Vec<Self> {
+        let keys = set["keys"].as_array().into_iter().flatten();
+        keys.filter_map(Self::read).take(KEYS_MAX).collect()
+    }
+
+    fn read(key: &Value) -> Option<Self> {
+        let bytes = |name: &str| {
+            let text = key[name]
+                .as_str()
+                .filter(|text| text.len() <= CREDENTIAL_MAX_BYTES)?;
+            URL_SAFE_NO_PAD.decode(text.trim_end_matches('=')).ok()
+        };
+        // Some issuers put a zero before a number, which ring refuses.
+        let number = |name| {
+            Some(
+                bytes(name)?
+                    .into_iter()
+                    .skip_while(|byte| *byte == 0)
+                    .collect(),
+            )
+        };
+        let material = match (key["kty"].as_str()?, key["crv"].as_str()) {
+            ("RSA", _) => Material::Rsa(RsaPublicKeyComponents {
+                n: number("n")?,
+                e: number("e")?,
+            }),
+            ("EC", Some("P-256")) => Material::P256([vec![4], bytes("x")?, bytes("y")?].concat()),
+            ("OKP", Some("Ed25519")) => Material::Ed25519(bytes("x")?),
+            _ => return None,
+        };
+        let allows =
+            |name: &str, wanted: &str| key[name].as_str().is_none_or(|given| given == wanted);
+        (allows("use", "sig") && allows("alg", material.algorithm())).then(|| Self {
+            id: key["kid"].as_str().map(str::to_owned),
+            material,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    /// A key set with a token for each of its algorithms, made by the crypto module of Node.js.
+    const SAMPLES: &str = include_str!("foreign_token_samples.json");
+    /// A time at which those tokens are valid.
+    const NOW: u64 = 1_800_000_000;
+
+    fn verify(token: &str, now: u64) -> Option<Result<Person, ForeignRefusal>> {
+        let issuer = Issuer {
+            name: "google".into(),
+            issuer: "https://accounts.google.com/".into(),
+            audience: "shop".into(),
+            jwks_uri: None,
+        };
+        let keys = IssuerKey::read_set(&serde_json::from_str(SAMPLES).unwrap());
+        let token = ForeignToken::parse(token).filter(|token| token.is_from(&issuer))?;
+        Some(token.verify(&issuer, &keys, now))
+    }
+
+    fn tokens() -> Vec<String> {
+        let samples: Value = serde_json::from_str(SAMPLES).unwrap();
+        serde_json::from_value(samples["tokens"].clone()).unwrap()
+    }
+
+    #[test]
+    fn tokens_of_another_program_are_verified_with_each_algorithm() {
+        assert_eq!(tokens().len(), ALGORITHMS.len());
+        for token in tokens() {
+            let (subject, claims) = verify(&token, NOW).unwrap().unwrap();
+            assert_eq!(subject, "google|f%3A7");
+            let claims: Vec<_> = claims
+                .iter()
+                .map(|(name, value)| format!("{name}={value}"))
+                .collect();
+            assert_eq!(claims, ["email=ada@shop.example", "roles=[\"editor\"]"]);
+            assert_eq!(
+                verify(&token, NOW + 7200),
+                Some(Err(ForeignRefusal::Expired))
+            );
+            assert_eq!(verify(&token, NOW - 7200), Some(Err(ForeignRefusal::Early)));
+        }
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(64))]
+        #[test]
+        fn a_changed_token_is_refused(token in prop::sample::select(tokens()), place: prop::sample::Index, put in "[A-Z.]{1,2}") {
+            let mut changed = token.clone();
+            let place = place.index(token.len());
+            changed.replace_range(place..=place, &put);
+            prop_assert!(changed == token || !matches!(verify(&changed, NOW), Some(Ok(_))));
+        }
+    }
+}

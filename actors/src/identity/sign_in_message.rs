@@ -1,0 +1,128 @@
+//! The text that a wallet signs to sign in, by EIP-4361. Wallets of Solana know the same form.
+//!
+//! It names the site that asks. A wallet compares that with the page that it is shown on, so that another site cannot
+//! get a signature that is good here.
+
+use orama_proto::{Namespace, Timestamp};
+
+use super::Wallet;
+
+/// The resource by which a message names its namespace.
+const NAMESPACE: &str = "- urn:orama:namespace:";
+
+/// What a sign-in needs of a message.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct SignInMessage<'a> {
+    /// The host of the site, with its port if it has one.
+    pub(crate) domain: &'a str,
+    pub(crate) wallet: Wallet,
+    pub(crate) nonce: &'a str,
+    pub(crate) namespace: Option<Namespace>,
+    pub(crate) not_before: Option<Timestamp>,
+    pub(crate) expires_at: Option<Timestamp>,
+}
+
+impl<'a> SignInMessage<'a> {
+    /// The text, for a page whose scheme is `http` or `https`.
+    pub(crate) fn text(&self, scheme: &str, issued_at: Timestamp) -> String {
+        let Self { domain, nonce, .. } = self;
+        let (address, (chain, chain_id)) = (self.wallet.shown(), self.wallet.chain());
+        let mut lines = vec![format!(
+            "{domain} wants you to sign in with your {chain} account:\n{address}\n\nSign in to {domain}.\n\n\
+             URI: {scheme}://{domain}\nVersion: 1\nChain ID: {chain_id}\nNonce: {nonce}\nIssued At: {issued_at}"
+        )];
+        lines.extend(self.expires_at.map(|at| format!("Expiration Time: {at}")));
+        lines.extend(self.not_before.map(|at| format!("Not Before: {at}")));
+        let namespace = self.namespace.as_ref();
+        lines.extend(namespace.map(|name| format!("Resources:\n{NAMESPACE}{name}")));
+        lines.join("\n")
+    }
+
+    /// # Errors
+    /// What is wrong with the text.
+    pub(crate) fn parse(text: &'a str) -> Result<Self, &'static str> {
+        let mut lines = text.split('\n');
+        let first = lines.next().unwrap_or_default();
+        let (site, account) = first
+            .split_once(" wants you to sign in with your ")
+            .ok_or("its first line does not ask to sign in")?;
+        let wallet = lines.next().and_then(Wallet::parse);
+        let wallet =
+            wallet.filter(|wallet| account.strip_suffix(" account:") == Some(wallet.chain().0));
+        let wallet = wallet.ok_or("its second line is no address of that chain")?;
+        // The statement before the fields is free text.
+        let fields = lines.skip_while(|line| !line.starts_with("URI: "));
+        let field = |name: &str| fields.clone().find_map(|line| line.strip_prefix(name));
+        let time = |name| {
+            let time = field(name).map(Timestamp::parse);
+            time.map(|time| time.ok_or("a time in it cannot be read"))
+                .transpose()
+        };
+        if field("Version: ") != Some("1") {
+            return Err("its version is not 1");
+        }
+        let namespace = field(NAMESPACE).map(Namespace::parse).transpose();
+        Ok(Self {
+            domain: site.split_once("://").map_or(site, |(_, domain)| domain),
+            wallet,
+            nonce: field("Nonce: ").ok_or("it has no nonce")?,
+            namespace: namespace.map_err(|_| "its namespace is no valid name")?,
+            not_before: time("Not Before: ")?,
+            expires_at: time("Expiration Time: ")?,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn a_page_may_write_its_own_message() {
+        let text = "https://shop.example wants you to sign in with your Ethereum account:\n\
+            0x0101010101010101010101010101010101010101\n\nNonce: of the statement\n\n\
+            URI: https://shop.example/login\nVersion: 1\nChain ID: 137\nNonce: 12345678\n\
+            Issued At: 2026-01-01T00:00:00.000Z\nResources:\n- https://shop.example/terms";
+        let read = SignInMessage::parse(text).unwrap();
+        assert_eq!(
+            (read.domain, read.nonce, read.namespace),
+            ("shop.example", "12345678", None)
+        );
+        for (good, bad) in [
+            ("Ethereum", "Solana"),
+            ("Version: 1", "Version: 2"),
+            ("Nonce: 12345678", ""),
+            ("Resources:", "Expiration Time: soon"),
+        ] {
+            assert!(
+                SignInMessage::parse(&text.replace(good, bad)).is_err(),
+                "{bad}"
+            );
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn a_message_is_read_as_it_was_written(
+            domain in "[a-z.]{1,20}(:80)?",
+            key: [u8; 32],
+            nonce in "[0-9a-f]{64}",
+            end in prop::option::of(0..4_000_000_000_000_000u64),
+            cut in 0..400usize,
+        ) {
+            let message = SignInMessage {
+                domain: &domain,
+                wallet: Wallet::Solana(key),
+                nonce: &nonce,
+                namespace: Namespace::parse("shop").ok(),
+                not_before: end.map(|end| Timestamp(end / 2)),
+                expires_at: end.map(Timestamp),
+            };
+            let text = message.text("https", Timestamp(1));
+            prop_assert_eq!(SignInMessage::parse(&text), Ok(message));
+            let _ = SignInMessage::parse(&text[..cut.min(text.len())]);
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! Notices that files in a directory have changed, by looking at all of them. That works on every file system, those
+//! that containers share with their hosts included, and a project has few files.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::hash::{DefaultHasher, Hasher};
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+/// Directories that builds fill.
+const SKIPPED: [&str; 3] = ["target", "node_modules", "__pycache__"];
+/// How the names of logs and of editors' copies end.
+const SKIPPED_ENDINGS: [&str; 2] = [".log", "~"];
+/// Most files that are watched.
+pub(super) const FILES_MAX: usize = 20_000;
+/// The content of a larger file is not read: it counts as changed when it is written.
+const HASHED_MAX_BYTES: u64 = 32 << 20;
+
+/// The files of a directory at one moment.
+#[derive(Debug, Default)]
+pub(super) struct SourceFiles(BTreeMap<PathBuf, File>);
+
+#[derive(Debug, Clone, Copy)]
+struct File {
+    /// The time of its last change, and its length.
+    written: (Option<SystemTime>, u64),
+    /// A hash of its content, since a build may write a file again as it was.
+    content: Option<u64>,
+}
+
+impl SourceFiles {
+    /// The files as they are now. Only those that were written since `self` are read.
+    pub(super) fn look_again(&self, dir: &Path) -> Self {
+        let mut now = Self::default();
+        let mut dirs = vec![dir.to_owned()];
+        while let Some(dir) = dirs.pop() {
+            // What vanishes meanwhile is missing in this look, which is a change like any other.
+            for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
+                let (path, name) = (entry.path(), entry.file_name());
+                let name = name.to_string_lossy();
+                if name.starts_with('.')
+                    || SKIPPED.contains(&&*name)
+                    || SKIPPED_ENDINGS.iter().any(|end| name.ends_with(end))
+                {
+                    continue;
+                }
+                // Links to directories are not followed, since they may lead in a circle.
+                if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+                    // The data directory of a node changes all the time.
+                    if !path.join("FORMAT").exists() {
+                        dirs.push(path);
+                    }
+                } else if let Some(file) = self.file(&path) {
+                    now.0.insert(path, file);
+                }
+                if now.is_full() {
+                    return now;
+                }
+            }
+        }
+        now
+    }
+
+    fn file(&self, path: &Path) -> Option<File> {
+        let facts = fs::metadata(path).ok().filter(fs::Metadata::is_file)?;
+        let written = (facts.modified().ok(), facts.len());
+        if let Some(known) = self.0.get(path).filter(|known| known.written == written) {
+            return Some(*known);
+        }
+        let bytes = (facts.len() <= HASHED_MAX_BYTES).then(|| fs::read(path).ok());
+        let content = bytes.flatten().map(|bytes| {
+            let mut hasher = DefaultHasher::new();
+            hasher.write(&bytes);
+            hasher.finish()
+        });
+        Some(File { written, content })
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.0.len() >= FILES_MAX
+    }
+
+    /// The files that are new, gone, or have another content than `before`.
+    pub(super) fn changed_since<'a>(
+        &'a self,
+        before: &'a Self,
+    ) -> impl Iterator<Item = &'a PathBuf> {
+        let is_same = |a: &File, b: &File| {
+            a.written == b.written || (a.content.is_some() && a.content == b.content)
+        };
+        let differs = move |(path, file): &(&PathBuf, &File)| {
+            before.0.get(*path).is_none_or(|old| !is_same(old, file))
+        };
+        let gone = before.0.keys().filter(|path| !self.0.contains_key(*path));
+        self.0
+            .iter()
+            .filter(differs)
+            .map(|(path, _)| path)
+            .chain(gone)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_other_contents_of_sources_are_changes() {
+        let dir = tempfile::tempdir().unwrap();
+        let write = |name: &str, text: &str| {
+            let path = dir.path().join(name);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, text).unwrap();
+        };
+        for name in ["same.go", "edited.go", "gone.go"] {
+            write(name, "1");
+        }
+        let before = SourceFiles::default().look_again(dir.path());
+        write("edited.go", "22");
+        fs::remove_file(dir.path().join("gone.go")).unwrap();
+        for name in [
+            "same.go",
+            "public/new.html",
+            ".git/HEAD",
+            "target/a",
+            "dev.log",
+            "data/FORMAT",
+        ] {
+            write(name, "1");
+        }
+        let now = before.look_again(dir.path());
+        let changed = now
+            .changed_since(&before)
+            .map(|path| path.file_name().unwrap());
+        assert_eq!(
+            changed.collect::<Vec<_>>(),
+            ["edited.go", "new.html", "gone.go"]
+        );
+    }
+}

@@ -1,0 +1,148 @@
+//! `orama dev --watch DIR`: runs `orama deploy DIR` whenever a file in the directory was saved.
+//!
+//! The deploy is a process of its own, so it is exactly what the command does, and its words can be shown both in the
+//! terminal and on the pages.
+
+use std::io::Write;
+use std::path::PathBuf;
+use std::process::Stdio;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rustix::process::{Pid, Signal, kill_process};
+use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader};
+use tokio::process::{Child, Command};
+use zeroize::Zeroizing;
+
+use super::source_files::{FILES_MAX, SourceFiles};
+use crate::gateway::Reload;
+
+/// The pause between two looks at the files.
+const LOOK_INTERVAL: Duration = Duration::from_millis(200);
+/// Most bytes of a failed deploy's words that pages show.
+const SHOWN_MAX_BYTES: usize = 16 * 1024;
+
+/// A directory, and the node to which it is deployed.
+pub(super) struct Watch {
+    pub(super) dir: PathBuf,
+    /// The flag by which the command line finds the node, with its value.
+    pub(super) gateway: [String; 2],
+    pub(super) api_key: Zeroizing<String>,
+    pub(super) pages: Arc<Reload>,
+}
+
+/// A deploy that is running. If it is dropped, it is interrupted as by Ctrl-C, and so ends its compiler too.
+struct Deploy(Child);
+
+impl Drop for Deploy {
+    fn drop(&mut self) {
+        let id = self.0.id().and_then(|id| Pid::from_raw(id.cast_signed()));
+        if let Some(id) = id {
+            // It may have ended just now.
+            let _ = kill_process(id, Signal::INT);
+        }
+    }
+}
+
+impl Watch {
+    /// Deploys now and after each change, until it is dropped.
+    pub(super) async fn run(&self) {
+        let mut files = self.look(&Arc::default()).await;
+        if files.is_full() {
+            say(&format!("Only the first {FILES_MAX} files are watched."));
+        }
+        loop {
+            let failure = match self.deploy().await {
+                Ok(failure) => failure,
+                Err(error) => {
+                    let text = format!("`orama deploy` cannot be run: {error}");
+                    say(&text);
+                    Some(text)
+                }
+            };
+            let state = if failure.is_some() {
+                "Nothing new is online"
+            } else {
+                "Online"
+            };
+            self.pages.report(failure);
+            // What was saved during the deploy counts, but the modules that it has built do not.
+            let built = self.look(&files).await;
+            let mut changed = built
+                .changed_since(&files)
+                .find(|path| path.extension().is_none_or(|end| end != "wasm"))
+                .cloned();
+            files = built;
+            say(&format!(
+                "{state}. Watching {} for changes.",
+                self.dir.display()
+            ));
+            // Editors write in several steps, so the deploy waits for a look that finds nothing new.
+            let changed = loop {
+                tokio::time::sleep(LOOK_INTERVAL).await;
+                let now = self.look(&files).await;
+                let newly = now.changed_since(&files).next().cloned();
+                files = now;
+                if let (None, Some(path)) = (&newly, changed) {
+                    break path;
+                }
+                changed = newly;
+            };
+            say(&format!("\n{} has changed.", changed.display()));
+        }
+    }
+
+    async fn look(&self, before: &Arc<SourceFiles>) -> Arc<SourceFiles> {
+        let (known, dir) = (Arc::clone(before), self.dir.clone());
+        let now = tokio::task::spawn_blocking(move || known.look_again(&dir)).await;
+        now.map_or_else(|_| Arc::clone(before), Arc::new)
+    }
+
+    /// Answers what a deploy said, if it failed.
+    async fn deploy(&self) -> std::io::Result<Option<String>> {
+        let mut command = Command::new("/proc/self/exe");
+        command
+            .arg0("orama")
+            .arg("deploy")
+            .args(&self.gateway)
+            .arg("--")
+            .arg(&self.dir);
+        // The terminal may have been set up for another cluster.
+        for name in ["ORAMA_API_URL", "ORAMA_GATEWAY_URL", "ORAMA_TOKEN_FILE"] {
+            command.env_remove(name);
+        }
+        command.env("ORAMA_TOKEN", self.api_key.as_str());
+        command
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped());
+        let mut deploy = Deploy(command.spawn()?);
+        let (out, err) = tokio::join!(
+            repeat(deploy.0.stdout.take()),
+            repeat(deploy.0.stderr.take())
+        );
+        Ok((!deploy.0.wait().await?.success()).then(|| err + &out))
+    }
+}
+
+/// Prints the lines of a deploy as they come, and answers the first of them.
+async fn repeat(stream: Option<impl AsyncRead + Unpin>) -> String {
+    let mut said = String::new();
+    let Some(stream) = stream else {
+        return said;
+    };
+    let mut lines = BufReader::new(stream).split(b'\n');
+    while let Ok(Some(line)) = lines.next_segment().await {
+        let line = String::from_utf8_lossy(&line);
+        say(&line);
+        if said.len() + line.len() < SHOWN_MAX_BYTES {
+            said.extend([&*line, "\n"]);
+        }
+    }
+    said
+}
+
+fn say(line: &str) {
+    // An error is ignored, since stdout may be closed.
+    let _ = writeln!(std::io::stdout().lock(), "{line}");
+}

@@ -1,0 +1,27 @@
+//! `/v1/host-calls`: host functions for the tests of a function, which run on its developer's machine.
+
+use actix_web::HttpResponse;
+use orama_proto::ApiError;
+use orama_proto::limits::{FILE_CALL_MAX_BYTES, MIB};
+
+use super::Api;
+use crate::gateway::body::{self, parse_json};
+use crate::gateway::front::Call;
+use crate::gateway::respond;
+
+/// The largest argument in base64, and room for the others.
+const BODY_MAX_BYTES: usize = FILE_CALL_MAX_BYTES / 3 * 4 + MIB;
+
+impl Api {
+    pub(super) async fn host_call(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+        let namespace = call.namespace()?;
+        body::refuse_encoding(call.request.headers())?;
+        let bodies = self.platform.bodies().of(&namespace);
+        let (body, _share) = call.read_counted(BODY_MAX_BYTES, bodies).await?;
+        let asked = parse_json("host call", &body)?;
+        drop(body);
+        let host = self.platform.host_for_tests();
+        let answer = Box::pin(host.call(&call.request_id, &namespace, call.principal, asked));
+        respond::ok(&answer.await?)
+    }
+}

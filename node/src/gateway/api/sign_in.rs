@@ -1,0 +1,108 @@
+//! `/v1/auth/…` for people: sign-in with a wallet, and the issuers whose tokens a namespace accepts.
+
+use actix_web::HttpResponse;
+use actix_web::http::header::ORIGIN;
+use orama_actors::platform::SignInSite;
+use orama_proto::api::people::{Issuer, IssuerList, LogoutRequest, RefreshRequest, WalletSettings};
+use orama_proto::limits::KIB;
+use orama_proto::{ApiError, Namespace};
+use serde::de::DeserializeOwned;
+use serde_json::json;
+
+use super::Api;
+use crate::gateway::body::{self, parse_json};
+use crate::gateway::front::{Call, host};
+use crate::gateway::respond;
+
+/// Most bytes of these bodies, some of which anybody may send.
+const BODY_MAX_BYTES: usize = 16 * KIB;
+
+impl Api {
+    pub(super) async fn challenge(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+        let asked = read(&mut call, "challenge").await?;
+        respond::ok(&self.platform.challenge(&site(&call), asked)?)
+    }
+
+    pub(super) async fn sign_in(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+        let asked = read(&mut call, "verify").await?;
+        let session = self
+            .platform
+            .sign_in(&call.request_id, &site(&call), &asked)
+            .await?;
+        respond::ok(&session)
+    }
+
+    pub(super) async fn refresh_session(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+        let RefreshRequest { refresh_token } = read(&mut call, "refresh").await?;
+        let session = self
+            .platform
+            .refresh_session(&call.request_id, &refresh_token);
+        respond::ok(&session.await?)
+    }
+
+    pub(super) async fn log_out(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+        let asked: LogoutRequest = read(&mut call, "logout").await?;
+        self.platform
+            .log_out(&call.request_id, &call.principal, &asked)
+            .await?;
+        respond::ok(&json!({"status": "ok"}))
+    }
+
+    pub(super) async fn wallet_settings(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+        self.fresh(call).await?;
+        respond::ok(&self.platform.wallet_settings(&call.namespace()?))
+    }
+
+    pub(super) async fn set_wallet_settings(
+        &self,
+        mut call: Call,
+    ) -> Result<HttpResponse, ApiError> {
+        let namespace = call.namespace()?;
+        let settings: WalletSettings = read(&mut call, "wallets").await?;
+        self.platform
+            .set_wallet_settings(&call.request_id, &namespace, &settings)
+            .await?;
+        respond::ok(&settings)
+    }
+
+    pub(super) async fn list_issuers(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+        self.fresh(call).await?;
+        self.issuers(&call.namespace()?)
+    }
+
+    pub(super) async fn put_issuer(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+        let namespace = call.namespace()?;
+        let issuer: Issuer = read(&mut call, "issuer").await?;
+        self.platform
+            .put_issuer(&call.request_id, &namespace, issuer)
+            .await?;
+        self.issuers(&namespace)
+    }
+
+    pub(super) async fn delete_issuer(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+        let namespace = call.namespace()?;
+        self.platform
+            .delete_issuer(&call.request_id, &namespace, call.capture(0))
+            .await?;
+        self.issuers(&namespace)
+    }
+
+    fn issuers(&self, namespace: &Namespace) -> Result<HttpResponse, ApiError> {
+        let issuers = self.platform.issuers(namespace);
+        respond::ok(&IssuerList { issuers })
+    }
+}
+
+fn site(call: &Call) -> SignInSite<'_> {
+    let origin = call.request.headers().get(ORIGIN);
+    SignInSite {
+        namespace: call.host_namespace.as_ref(),
+        origin: origin.and_then(|origin| origin.to_str().ok()),
+        host: host(&call.request),
+    }
+}
+
+async fn read<T: DeserializeOwned>(call: &mut Call, what: &str) -> Result<T, ApiError> {
+    body::refuse_encoding(call.request.headers())?;
+    parse_json(what, &call.read(BODY_MAX_BYTES, "the request body").await?)
+}

@@ -1,0 +1,25 @@
+// `orama dev --watch` adds this to each page. It reloads the page after a deploy, and shows why a build has failed.
+(() => {
+  const deployed = Number(document.currentScript.dataset.deployed);
+  const overlay = document.createElement("pre");
+  overlay.id = "orama-build-error";
+  overlay.style.cssText =
+    "position:fixed;inset:0;z-index:2147483647;margin:0;padding:2em;overflow:auto;" +
+    "white-space:pre-wrap;font:14px/1.5 monospace;color:#fdd;background:#200e";
+
+  async function look() {
+    try {
+      const build = await (await fetch(location.origin + "/_orama/build")).json();
+      if (build.deployed !== deployed) return location.reload();
+      if (!build.error) overlay.remove();
+      else if (!overlay.isConnected || overlay.textContent !== build.error) {
+        overlay.textContent = build.error;
+        document.documentElement.append(overlay);
+      }
+    } catch {
+      // The node has stopped, and may be started again.
+    }
+    setTimeout(look, 500);
+  }
+  look();
+})();

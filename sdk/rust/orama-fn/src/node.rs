@@ -1,0 +1,139 @@
+//! The platform's functions in tests on your own machine. Database, cache, files, messages, tokens and passwords
+//! are those of the node that `ORAMA_API_URL` names, in the namespace of the API key in `ORAMA_TOKEN`. The others
+//! answer nothing, and so do all without `ORAMA_API_URL`.
+
+use std::cell::RefCell;
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::time::Duration;
+
+use crate::{base64, Json};
+
+/// How the names of the functions begin that a node answers.
+const ON_NODE: [&str; 8] = [
+    "db_",
+    "exec_and_publish",
+    "cache_",
+    "storage_",
+    "pubsub_",
+    "issue_token",
+    "hash_password",
+    "check_password",
+];
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+thread_local! {
+    /// An address of this machine does not fit into an answer, so the bytes of the last one wait here.
+    static ANSWERED: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
+}
+
+/// The bytes that the last call has answered.
+pub fn taken(answer: u64) -> Vec<u8> {
+    match answer {
+        0 => Vec::new(),
+        _ => ANSWERED.take(),
+    }
+}
+
+/// An argument of a host function.
+pub enum Argument {
+    Pointer(*const u8),
+    Length(usize),
+    Number(i64),
+}
+
+macro_rules! arguments {
+    ($($type:ty => $kind:ident),*) => {$(
+        impl From<$type> for Argument {
+            fn from(value: $type) -> Self {
+                Self::$kind(value.into())
+            }
+        }
+    )*};
+}
+arguments!(*const u8 => Pointer, usize => Length, i64 => Number, i32 => Number, u32 => Number);
+
+/// What a host function returns.
+pub trait Answer {
+    fn of(answer: &Json) -> Self;
+}
+
+impl Answer for () {
+    fn of(_: &Json) {}
+}
+
+impl Answer for i64 {
+    fn of(answer: &Json) -> Self {
+        answer["number"].as_i64().unwrap_or_default()
+    }
+}
+
+impl Answer for u32 {
+    fn of(answer: &Json) -> Self {
+        i64::of(answer) as u32
+    }
+}
+
+impl Answer for u64 {
+    fn of(answer: &Json) -> Self {
+        let bytes = answer["bytes"].as_str().and_then(base64::decode);
+        let bytes = bytes.unwrap_or_default();
+        let length = bytes.len() as u64;
+        ANSWERED.set(bytes);
+        length
+    }
+}
+
+/// Calls a host function. It panics when the node does not answer, since a test would take that for an empty cache.
+///
+/// # Safety
+/// Each pointer is followed by the number of bytes that may be read there.
+pub unsafe fn call<A: Answer>(function: &str, arguments: &[Argument]) -> A {
+    let url = std::env::var("ORAMA_API_URL").unwrap_or_default();
+    if url.is_empty() || !ON_NODE.iter().any(|begin| function.starts_with(begin)) {
+        return A::of(&Json::Null);
+    }
+    let (mut texts, mut numbers) = (Vec::new(), Vec::new());
+    for (index, argument) in arguments.iter().enumerate() {
+        match (argument, arguments.get(index + 1)) {
+            (Argument::Pointer(start), Some(Argument::Length(length))) => {
+                let bytes = std::slice::from_raw_parts(*start, *length);
+                texts.push(base64::encode(bytes));
+            }
+            (Argument::Number(number), _) => numbers.push(number),
+            _ => {}
+        }
+    }
+    // Rust writes lists of numbers and of such texts as JSON does.
+    let body = format!(r#"{{"function":"{function}","bytes":{texts:?},"numbers":{numbers:?}}}"#);
+    let answer = post(&url, &body).unwrap_or_else(|problem| {
+        panic!("{function} at ORAMA_API_URL, with the API key in ORAMA_TOKEN: {problem}")
+    });
+    if let Some(warning) = answer["warning"].as_str() {
+        eprintln!("{warning}");
+    }
+    A::of(&answer)
+}
+
+fn post(url: &str, body: &str) -> Result<Json, Box<dyn std::error::Error>> {
+    let host = url.trim_end_matches('/').strip_prefix("http://");
+    let host = host.ok_or("tests in Rust need an address such as http://127.0.0.1:6001")?;
+    let key = std::env::var("ORAMA_TOKEN").unwrap_or_default();
+    let (key, length) = (key.trim(), body.len());
+    let mut stream = match host.contains(':') {
+        true => TcpStream::connect(host)?,
+        false => TcpStream::connect((host, 80))?,
+    };
+    stream.set_read_timeout(Some(TIMEOUT))?;
+    let request = format!(
+        "POST /v1/host-calls HTTP/1.0\r\nHost: {host}\r\nAuthorization: Bearer {key}\r\nContent-Length: {length}\r\n\r\n{body}"
+    );
+    stream.write_all(request.as_bytes())?;
+    let mut response = String::new();
+    stream.read_to_string(&mut response)?;
+    let (head, body) = response.split_once("\r\n\r\n").unwrap_or_default();
+    match head.split(' ').nth(1).unwrap_or("no answer") {
+        "200" => Ok(Json::parse(body.as_bytes())?),
+        status => Err(format!("{status}: {body}").into()),
+    }
+}

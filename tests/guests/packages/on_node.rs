@@ -1,0 +1,20 @@
+use orama_fn::{args, db};
+
+#[test]
+fn the_node_answers() -> orama_fn::Result<()> {
+    db::exec("INSERT INTO notes(text) VALUES (?)", args!["rust"])?;
+    let again = db::exec("INSERT INTO notes(text) VALUES (?)", args!["rust"]);
+    assert_eq!(again.unwrap_err().code, "CONSTRAINT_VIOLATION");
+    let rows = db::query("SELECT text FROM notes", args![])?;
+    assert_eq!(rows[0]["text"].as_str(), Some("rust"));
+
+    orama_fn::cache_set("rust", [0, 255], None)?;
+    assert_eq!(orama_fn::cache_get("rust"), Some(vec![0, 255]));
+    assert_eq!(orama_fn::cache_get("missing"), None);
+    assert_eq!(orama_fn::cache_add("sum", -2), -2);
+
+    let cid = orama_fn::storage_put("a.txt", "hello")?;
+    assert_eq!(orama_fn::storage_read(&cid, 1, 3)?, b"ell");
+    assert_eq!(orama_fn::storage_size(&cid)?, 5);
+    orama_fn::publish("news", "4")
+}

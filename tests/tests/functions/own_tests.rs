@@ -1,0 +1,74 @@
+//! `go test` and `cargo test` of a new project reach the node that `ORAMA_API_URL` names.
+
+use std::path::Path;
+
+use orama_tests::{Heard, Node, Orama, Subscriber, Tenant, guests};
+use reqwest::Method;
+use serde_json::json;
+use tokio::process::Command;
+
+/// Runs the tests of a project, and answers whether they passed and what was printed.
+async fn tested(command: &mut Command, project: &Path, tenant: &Tenant) -> (bool, String) {
+    let command = command
+        .current_dir(project)
+        .env("ORAMA_API_URL", tenant.url())
+        .env("ORAMA_TOKEN", &tenant.credential);
+    let output = command.output().await.unwrap();
+    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    (output.status.success(), said)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tests_in_go_and_rust_use_database_cache_files_and_messages() {
+    let node = Node::start().await;
+    let shop = node.tenant("shop").await;
+    let orama = Orama::of(&shop);
+    orama
+        .ok(&["db", "exec", "CREATE TABLE notes(text TEXT UNIQUE)"])
+        .await;
+    let mut news = Subscriber::open(&shop, "news").await;
+    let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("guests/packages");
+
+    orama.ok(&["function", "init", "in-go"]).await;
+    let in_go = orama.home().join("in-go");
+    std::fs::copy(
+        samples.join("on_node_test.go"),
+        in_go.join("on_node_test.go"),
+    )
+    .unwrap();
+    let mut go = Command::new(guests::go_toolchain());
+    go.args(["test", "-count=1", "-vet=off", "."])
+        .envs(guests::go_environment());
+
+    orama
+        .ok(&["function", "init", "in-rust", "--language", "rust"])
+        .await;
+    let in_rust = orama.home().join("in-rust");
+    std::fs::create_dir(in_rust.join("tests")).unwrap();
+    std::fs::copy(samples.join("on_node.rs"), in_rust.join("tests/on_node.rs")).unwrap();
+    let mut cargo = Command::new("cargo");
+    cargo
+        .args(["test", "--offline", "--test", "on_node"])
+        .env("CARGO_TARGET_DIR", in_rust.join("target"));
+
+    for (command, project) in [(&mut go, &in_go), (&mut cargo, &in_rust)] {
+        let (passed, said) = tested(command, project, &shop).await;
+        assert!(passed, "{said}");
+        let (passed, said) = tested(command, project, &shop.with_credential("wrong")).await;
+        assert!(!passed && said.contains("ORAMA_TOKEN: 401"), "{said}");
+    }
+    for message in ["1", "2", "3", "4"] {
+        assert_eq!(news.next().await, Heard::Message(message.into()));
+    }
+
+    shop.set_secret("KEY", "value").await;
+    let secret = json!({"function": "get_secret", "bytes": ["S0VZ"]});
+    let answer = shop
+        .json(Method::POST, "/v1/host-calls", &secret)
+        .await
+        .json();
+    assert!(
+        answer["bytes"] == "" && answer["warning"].is_string(),
+        "{answer}"
+    );
+}

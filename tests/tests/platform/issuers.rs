@@ -1,0 +1,222 @@
+//! Tokens of other issuers, which the test plays on loopback.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use orama_proto::Timestamp;
+use orama_proto::error::ErrorCode::{ServiceUnavailable, Unauthorized, ValidationFailed};
+use orama_tests::{Deploy, Node, Orama, Reply, Socket, Tenant, Upstream, guests};
+use reqwest::Method;
+use ring::rand::SystemRandom;
+use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
+use serde_json::{Value, json};
+
+/// A service with two keys, whose ids are their numbers.
+struct Service {
+    server: Upstream,
+    keys: [EcdsaKeyPair; 2],
+    /// The number of the key that it publishes. With another number it fails.
+    published: Arc<AtomicUsize>,
+}
+
+fn base64(bytes: impl AsRef<[u8]>) -> String {
+    URL_SAFE_NO_PAD.encode(bytes)
+}
+
+impl Service {
+    async fn start() -> Self {
+        let keys = [(); 2].map(|()| {
+            let (algorithm, random) = (&ECDSA_P256_SHA256_FIXED_SIGNING, SystemRandom::new());
+            let document = EcdsaKeyPair::generate_pkcs8(algorithm, &random).unwrap();
+            EcdsaKeyPair::from_pkcs8(algorithm, document.as_ref(), &random).unwrap()
+        });
+        let sets = [0, 1].map(|kid: usize| {
+            let (x, y) = keys[kid].public_key().as_ref()[1..].split_at(32);
+            json!({"keys": [{"kty": "EC", "crv": "P-256", "kid": kid.to_string(), "x": base64(x), "y": base64(y)}]})
+        });
+        let published = Arc::new(AtomicUsize::new(0));
+        let now = Arc::clone(&published);
+        let server = Upstream::start(move |asked| {
+            let url = format!("http://{}/", asked.header("host"));
+            match (asked.line.as_str(), sets.get(now.load(Ordering::Relaxed))) {
+                ("GET /.well-known/openid-configuration", _) => (
+                    200,
+                    json!({"issuer": url, "jwks_uri": format!("{url}keys")}).to_string(),
+                ),
+                ("GET /keys", Some(set)) => (200, set.to_string()),
+                _ => (500, String::new()),
+            }
+        });
+        Self {
+            server: server.await,
+            keys,
+            published,
+        }
+    }
+
+    /// A token of user 7, with some fields of header and claims replaced.
+    fn token(&self, key: usize, header: &Value, claims: &Value) -> String {
+        let part = |mut usual: Value, other: &Value| {
+            usual.as_object_mut().unwrap().extend(
+                other
+                    .as_object()
+                    .into_iter()
+                    .flatten()
+                    .map(|(k, v)| (k.clone(), v.clone())),
+            );
+            base64(usual.to_string())
+        };
+        let usual = json!({"iss": format!("{}/", self.server.url), "sub": "7", "aud": ["shop-api", "more"], "exp": Timestamp::now().secs() + 600});
+        let signed = format!(
+            "{}.{}",
+            part(json!({"alg": "ES256", "kid": key.to_string()}), header),
+            part(usual, claims)
+        );
+        let signature = self.keys[key].sign(&SystemRandom::new(), signed.as_bytes());
+        format!("{signed}.{}", base64(signature.unwrap()))
+    }
+
+    fn good_token(&self, key: usize) -> String {
+        self.token(key, &Value::Null, &Value::Null)
+    }
+}
+
+async fn call(shop: &Tenant, token: &str) -> Reply {
+    let path = format!("/v1/invoke/{}/private", shop.namespace);
+    shop.with_credential(token)
+        .call(Method::POST, &path, "")
+        .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_namespace_accepts_the_people_of_its_issuers() {
+    let node = Node::builder()
+        .arg("--egress-allow")
+        .arg("127.0.0.1")
+        .start()
+        .await;
+    let (shop, other) = (node.tenant("shop").await, node.tenant("other").await);
+    for tenant in [&shop, &other] {
+        tenant
+            .deploy(Deploy::new("private", &guests::constant("1")))
+            .await;
+    }
+    let (staff, guest) = (Service::start().await, Service::start().await);
+    call(&shop, &staff.good_token(0))
+        .await
+        .expect_error(Unauthorized, &["issuer"]);
+    let owner = Orama::of(&shop);
+    for (name, service) in [("staff", &staff), ("guest", &guest)] {
+        owner
+            .ok(&[
+                "auth",
+                "issuers",
+                "add",
+                name,
+                &service.server.url,
+                "--audience",
+                "shop-api",
+            ])
+            .await;
+    }
+    let mistyped =
+        json!({"name": "x", "issuer": format!("{}/realm", staff.server.url), "audience": "a"});
+    let mistyped = shop.json(Method::PUT, "/v1/auth/issuers", &mistyped).await;
+    mistyped.expect_error(ValidationFailed, &["openid-configuration answers 500"]);
+
+    // While the keys cannot be fetched, nobody is told that their token is wrong.
+    guest.published.store(2, Ordering::Relaxed);
+    call(&shop, &guest.good_token(0))
+        .await
+        .expect_error(ServiceUnavailable, &["guest"]);
+    guest.published.store(0, Ordering::Relaxed);
+
+    let token = staff.good_token(0);
+    call(&shop, &token).await.expect(200);
+    call(&other, &token)
+        .await
+        .expect_error(Unauthorized, &["issuer"]);
+    let person = shop.with_credential(&token);
+    person
+        .get("/v1/push/devices")
+        .await
+        .expect_error(Unauthorized, &["?namespace="]);
+    person
+        .get("/v1/push/devices?namespace=shop")
+        .await
+        .expect(200);
+    person.get("/v1/functions?namespace=shop").await.expect(403);
+
+    let (now, none) = (Timestamp::now().secs(), Value::Null);
+    for (header, claims, words) in [
+        (json!({"alg": "none"}), json!({}), "ES256"),
+        (json!({"alg": "HS256"}), json!({}), "ES256"),
+        (json!({"alg": "RS256"}), json!({}), "no key"),
+        (json!({"crit": ["b64"]}), json!({}), "ES256"),
+        (json!({}), json!({"aud": "elsewhere"}), "audience"),
+        (json!({}), json!({"aud": null}), "audience"),
+        (json!({}), json!({"exp": now - 120}), "expired"),
+        (json!({}), json!({"exp": null}), "exp"),
+        (json!({}), json!({"nbf": now + 3600}), "not valid yet"),
+        (
+            json!({}),
+            json!({"iss": guest.server.url.clone() + "/more"}),
+            "issuer",
+        ),
+    ] {
+        call(&shop, &staff.token(0, &header, &claims))
+            .await
+            .expect_error(Unauthorized, &[words]);
+    }
+    let forged = staff.token(1, &json!({"kid": "0"}), &none);
+    call(&shop, &forged)
+        .await
+        .expect_error(Unauthorized, &["signature"]);
+
+    owner.ok(&["pubsub", "allow", "inbox:{user}"]).await;
+    let listen = async |token: &str| {
+        let path = format!("/v1/pubsub/ws?namespace=shop&topic=inbox:staff%7C7&token={token}");
+        Socket::at(&node.url(), &path).await.unwrap()
+    };
+    let mut socket = listen(&token).await;
+    socket
+        .send(json!({"__orama": "auth.refresh", "jwt": staff.good_token(0)}).to_string())
+        .await;
+    assert_eq!(socket.json().await["subject"], "staff|7");
+    let expired = staff.token(0, &none, &json!({"exp": now - 120}));
+    assert_eq!(listen(&expired).await.next().await, Err(Some(4401)));
+
+    // The issuer changes its key. However often the new one is asked for, keys are fetched once in five seconds.
+    staff.published.store(1, Ordering::Relaxed);
+    staff.server.take();
+    let (began, new) = (Instant::now(), staff.good_token(1));
+    while call(&shop, &new).await.status != 200 {
+        assert!(began.elapsed() < Duration::from_secs(60));
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    for _ in 0..10 {
+        call(&shop, &token)
+            .await
+            .expect_error(Unauthorized, &["no key"]);
+    }
+    let fetches = staff.server.take().len() as u64;
+    assert!(fetches <= 1 + began.elapsed().as_secs() / 5, "{fetches}");
+
+    // User 7 of one issuer is not user 7 of the other.
+    for (token, subject) in [(&new, "staff|7"), (&guest.good_token(0), "guest|7")] {
+        let who = shop
+            .with_credential(token)
+            .get("/v1/auth/whoami?namespace=shop")
+            .await;
+        let who = who.expect(200).json();
+        assert_eq!(
+            (&who["subject"], &who["namespace"]),
+            (&json!(subject), &json!("shop"))
+        );
+    }
+    owner.ok(&["auth", "issuers", "remove", "staff"]).await;
+    call(&shop, &new).await.expect(401);
+}

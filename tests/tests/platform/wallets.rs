@@ -1,0 +1,304 @@
+//! Sign-in with wallets that the test makes, on a real node.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use k256::ecdsa::SigningKey;
+use orama_proto::error::ErrorCode::{Forbidden, Unauthorized, ValidationFailed};
+use orama_tests::{Deploy, Node, Orama, Reply, guests};
+use reqwest::Method;
+use ring::signature::{Ed25519KeyPair, KeyPair};
+use serde_json::{Value, json};
+use sha3::{Digest, Keccak256};
+
+enum Wallet {
+    Ethereum(SigningKey),
+    Solana(Ed25519KeyPair),
+}
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+impl Wallet {
+    fn ethereum(seed: u8) -> Self {
+        Self::Ethereum(SigningKey::from_slice(&[seed; 32]).unwrap())
+    }
+
+    fn address(&self) -> String {
+        match self {
+            Self::Ethereum(key) => {
+                let point = key.verifying_key().to_sec1_point(false);
+                format!(
+                    "0x{}",
+                    hex(&Keccak256::digest(&point.as_bytes()[1..])[12..])
+                )
+            }
+            Self::Solana(pair) => bs58::encode(pair.public_key()).into_string(),
+        }
+    }
+
+    fn sign(&self, text: &str) -> String {
+        match self {
+            Self::Ethereum(key) => {
+                let hash = Keccak256::digest(format!(
+                    "\x19Ethereum Signed Message:\n{}{text}",
+                    text.len()
+                ));
+                let (signature, recovery) = key.sign_prehash_recoverable(&hash);
+                format!(
+                    "0x{}{:x}",
+                    hex(&signature.to_bytes()),
+                    27 + recovery.to_byte()
+                )
+            }
+            Self::Solana(pair) => STANDARD.encode(pair.sign(text.as_bytes())),
+        }
+    }
+
+    async fn challenge(&self, node: &Node, namespace: &str) -> Reply {
+        post(
+            node,
+            "challenge",
+            &json!({"wallet": self.address(), "namespace": namespace}),
+        )
+        .await
+    }
+
+    /// What the first generation of clients sends to `verify`.
+    async fn signed_nonce(&self, node: &Node) -> Value {
+        let nonce = text(
+            &self.challenge(node, "shop").await.expect(200).json(),
+            "nonce",
+        );
+        json!({"wallet": self.address(), "signature": self.sign(&nonce), "nonce": nonce, "namespace": "shop"})
+    }
+
+    /// What the second one sends, after a change of the message.
+    async fn signed_message(&self, node: &Node, from: &str, to: &str) -> Value {
+        let message = text(
+            &self.challenge(node, "shop").await.expect(200).json(),
+            "message",
+        );
+        assert!(message.contains(from), "{message}");
+        let message = message.replace(from, to);
+        json!({"signature": self.sign(&message), "message": message})
+    }
+
+    async fn sign_in(&self, node: &Node) -> Value {
+        post(node, "verify", &self.signed_message(node, "", "").await)
+            .await
+            .expect(200)
+            .json()
+    }
+}
+
+fn text(of: &Value, field: &str) -> String {
+    of[field]
+        .as_str()
+        .unwrap_or_else(|| panic!("{field}: {of}"))
+        .to_owned()
+}
+
+async fn post(node: &Node, endpoint: &str, body: &Value) -> Reply {
+    node.anonymous(
+        Method::POST,
+        &format!("/v1/auth/{endpoint}"),
+        body.to_string(),
+    )
+    .await
+}
+
+async fn refresh(node: &Node, session: &Value) -> Reply {
+    post(
+        node,
+        "refresh",
+        &json!({"refresh_token": session["refresh_token"]}),
+    )
+    .await
+}
+
+fn claims(session: &Value) -> Value {
+    let token = text(session, "access_token");
+    let payload =
+        base64::engine::general_purpose::URL_SAFE_NO_PAD.decode(token.split('.').nth(1).unwrap());
+    serde_json::from_slice::<Value>(&payload.unwrap()).unwrap()["custom"].clone()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn wallets_sign_in_where_the_owner_has_turned_that_on() {
+    let node = Node::start().await;
+    let (shop, other) = (node.tenant("shop").await, node.tenant("other").await);
+    shop.deploy(Deploy::new("private", &guests::constant("1")))
+        .await;
+    let (ada, bob) = (Wallet::ethereum(1), Wallet::ethereum(2));
+    let solana = Wallet::Solana(Ed25519KeyPair::from_seed_unchecked(&[3; 32]).unwrap());
+    for namespace in ["shop", "nowhere"] {
+        ada.challenge(&node, namespace)
+            .await
+            .expect_error(Forbidden, &["orama auth wallets on"]);
+    }
+    let owner = Orama::of(&shop);
+    owner.ok(&["auth", "wallets", "on"]).await;
+    Orama::of(&other).ok(&["auth", "wallets", "on"]).await;
+
+    for wallet in [&ada, &solana] {
+        for (endpoint, signed) in [
+            ("verify", wallet.signed_nonce(&node).await),
+            ("api-key", wallet.signed_message(&node, "", "").await),
+        ] {
+            let session = post(&node, endpoint, &signed).await.expect(200).json();
+            // What clients call the API key is the person's token.
+            let person = shop.with_credential(&text(&session, "api_key"));
+            assert_eq!(person.whoami().await.subject, Some(wallet.address()));
+            person.invoke("private", "").await.expect(200);
+            person.get("/v1/functions").await.expect(403);
+            post(&node, endpoint, &signed)
+                .await
+                .expect_error(Unauthorized, &["used before"]);
+        }
+    }
+
+    let good = ada.signed_nonce(&node).await;
+    let bobs = bob.sign(&text(&good, "nonce"));
+    for (change, code, words) in [
+        (json!({"signature": bobs}), Unauthorized, "signature"),
+        (json!({"signature": "0x00"}), Unauthorized, "signature"),
+        (
+            json!({"signature": bobs, "wallet": bob.address()}),
+            Unauthorized,
+            "not made for",
+        ),
+        (json!({"namespace": "other"}), Unauthorized, "not made for"),
+        (
+            json!({"nonce": "0".repeat(64)}),
+            Unauthorized,
+            "not made for",
+        ),
+        (json!({"wallet": "shop"}), ValidationFailed, "address"),
+        (json!({"message": "hello"}), ValidationFailed, "EIP-4361"),
+    ] {
+        let mut wrong = good.clone();
+        wrong
+            .as_object_mut()
+            .unwrap()
+            .extend(change.as_object().unwrap().clone());
+        post(&node, "verify", &wrong)
+            .await
+            .expect_error(code, &[words]);
+    }
+    // Wrong tries do not use the nonce up, and of two good ones at the same time one counts.
+    let (one, two) = tokio::join!(post(&node, "verify", &good), post(&node, "verify", &good));
+    assert_eq!(one.status + two.status, 200 + 401, "{one:?} {two:?}");
+
+    owner
+        .ok(&["auth", "wallets", "on", "--domain", "shop.example"])
+        .await;
+    let session = ada.sign_in(&node).await;
+    for (wrong, words) in [
+        (ada.signed_nonce(&node).await, "bare nonce"),
+        (
+            ada.signed_message(&node, "shop.example", "other.example")
+                .await,
+            "names a site",
+        ),
+        (
+            ada.signed_message(
+                &node,
+                "Expiration Time: 2",
+                "Expiration Time: 2000-01-01T00:00:00Z\nRequest ID: ",
+            )
+            .await,
+            "expired",
+        ),
+        (
+            ada.signed_message(&node, "Expiration Time", "Not Before")
+                .await,
+            "not valid yet",
+        ),
+    ] {
+        post(&node, "verify", &wrong)
+            .await
+            .expect_error(Unauthorized, &[words]);
+    }
+    owner.ok(&["auth", "wallets", "off"]).await;
+    refresh(&node, &session).await.expect(403);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_session_is_refreshed_once_with_each_token_until_it_ends() {
+    let mut node = Node::start().await;
+    let shop = node.tenant("shop").await;
+    Orama::of(&shop).ok(&["auth", "wallets", "on"]).await;
+    let (ada, bob) = (Wallet::ethereum(1), Wallet::ethereum(2));
+    let first = ada.sign_in(&node).await;
+    assert_eq!(claims(&first), json!({}));
+
+    // The provider answers what it is given, and is asked again at each refresh.
+    let provider = |module: &[u8]| {
+        Deploy::new("auth-claims-provider", module).metadata("is_internal", json!(true))
+    };
+    shop.deploy(provider(&guests::echo())).await;
+    let second = refresh(&node, &first).await.expect(200).json();
+    assert_eq!(
+        claims(&second),
+        json!({"wallet": ada.address(), "namespace": "shop"})
+    );
+    shop.deploy(provider(&guests::constant("no JSON"))).await;
+    node.crash_and_restart().await;
+    let third = refresh(&node, &second).await.expect(200).json();
+    assert_eq!(claims(&third), json!({}));
+
+    let (laptop, phone, bobs) = (
+        ada.sign_in(&node).await,
+        ada.sign_in(&node).await,
+        bob.sign_in(&node).await,
+    );
+    refresh(&node, &first)
+        .await
+        .expect_error(Unauthorized, &["used before"]);
+    refresh(&node, &third)
+        .await
+        .expect_error(Unauthorized, &["invalid or expired"]);
+    let guessed = json!({"refresh_token": text(&laptop, "refresh_token").replace("_0_", "_1_")});
+    refresh(&node, &guessed).await.expect(401);
+    let laptop = refresh(&node, &laptop).await.expect(200).json();
+
+    // A logout ends its session, and the signature that began it cannot begin it again.
+    let signed = ada.signed_nonce(&node).await;
+    let tablet = post(&node, "verify", &signed).await.expect(200).json();
+    post(
+        &node,
+        "logout",
+        &json!({"refresh_token": tablet["refresh_token"]}),
+    )
+    .await
+    .expect(200);
+    refresh(&node, &tablet).await.expect(401);
+    post(&node, "verify", &signed).await.expect(401);
+
+    let all = json!({"all": true});
+    post(&node, "logout", &all).await.expect(401);
+    let person = shop.with_credential(&text(&phone, "access_token"));
+    person
+        .json(Method::POST, "/v1/auth/logout", &all)
+        .await
+        .expect(200);
+    for ended in [laptop, phone] {
+        refresh(&node, &ended).await.expect(401);
+    }
+    let bobs = refresh(&node, &bobs).await.expect(200).json();
+
+    // Rows are gone some time after their sessions.
+    let age = json!({"sql": "UPDATE orama_wallet_sessions SET expires_at = 1"});
+    shop.json(Method::POST, "/v1/rqlite/exec", &age)
+        .await
+        .expect(200);
+    refresh(&node, &bobs).await.expect(401);
+    bob.sign_in(&node).await;
+    let rows = json!({"sql": "SELECT wallet FROM orama_wallet_sessions"});
+    let rows = shop
+        .json(Method::POST, "/v1/rqlite/query", &rows)
+        .await
+        .json();
+    assert_eq!(rows["items"], json!([{"wallet": bob.address()}]));
+}
