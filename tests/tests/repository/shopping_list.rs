@@ -47,6 +47,10 @@ async fn deploy(tenant: &Tenant, push_service: &str) -> Orama {
     orama
         .ok(&["push", "config", "set", "--ntfy-url", push_service])
         .await;
+    // Each command has a time of its own, which a slow machine needs.
+    for function in ["accounts", "list"] {
+        orama.ok(&["function", "build", function]).await;
+    }
     orama.ok(&["deploy"]).await;
     orama
 }
