@@ -141,7 +141,8 @@ fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
     if !dir.is_dir() {
         fs::create_dir_all(dir)?;
         // The entries of new directories must be durable too, up to the one that existed before.
-        for above in dir.ancestors().skip(1).take(2) {
+        // The last ancestor of a relative path is empty, and cannot be opened.
+        for above in std::path::absolute(dir)?.ancestors().skip(1).take(2) {
             File::open(above)?.sync_all()?;
         }
     }
