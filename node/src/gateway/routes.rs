@@ -11,6 +11,7 @@ mod find_tests;
 pub(super) mod openapi;
 #[cfg(test)]
 mod page;
+mod parameters;
 mod table;
 
 use actix_web::http::Method;

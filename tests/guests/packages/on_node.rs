@@ -5,8 +5,8 @@ fn the_node_answers() -> orama_fn::Result<()> {
     db::exec("INSERT INTO notes(text) VALUES (?)", args!["rust"])?;
     let again = db::exec("INSERT INTO notes(text) VALUES (?)", args!["rust"]);
     assert_eq!(again.unwrap_err().code, "CONSTRAINT_VIOLATION");
-    let rows = db::query("SELECT text FROM notes", args![])?;
-    assert_eq!(rows[0]["text"].as_str(), Some("rust"));
+    let rows = db::query("SELECT text FROM notes WHERE text = ?", args!["rust"])?;
+    assert_eq!(rows[0].get::<String>("text")?, "rust");
 
     orama_fn::cache_set("rust", [0, 255], None)?;
     assert_eq!(orama_fn::cache_get("rust"), Some(vec![0, 255]));

@@ -119,10 +119,10 @@ fn stand_in_for_tinygo(bin: &Path) -> PathBuf {
 export GOOS=wasip1 GOARCH=wasm CGO_ENABLED=0
 [ "$1" = version ] && exec echo "tinygo version 0.40.0"
 [ "$1" = build ] && echo build >> {}
-# Go has no -target; its value follows.
+# Go has none of these flags.
 for word in "$@"; do
     shift
-    case $word in -target | wasi) ;; *) set -- "$@" "$word" ;; esac
+    case $word in -target | wasi | -opt=2 | -no-debug) ;; *) set -- "$@" "$word" ;; esac
 done
 exec go "$@"
 "#,

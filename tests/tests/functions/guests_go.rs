@@ -90,9 +90,10 @@ async fn data_passes_unchanged() {
         1225
     );
 
-    // Its name is all the arguments it gets, and there is no environment.
+    // Its name is all the arguments it gets, and there is no environment but the variable that tells of a snapshot.
+    let deploy = Deploy::new("nostdin", &guests::go("ops")).env("SHOWN", "only through get_env");
     tenant
-        .deploy(Deploy::new("nostdin", &guests::go("ops")).env("SHOWN", "only through get_env"))
+        .deploy(deploy.metadata("snapshot", json!(false)))
         .await;
     let (reply, record) = expect_success(&tenant, "nostdin", "never read").await;
     assert_eq!(reply.json(), json!({"args": ["nostdin"], "environ": 0}));
