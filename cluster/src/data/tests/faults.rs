@@ -110,6 +110,8 @@ async fn while_a_copy_is_fenced_others_answer() {
     let group = group_of(&nodes[0], &id);
     write(&nodes[0], &id, "CREATE TABLE t (n INTEGER)").await;
     write(&nodes[0], &id, "INSERT INTO t VALUES (7)").await;
+    // A read without freshness may go to any sound replica.
+    equal(&nodes[0], group, 3).await;
     lead(&nodes, group, 2).await;
     let keeper = nodes[2].data().replica(group).unwrap().keeper;
     keeper.fence(&id, "for a test").unwrap();
