@@ -50,7 +50,7 @@ async fn compare() -> anyhow::Result<()> {
 
     let mut report = Report::new("JavaScript: one node beside workerd", "javascript");
     report.push(&beside_workerd(&node, &tenant).await?);
-    let many = many_scripts(&node, &tenant).await?;
+    let many = many_scripts(&node).await?;
     report.push(&format!(
         "{many}| the first deploy of a script on a node, which compiles the engine | {first} |\n"
     ));
@@ -90,8 +90,10 @@ async fn beside_workerd(node: &Node, tenant: &Tenant) -> anyhow::Result<String> 
     Ok(table)
 }
 
-async fn many_scripts(node: &Node, tenant: &Tenant) -> anyhow::Result<String> {
+async fn many_scripts(node: &Node) -> anyhow::Result<String> {
     let count = setting("JAVASCRIPT_SCRIPTS", 1000);
+    // A namespace has at most 1,000 functions.
+    let tenant = node.tenant("many").await;
     let call = async |n: u64| {
         let began = Instant::now();
         let reply = tenant.invoke(&format!("f{n}"), BODY).await;
