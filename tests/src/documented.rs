@@ -22,9 +22,8 @@ const ELSEWHERE: &[&str] = &[
     "cargo",
     "sudo",
 ];
-/// After this time a script counts as hanging. The longest takes two minutes alone, and four times as long beside
-/// the three other tests that `./check` runs meanwhile.
-const LIMIT: Duration = Duration::from_secs(1200);
+/// For one script; building functions takes most of it.
+const LIMIT: Duration = Duration::from_secs(600);
 
 /// The commands of a part of a document.
 #[derive(Debug, Clone)]
