@@ -11,6 +11,9 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
+use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::time::{Instant, timeout_at};
+
 use crate::guests;
 
 /// Commands with tests of their own, and such that would change the machine.
@@ -22,8 +25,10 @@ const ELSEWHERE: &[&str] = &[
     "cargo",
     "sudo",
 ];
-/// For one script; building functions takes most of it.
-const LIMIT: Duration = Duration::from_secs(600);
+/// For one block of commands; building functions takes most of it.
+const LIMIT: Duration = Duration::from_secs(300);
+/// The line that a script prints before each block begins with this.
+const NEXT_BLOCK: &str = "== ";
 
 /// The commands of a part of a document.
 #[derive(Debug, Clone)]
@@ -63,7 +68,7 @@ pub fn commands(document: &str) -> Vec<Commands> {
                     let script = &mut parts.last_mut().expect("a part").script;
                     let _ = writeln!(
                         script,
-                        "echo '== {document}, the block before line {number}'"
+                        "echo \"{NEXT_BLOCK}{document}, the block before line {number} ($SECONDS s)\""
                     );
                     script.push_str(&in_its_terminal(lines));
                 }
@@ -133,13 +138,22 @@ pub async fn run(name: &str, orama: &Path, script: &str) -> Option<String> {
     }
     let on_failure = r#"trap 'echo "FAILED: $BASH_COMMAND"; tail -n 20 *.log 2>/dev/null' ERR"#;
     let script = format!("{BEGIN}{on_failure}\n{script}");
-    let output = bash(dir.path(), &script).output();
-    let output = tokio::time::timeout(LIMIT, output)
-        .await
-        .unwrap_or_else(|_| panic!("{name} does not end:\n{script}"))
-        .expect("running bash");
-    let said = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(output.status.success(), "{name}: {}\n{said}", output.status);
+    let mut running = bash(dir.path(), &script).spawn().expect("running bash");
+    let mut lines = BufReader::new(running.stdout.take().expect("a pipe")).split(b'\n');
+    let (mut said, mut deadline) = (String::new(), Instant::now() + LIMIT);
+    loop {
+        let line = timeout_at(deadline, lines.next_segment()).await;
+        let line = line.unwrap_or_else(|_| panic!("{said}\n{name}: the last block does not end"));
+        let Some(line) = line.expect("the output of bash") else {
+            break;
+        };
+        if line.starts_with(NEXT_BLOCK.as_bytes()) {
+            deadline = Instant::now() + LIMIT;
+        }
+        let _ = writeln!(said, "{}", String::from_utf8_lossy(&line));
+    }
+    let status = running.wait().await.expect("the end of bash");
+    assert!(status.success(), "{said}\n{name}: {status}");
     println!("{said}");
     Some(said)
 }

@@ -7,6 +7,7 @@ use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Once;
 
 pub use crate::slow_guest::slow_to_compile;
 
@@ -71,6 +72,20 @@ pub fn go_environment() -> Vec<(&'static str, String)> {
         ("GOENV", "off".into()),
         ("GOTELEMETRY", "off".into()),
     ]
+}
+
+/// Has Go compile `net/http` for WebAssembly, with all that it needs. This takes minutes on a busy machine whose cache
+/// is empty, so a test does it before it gives a command a limit of time.
+pub fn prepare_go_for_http() {
+    static ONCE: Once = Once::new();
+    ONCE.call_once(|| {
+        run(Command::new(go_toolchain())
+            .args(["build", "-trimpath", "net/http"])
+            .current_dir(std::env::temp_dir())
+            .envs(go_environment())
+            .env("GOOS", "wasip1")
+            .env("GOARCH", "wasm"));
+    });
 }
 
 /// A stock Go program of `tests/guests/go/NAME`, as a WASI command.

@@ -44,6 +44,7 @@ async fn code(orama: &Orama, purpose: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn people_sign_up_log_in_and_are_known() {
+    guests::prepare_go_for_http();
     let node = Node::start().await;
     let tenant = node.tenant("club").await;
     let orama = Orama::of(&tenant);

@@ -26,7 +26,6 @@ async fn tests_in_go_and_rust_use_database_cache_files_and_messages() {
     orama
         .ok(&["db", "exec", "CREATE TABLE notes(text TEXT UNIQUE)"])
         .await;
-    let mut news = Subscriber::open(&shop, "news").await;
     let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("guests/packages");
 
     orama.ok(&["function", "init", "in-go"]).await;
@@ -51,14 +50,19 @@ async fn tests_in_go_and_rust_use_database_cache_files_and_messages() {
         .args(["test", "--offline", "--test", "on_node"])
         .env("CARGO_TARGET_DIR", in_rust.join("target"));
 
-    for (command, project) in [(&mut go, &in_go), (&mut cargo, &in_rust)] {
-        let (passed, said) = tested(command, project, &shop).await;
-        assert!(passed, "{said}");
+    for (command, project, messages) in [
+        (&mut go, &in_go, &["1", "2", "3"][..]),
+        (&mut cargo, &in_rust, &["4"]),
+    ] {
+        // This run compiles, which can take minutes. A subscriber that answers no ping for so long is closed.
         let (passed, said) = tested(command, project, &shop.with_credential("wrong")).await;
         assert!(!passed && said.contains("ORAMA_TOKEN: 401"), "{said}");
-    }
-    for message in ["1", "2", "3", "4"] {
-        assert_eq!(news.next().await, Heard::Message(message.into()));
+        let mut news = Subscriber::open(&shop, "news").await;
+        let (passed, said) = tested(command, project, &shop).await;
+        assert!(passed, "{said}");
+        for message in messages {
+            assert_eq!(news.next().await, Heard::Message(message.as_bytes().into()));
+        }
     }
 
     shop.set_secret("KEY", "value").await;

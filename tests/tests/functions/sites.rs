@@ -83,6 +83,7 @@ async fn ask(tenant: &Tenant, method: Method, host: &str, path: &str) -> Answer 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_program_for_net_http_is_a_site() {
+    guests::prepare_go_for_http();
     let node = Node::builder().args(vec!["--base-domain".into(), "example.com".into()]);
     let node = node.start().await;
     let tenant = node.tenant("shop").await;

@@ -8,7 +8,7 @@
 use std::path::Path;
 
 use orama_tests::documented::{commands, run};
-use orama_tests::orama_binary;
+use orama_tests::{guests, orama_binary};
 
 #[tokio::test]
 async fn each_section_of_the_readme_works() {
@@ -60,5 +60,6 @@ async fn each_page_works_after_the_readmes_three_nodes() {
         };
     }
     assert!(seen > 5, "{seen}");
+    guests::prepare_go_for_http();
     run("docs/", &orama_binary(), &script).await;
 }

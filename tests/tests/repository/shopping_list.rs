@@ -8,7 +8,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use orama_tests::browser::{Browser, Tab};
 use orama_tests::cluster::{Cluster, Options};
-use orama_tests::{Orama, Tenant, Upstream};
+use orama_tests::{Orama, Tenant, Upstream, guests};
 use reqwest::Method;
 use serde_json::json;
 use tokio::net::{TcpListener, TcpStream};
@@ -89,6 +89,7 @@ async fn submit(tab: &mut Tab, form: &str, text: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_people_share_a_list_while_a_node_restarts() {
+    guests::prepare_go_for_http();
     let phones = Upstream::start(|_| (200, "{}".into())).await;
     let args = ["--base-domain", "localhost", "--egress-allow", "127.0.0.1"];
     let options = Options {
