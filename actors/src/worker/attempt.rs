@@ -151,7 +151,7 @@ impl Attempts<'_> {
             let place = match place.take() {
                 Some(place) => Some(place),
                 None if self.request.in_callers_place => None,
-                None => match self.admission.place(&function.namespace, *memory).await {
+                None => match Box::pin(self.admission.place(&function.namespace, *memory)).await {
                     Ok(place) => Some(place),
                     // The guest's error is more useful than the one for the missing room.
                     Err(refusal) => {

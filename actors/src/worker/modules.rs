@@ -59,7 +59,8 @@ impl Modules {
         if let Some(module) = self.runtime.loaded(&cid) {
             return Ok(module);
         }
-        let find = self.find(cid);
+        // Boxed, so that the future of every other call stays small.
+        let find = Box::pin(self.find(cid));
         tokio::time::timeout(LOAD_TIMEOUT, find)
             .await
             .unwrap_or(Err(LoadError::Late(LOAD_TIMEOUT)))

@@ -290,7 +290,7 @@ impl<B: Backend> Front<B> {
         {
             Err(error) if error.code == ErrorCode::Unauthorized => {
                 let named = self.named_namespace(request, route);
-                self.identify_confirmed(credentials, named.as_ref()).await?
+                Box::pin(self.identify_confirmed(credentials, named.as_ref())).await?
             }
             known => known?,
         };

@@ -12,6 +12,7 @@ mod download;
 mod front;
 mod headers;
 pub mod health;
+mod in_step;
 mod metrics;
 mod multipart;
 mod path;

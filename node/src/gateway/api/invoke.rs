@@ -1,4 +1,5 @@
-//! Invokes functions. Every invocation over HTTP passes here, so input and output are not copied.
+//! Invokes functions. Every invocation over HTTP passes here, so input and output are not copied, and the futures of
+//! what few calls need are boxed, which keeps that of all others small.
 
 use std::sync::Arc;
 
@@ -25,6 +26,7 @@ use crate::gateway::body;
 use crate::gateway::credential::forbidden;
 use crate::gateway::front::Call;
 use crate::gateway::headers::{IDEMPOTENCY_KEY, X_DURATION_MS, X_ORAMA_NODE};
+use crate::gateway::in_step::let_others_catch_up;
 use crate::gateway::path::{self, FunctionRef};
 use crate::gateway::routes::Endpoint;
 use crate::gateway::{request_head, respond};
@@ -63,12 +65,12 @@ impl Api {
             let found = self
                 .platform
                 .invocable(&call.principal, &namespace, name, version);
-            let found = found.await?;
-            site = self.site_of(&found).await?;
+            let found = Box::pin(found).await?;
+            site = Box::pin(self.site_of(&found)).await?;
             known = Some(found);
         }
         if let Some(site) = &site
-            && let Some(page) = site.answer(&call).await
+            && let Some(page) = Box::pin(site.answer(&call)).await
         {
             return Ok(page);
         }
@@ -100,7 +102,7 @@ impl Api {
                 &function.name,
                 function.version,
             );
-            if let Err(error) = allowed.await {
+            if let Err(error) = Box::pin(allowed).await {
                 body::drain(&mut call.body).await;
                 return Err(error);
             }
@@ -110,6 +112,8 @@ impl Api {
         // The query of a site is the function's own.
         let later =
             call.endpoint != Endpoint::Site && path::flag(call.request.query_string(), "async")?;
+        // Meanwhile actix reads the body, so that a small one needs no timer.
+        let_others_catch_up().await;
         let (input, share) = call.read_counted(self.body_max_bytes, bodies).await?;
         let streams = known.is_some_and(|known| known.spec.options.stream);
         let request = match streams || known.is_none_or(|known| self.platform.reads_request(known))
@@ -131,7 +135,7 @@ impl Api {
         };
         if later {
             let accepted = InvocationAccepted {
-                invocation_id: self.platform.invoke_later(invoke).await?,
+                invocation_id: Box::pin(self.platform.invoke_later(invoke)).await?,
                 status: "pending".into(),
             };
             return respond::json(StatusCode::ACCEPTED, &accepted);
@@ -139,12 +143,16 @@ impl Api {
         match request {
             Some(request) if streams => {
                 let wants_body = call.request.method() != Method::HEAD;
-                self.invoke_streaming(invoke, request, share, wants_body)
-                    .await
+                Box::pin(self.invoke_streaming(invoke, request, share, wants_body)).await
             }
             request => {
                 invoke.http_request = request.map(HttpExchange::new);
-                completed(self.platform.invoke(invoke).await?, &call.request_id)
+                let ended = self.platform.invoke(invoke).await?;
+                // The answer to a longer call gains little, and would wait for others that are as long.
+                if ended.duration_ms == 0 {
+                    let_others_catch_up().await;
+                }
+                completed(ended, &call.request_id)
             }
         }
     }

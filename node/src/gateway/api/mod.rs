@@ -96,7 +96,11 @@ impl Backend for Api {
     }
 
     async fn call(&self, call: Call) -> Result<HttpResponse, ApiError> {
-        handle(self, call).await
+        match call.endpoint {
+            Endpoint::Invoke | Endpoint::InvokeIn | Endpoint::Site => self.invoke(call).await,
+            // Boxed, since its future is as large as that of the largest handler, and every call would copy it.
+            _ => Box::pin(handle(self, call)).await,
+        }
     }
 }
 

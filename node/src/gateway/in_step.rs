@@ -1,0 +1,40 @@
+//! Lets the requests of a thread take each step together.
+//!
+//! A call runs through a thousand functions, whose code and data do not fit into a processor's caches at once. A busy
+//! thread that first reads all the requests that have arrived, then runs their guests, and then writes their answers
+//! finds in the caches what the request before has just used. That is worth a third more calls a second
+//! (`benches/RESULTS.md`). A request that is alone waits for nothing.
+
+/// Returns when the other tasks of this thread that are ready have had their turn.
+pub(super) async fn let_others_catch_up() {
+    // Yielding would not do: actix polls a pending handler again before it leaves the connection. An empty task goes
+    // to the end of the queue, and it fails only when the thread stops.
+    let _ = actix_web::rt::spawn(async {}).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::RefCell;
+    use std::rc::Rc;
+
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[actix_web::test]
+    async fn all_take_one_step_before_any_takes_the_next_however_often_they_are_polled() {
+        let steps = Rc::new(RefCell::new(String::new()));
+        let request = |steps: Rc<RefCell<String>>| async move {
+            steps.borrow_mut().push('1');
+            let mut waiting = Box::pin(let_others_catch_up());
+            for _ in 0..3 {
+                assert!(waiting.as_mut().now_or_never().is_none());
+            }
+            waiting.await;
+            steps.borrow_mut().push('2');
+        };
+        let requests = [(); 3].map(|()| actix_web::rt::spawn(request(steps.clone())));
+        futures::future::try_join_all(requests).await.unwrap();
+        assert_eq!(*steps.borrow(), "111222");
+    }
+}
