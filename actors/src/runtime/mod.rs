@@ -30,6 +30,7 @@ mod ticker;
 mod validate;
 mod warm_memory;
 mod wasi;
+mod written_regions;
 
 use std::collections::HashSet;
 use std::path::PathBuf;
@@ -214,7 +215,7 @@ impl Runtime {
         if let Some(memory) = &call.memory {
             memory.teach(&module.recent);
         }
-        let warm_memory = self.inner.warm_memory.for_call(&module.last_call);
+        let warm_memory = self.inner.warm_memory.for_call(&module.calls);
         let module = snapshot.as_ref().unwrap_or(module);
         let outcome = run::run(module, call, left, warm_memory).await;
         if run::is_refusal(&outcome) {

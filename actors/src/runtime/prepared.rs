@@ -13,7 +13,7 @@ use super::limiter::GUEST_BYTES;
 use super::script::Script;
 use super::snapshot::Resumed;
 use super::starts::Starts;
-use super::warm_memory::LastCall;
+use super::warm_memory::Calls;
 use crate::budget::RecentPeak;
 
 /// How a guest is run.
@@ -56,7 +56,7 @@ pub struct PreparedModule {
     pub(crate) resumed: Option<Box<Resumed>>,
     /// How the functions that run this module start.
     pub(crate) starts: Starts,
-    pub(crate) last_call: LastCall,
+    pub(crate) calls: Calls,
     /// The memory that its recent calls took.
     pub(crate) recent: Arc<RecentPeak>,
     /// Whether the module can read the HTTP request that starts it.
@@ -156,7 +156,7 @@ impl PreparedModule {
             headroom,
             resumed: compiled.facts.resumed.clone(),
             starts: Starts::default(),
-            last_call: LastCall::default(),
+            calls: Calls::default(),
             reads_request,
             recent: Arc::new(RecentPeak::new(initial.saturating_add(GUEST_BYTES))),
             min_memory_bytes: initial.saturating_sub(headroom.bytes as usize),
@@ -171,7 +171,7 @@ impl PreparedModule {
         let memory = memory.and_then(Extern::into_memory);
         store.data_mut().memory = memory;
         match (&self.script, memory) {
-            (Some(script), Some(memory)) => script.engine.instantiate(store, memory).await,
+            (Some(script), Some(memory)) => script.instantiate(store, instance, memory).await,
             _ => Ok(instance),
         }
     }

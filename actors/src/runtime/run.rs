@@ -44,6 +44,7 @@ pub(super) async fn run(
     store.set_epoch_deadline(1);
 
     let mut running = Running {
+        module,
         store,
         left: Some(left),
         warm_memory,
@@ -58,6 +59,7 @@ pub(super) async fn run(
 
 /// A guest that has not ended.
 struct Running<'a> {
+    module: &'a PreparedModule,
     store: Store<Guest>,
     left: Option<&'a PartialOutcome>,
     warm_memory: Option<&'a WarmMemory>,
@@ -68,8 +70,9 @@ impl Drop for Running<'_> {
         if let Some(left) = self.left {
             *left.lock() = Some(finish(self.store.data_mut(), Ok(None)));
         }
-        if !self.warm_memory.is_some_and(WarmMemory::has_room) {
-            warm_memory::give_back(&mut self.store);
+        match self.warm_memory {
+            Some(warm) => warm.keep(&mut self.store, &self.module.calls),
+            None => warm_memory::give_back(&mut self.store),
         }
     }
 }
@@ -81,8 +84,7 @@ async fn drive(
 ) -> Result<Option<Vec<u8>>, Failure> {
     let instance = module.instantiate(store).await.map_err(Failure::Instance)?;
     if let (Some(resumed), Some(memory)) = (&module.resumed, store.data().memory) {
-        let renewed = resumed.random.renew(memory.data_mut(&mut *store));
-        renewed.map_err(|e| Failure::Instance(wasmtime::Error::msg(e.to_string())))?;
+        resumed.random.renew(memory.data_mut(&mut *store));
     }
     match &module.mode {
         Mode::Command { start } => {

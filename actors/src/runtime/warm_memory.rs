@@ -11,13 +11,18 @@ use std::time::Instant;
 
 use orama_proto::limits::{KIB, MIB};
 use rustix::mm::{Advice, madvise};
-use wasmtime::{Engine, PoolingAllocatorMetrics, Store};
+use wasmtime::{Engine, PoolingAllocationConfig, PoolingAllocatorMetrics, Store};
 
 use super::guest::Guest;
+use super::written_regions::PageMap;
 
 /// A call keeps its memory when the call before it began at most this many seconds earlier.
 const RECENT_SECONDS: u64 = 10;
-const HOST_PAGE: usize = 4 * KIB;
+pub(super) const HOST_PAGE: usize = 4 * KIB;
+/// The written regions of a module's first calls are joined, and then those of one call in so many. It need not be
+/// more, since that lasts.
+const FIRST_CALLS: u64 = 8;
+const JOIN_EVERY: u64 = 61;
 /// What a slot keeps at most, on a node with much memory and on one with little. Stock Go runs without page
 /// faults with 512 KiB, other guests with less.
 const SLOT_MAX_BYTES: usize = 4 * MIB;
@@ -62,14 +67,21 @@ impl WarmShares {
     }
 }
 
-/// When a module was last called, in seconds of [`WarmMemory`]'s clock.
+/// How a module was called.
 #[derive(Default)]
-pub(crate) struct LastCall(AtomicU64);
+pub(crate) struct Calls {
+    /// When the last call began, in seconds of [`WarmMemory`]'s clock.
+    last: AtomicU64,
+    /// How many have kept their memory.
+    kept: AtomicU64,
+}
 
 /// The memory that the free slots of the pool keep.
 pub(super) struct WarmMemory {
     pool: Option<PoolingAllocatorMetrics>,
     shares: WarmShares,
+    /// Only on kernels on which the pool keeps the written pages.
+    page_map: Option<PageMap>,
     /// Instances that can keep their memory before the pool must be asked again, which takes a lock for each
     /// processor.
     allowance: AtomicUsize,
@@ -81,25 +93,37 @@ impl WarmMemory {
         Self {
             pool: engine.pooling_allocator_metrics(),
             shares: WarmShares::new(slots, limit),
+            page_map: PageMap::open()
+                .ok()
+                .filter(|_| PoolingAllocationConfig::is_pagemap_scan_available()),
             allowance: AtomicUsize::new(0),
             began: Instant::now(),
         }
     }
 
     /// Notes a call of a module. `None` when calls are so rare that this one should keep nothing.
-    pub(super) fn for_call(&self, last: &LastCall) -> Option<&Self> {
+    pub(super) fn for_call(&self, calls: &Calls) -> Option<&Self> {
         // The clock begins so late that 0 is long ago.
         let now = self.began.elapsed().as_secs() + RECENT_SECONDS + 1;
-        let before = last.0.load(Ordering::Relaxed);
-        // Most calls find the time set already and leave the cache line shared.
-        if before != now {
-            last.0.store(now, Ordering::Relaxed);
-        }
+        let before = calls.last.swap(now, Ordering::Relaxed);
         (now.saturating_sub(before) <= RECENT_SECONDS).then_some(self)
     }
 
+    /// Leaves the memory of a guest that has ended for the pool to keep, if there is room.
+    pub(super) fn keep(&self, store: &mut Store<Guest>, calls: &Calls) {
+        if !self.has_room() {
+            return give_back(store);
+        }
+        let kept = calls.kept.fetch_add(1, Ordering::Relaxed);
+        if (kept < FIRST_CALLS || kept.is_multiple_of(JOIN_EVERY))
+            && let (Some(map), Some(memory)) = (&self.page_map, store.data().memory)
+        {
+            map.join_regions(memory.data_mut(store), self.shares.memory);
+        }
+    }
+
     /// Whether one more instance may keep its memory.
-    pub(super) fn has_room(&self) -> bool {
+    fn has_room(&self) -> bool {
         let one_less = |left: usize| left.checked_sub(1);
         let allowance = &self.allowance;
         if allowance

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use bytes::Bytes;
 use orama_proto::ContentId;
 use tokio::runtime::Handle;
 
 use super::super::cache::{Cached, CodeName, Compiled, Facts};
 use super::super::error::ModuleError;
 use super::super::prepared::PreparedModule;
-use super::super::script::{self, Bundle, Description, Script, ScriptEngine};
+use super::super::script::{self, Bundle, Description, Script, ScriptEngine, Switchboard};
 use super::super::validate;
 use super::{Modules, blocking, unavailable};
 
@@ -35,16 +36,16 @@ impl Modules {
         bundle: &Bundle,
     ) -> Result<Arc<ScriptEngine>, ModuleError> {
         let (modules, id, code) = (self.clone(), bundle.engine, bundle.code.clone());
-        let found = blocking(move || match modules.read_engine(&id)? {
-            Some(engine) => Ok(Some(engine)),
-            None => validate::check_engine(&code, &modules.imports)
-                .map(|()| None)
-                .map_err(ModuleError::Invalid),
-        });
-        if let Some(engine) = found.await? {
+        let (reading, started) = (self.clone(), Instant::now());
+        if let Some(engine) = blocking(move || reading.read_engine(&id)).await? {
             return Ok(engine);
         }
-        let (started, code) = (Instant::now(), bundle.code.clone());
+        let code = blocking(move || {
+            let checked = validate::check_engine(&code, &modules.imports);
+            let connected = checked.and_then(|()| Switchboard::of(&code)?.connect(&code));
+            connected.map(Bytes::from).map_err(ModuleError::Invalid)
+        });
+        let code = code.await?;
         let compiling = self.compiler.compile(&self.engine, code, &self.memory);
         let compiled = compiling.await?;
         let elapsed = started.elapsed();
@@ -72,8 +73,7 @@ impl Modules {
         let name = CodeName::engine(id);
         match self.cache.load(&self.engine, &name).map_err(unavailable)? {
             Cached::Module(Compiled { module, .. }) => {
-                let engine = ScriptEngine::new(module, Arc::clone(&self.linker));
-                Ok(Some(self.engines.insert(*id, engine)))
+                Ok(Some(self.engines.insert(*id, ScriptEngine { module })))
             }
             Cached::Absent => Ok(None),
             Cached::Damaged(why) | Cached::Unfit(why) => {
@@ -91,10 +91,9 @@ impl Modules {
         };
         let engine = self.read_engine(&description.engine);
         let engine = engine.map_err(|error| error.to_string())?;
-        let script = Script {
-            engine: engine.ok_or("its engine is not compiled any more")?,
-            description,
-        };
+        let engine = engine.ok_or("its engine is not compiled any more")?;
+        let script = Script::new(engine, &compiled.module, description);
+        let script = script.ok_or("its state has no switchboard")?;
         PreparedModule::link_with(&self.linker, compiled, Some(script))
     }
 }

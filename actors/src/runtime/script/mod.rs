@@ -3,6 +3,7 @@
 
 mod bundle;
 mod state;
+mod switchboard;
 mod top_level;
 
 use std::collections::HashMap;
@@ -10,56 +11,62 @@ use std::sync::{Arc, Weak};
 
 use orama_proto::ContentId;
 use parking_lot::Mutex;
-use wasmtime::{Extern, Instance, Linker, Memory, Module, Store};
+use wasmtime::{Extern, Instance, Memory, Module, ModuleExport, Store};
 
-use super::guest::Guest;
+use super::guest::{Allocator, Guest};
 pub(super) use bundle::Bundle;
 pub(crate) use bundle::is_script;
 pub(crate) use state::Description;
+use switchboard::SWITCHBOARD;
+pub(super) use switchboard::Switchboard;
 pub(super) use top_level::state_after_top_level;
 
-/// The compiled code of an engine. It has no data, and imports its memory.
+/// The compiled code of an engine. It has no data, and imports the memory and the switchboard of a state.
 pub(crate) struct ScriptEngine {
     pub(crate) module: Module,
-    linker: Arc<Linker<Guest>>,
-    /// The module and name of each import; `None` for the memory.
-    imports: Vec<Option<(String, String)>>,
-}
-
-impl ScriptEngine {
-    pub(super) fn new(module: Module, linker: Arc<Linker<Guest>>) -> Self {
-        let imports = module.imports().map(|import| {
-            let names = (import.module().to_owned(), import.name().to_owned());
-            import.ty().func().map(|_| names)
-        });
-        Self {
-            imports: imports.collect(),
-            module,
-            linker,
-        }
-    }
-
-    /// Creates an instance that works on a script's memory.
-    pub(super) async fn instantiate(
-        &self,
-        store: &mut Store<Guest>,
-        memory: Memory,
-    ) -> wasmtime::Result<Instance> {
-        let mut imports = Vec::with_capacity(self.imports.len());
-        for import in &self.imports {
-            imports.push(match import {
-                Some((module, name)) => self.linker.get(&mut *store, module, name)?,
-                None => Extern::Memory(memory),
-            });
-        }
-        Instance::new_async(store, &self.module, &imports).await
-    }
 }
 
 /// What a prepared module has if it is a script.
 pub(crate) struct Script {
     pub(crate) engine: Arc<ScriptEngine>,
     pub(crate) description: Description,
+    switchboard: ModuleExport,
+}
+
+impl Script {
+    /// `None` when the state has no switchboard.
+    pub(super) fn new(
+        engine: Arc<ScriptEngine>,
+        state: &Module,
+        description: Description,
+    ) -> Option<Self> {
+        Some(Self {
+            engine,
+            description,
+            switchboard: state.get_export_index(SWITCHBOARD)?,
+        })
+    }
+
+    /// Creates an instance of the engine that works on an instance of the script's state, which has this memory.
+    pub(super) async fn instantiate(
+        &self,
+        store: &mut Store<Guest>,
+        state: Instance,
+        memory: Memory,
+    ) -> wasmtime::Result<Instance> {
+        let switchboard = state.get_module_export(&mut *store, &self.switchboard);
+        let switchboard = switchboard.ok_or_else(|| wasmtime::Error::msg("no switchboard"))?;
+        let imports = [memory.into(), switchboard];
+        let instance = Instance::new_async(&mut *store, &self.engine.module, &imports).await?;
+        // Host functions would look for it in the instance that calls them, which is the state.
+        if let Allocator::Export(export) = store.data().allocator {
+            let found = instance.get_module_export(&mut *store, &export);
+            if let Some(function) = found.and_then(Extern::into_func) {
+                store.data_mut().allocator = Allocator::Ready(function.typed(&*store)?);
+            }
+        }
+        Ok(instance)
+    }
 }
 
 /// The engines of the scripts in memory, by the content ids of their code.

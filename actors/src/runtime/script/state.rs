@@ -1,15 +1,14 @@
-//! The state of a script: a module that has nothing but a memory and its data.
+//! The state of a script: a module that has a memory with its data, and the switchboard.
 //!
 //! It is compiled, cached and mapped copy-on-write like any other. It also exports its memory under a second name,
 //! which is its [`Description`] as JSON, so that the compiled file says all that is needed to run it.
 
 use orama_proto::ContentId;
 use serde::{Deserialize, Serialize};
-use wasm_encoder::{
-    ConstExpr, DataSection, ExportKind, ExportSection, MemorySection, MemoryType, Module,
-};
+use wasm_encoder::{ConstExpr, DataSection, ExportKind, MemorySection, MemoryType, Module};
 
 use super::super::headroom::PAGE;
+use super::switchboard::{SWITCHBOARD, Switchboard};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Description {
@@ -24,9 +23,13 @@ pub(crate) struct Description {
 }
 
 impl Description {
-    /// `None` unless the module is a script's state. No uploaded module passes for one: each exports a function.
+    /// `None` unless the module is a script's state. No uploaded module passes for one: each exports another
+    /// function than the switchboard.
     pub(crate) fn of(module: &wasmtime::Module) -> Option<Self> {
-        if module.exports().any(|export| export.ty().func().is_some()) {
+        let mut functions = module
+            .exports()
+            .filter(|export| export.ty().func().is_some());
+        if functions.any(|function| function.name() != SWITCHBOARD) {
             return None;
         }
         let mut names = module.exports().map(|export| export.name());
@@ -35,7 +38,11 @@ impl Description {
 }
 
 /// Writes the module whose memory begins as this one.
-pub(super) fn module(memory: &[u8], description: &Description) -> serde_json::Result<Vec<u8>> {
+pub(super) fn module(
+    memory: &[u8],
+    switchboard: &Switchboard,
+    description: &Description,
+) -> serde_json::Result<Vec<u8>> {
     let mut memories = MemorySection::new();
     memories.memory(MemoryType {
         minimum: (memory.len() / PAGE) as u64,
@@ -44,7 +51,8 @@ pub(super) fn module(memory: &[u8], description: &Description) -> serde_json::Re
         shared: false,
         page_size_log2: None,
     });
-    let mut exports = ExportSection::new();
+    let mut own = switchboard.sections();
+    let exports = &mut own.exports;
     exports.export("memory", ExportKind::Memory, 0);
     exports.export(&serde_json::to_string(description)?, ExportKind::Memory, 0);
     // One piece, since wasmtime copies scattered data into each instance instead of mapping it.
@@ -55,6 +63,11 @@ pub(super) fn module(memory: &[u8], description: &Description) -> serde_json::Re
     let mut data = DataSection::new();
     data.active(0, &at, used.iter().copied());
     let mut module = Module::new();
-    module.section(&memories).section(&exports).section(&data);
+    module.section(&own.types).section(&own.imports);
+    module.section(&own.functions).section(&memories);
+    module
+        .section(&own.exports)
+        .section(&own.code)
+        .section(&data);
     Ok(module.finish())
 }

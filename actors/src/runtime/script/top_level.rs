@@ -6,7 +6,7 @@ use std::time::Duration;
 use orama_proto::FunctionName;
 use orama_proto::invocation::LogLevel;
 use orama_proto::limits::MIB;
-use wasmtime::{Engine, Linker, Memory, Module, Store};
+use wasmtime::{Engine, Instance, Linker, Memory, Module, Store};
 
 use super::super::call::GuestError;
 use super::super::error::ModuleError;
@@ -18,7 +18,7 @@ use super::super::output::LineStream;
 use super::super::run::{call, finish, len32};
 use super::super::{slices, snapshot};
 use super::state::{self, Description};
-use super::{Bundle, ScriptEngine};
+use super::{Bundle, SWITCHBOARD, Switchboard};
 use crate::budget::Holder;
 
 /// How long reading a script and running its top level may take.
@@ -42,6 +42,7 @@ pub(crate) async fn state_after_top_level(
     bundle: &Bundle,
     budget: &Arc<Holder>,
 ) -> Result<Vec<u8>, ModuleError> {
+    let switchboard = Switchboard::of(&bundle.code).map_err(ModuleError::Invalid)?;
     let reserved = tokio::time::timeout(MEMORY_TIMEOUT, budget.wait_for(USUAL_MEMORY)).await;
     let name = FunctionName::parse("script").map_err(unavailable)?;
     let mut nobody = snapshot::nobody(&name).map_err(unavailable)?;
@@ -57,7 +58,8 @@ pub(crate) async fn state_after_top_level(
     store.set_epoch_deadline(1);
 
     let ticks = tokio::spawn(tick(code.engine().clone()));
-    let loaded = tokio::time::timeout(limit, load(code, bundle, &mut store)).await;
+    let loading = load(code, bundle, &switchboard, &mut store);
+    let loaded = tokio::time::timeout(limit, loading).await;
     ticks.abort();
     let (memory, handles) = match loaded.unwrap_or(Err(Failure::Timeout)) {
         Ok(loaded) => loaded,
@@ -73,8 +75,8 @@ pub(crate) async fn state_after_top_level(
     // The module and its compiled form each hold the memory once more.
     let copies = store.data().account.keep(2 * memory.len());
     copies.map_err(|_| ModuleError::NoMemory)?;
-    let state = state::module(memory, &description).map_err(unavailable)?;
-    // It has no code, so compiling it needs neither a process of its own nor limits.
+    let state = state::module(memory, &switchboard, &description).map_err(unavailable)?;
+    // Its code is small and ours, so compiling it needs neither a process of its own nor limits.
     code.engine().precompile_module(&state).map_err(unavailable)
 }
 
@@ -89,12 +91,15 @@ async fn tick(engine: Engine) {
 async fn load(
     code: &Module,
     bundle: &Bundle,
+    switchboard: &Switchboard,
     store: &mut Store<Guest>,
 ) -> Result<(Memory, u32), Failure> {
+    let switchboard = Module::new(code.engine(), switchboard.module());
+    let switchboard = switchboard.map_err(Failure::Instance)?;
     // Only WASI is there. The state serves every function with these bytes, so it must have nothing of one of them.
     let mut linker = Linker::new(code.engine());
     let wasi = Imports::new(ImportTable::default()).link(&mut linker);
-    wasi.and_then(|()| linker.define_unknown_imports_as_traps(code))
+    wasi.and_then(|()| linker.define_unknown_imports_as_traps(&switchboard))
         .map_err(Failure::Instance)?;
     let wanted = code.imports().find_map(|i| i.ty().memory().cloned());
     let wanted = wanted.ok_or_else(|| wrong("it imports no memory"))?;
@@ -104,8 +109,14 @@ async fn load(
         let written = memory.write(&mut *store, *at, data);
         written.map_err(|_| wrong("its data is not within its memory"))?;
     }
-    let engine = ScriptEngine::new(code.clone(), Arc::new(linker));
-    let instance = engine.instantiate(store, memory).await;
+    let switchboard = linker.instantiate_async(&mut *store, &switchboard).await;
+    let switchboard = switchboard.map_err(Failure::Instance)?;
+    let switchboard = switchboard.get_export(&mut *store, SWITCHBOARD);
+    let imports = [
+        memory.into(),
+        switchboard.ok_or_else(|| wrong("it has no switchboard"))?,
+    ];
+    let instance = Instance::new_async(&mut *store, code, &imports).await;
     let instance = instance.map_err(Failure::Instance)?;
 
     let length = len32(bundle.files.len());

@@ -8,6 +8,7 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::iter::successors;
 
+use rand::Rng;
 use serde::{Deserialize, Serialize};
 use wasmparser::{Operator, Parser, Payload};
 
@@ -141,11 +142,11 @@ impl RandomState {
     }
 
     /// Gives every generator a new random state.
-    pub(crate) fn renew(&self, memory: &mut [u8]) -> Result<(), getrandom::Error> {
-        let mut drawn = Drawn::default();
+    pub(crate) fn renew(&self, memory: &mut [u8]) {
+        let mut drawn = rand::rng();
         for at in &self.generators {
             if let Some(state) = memory.get_mut(*at as usize..*at as usize + STATE_BYTES) {
-                drawn.fill(&mut state[SEED..USED])?;
+                drawn.fill_bytes(&mut state[SEED..USED]);
                 // All numbers of the buffer are used, so that the next comes from the new seed.
                 let used = u32::try_from(NUMBERS).unwrap_or_default().to_le_bytes();
                 state[USED..FILLED].copy_from_slice(&used);
@@ -157,42 +158,21 @@ impl RandomState {
             && let Some(state) = memory.get_mut(at..at + KEY + KEY_BYTES)
         {
             state[4..KEY].copy_from_slice(&RESERVE.to_le_bytes());
-            drawn.fill(&mut state[KEY..])?;
+            drawn.fill_bytes(&mut state[KEY..]);
         }
         if let Some(at) = self.tinygo.map(|at| at as usize)
             && let Some(seed) = memory.get_mut(at..at + 8)
         {
-            drawn.fill(seed)?;
+            drawn.fill_bytes(seed);
             seed[0] |= 1;
         }
         for at in &self.words {
             if let Some(word) = memory.get_mut(*at as usize..*at as usize + 4) {
-                drawn.fill(word)?;
+                drawn.fill_bytes(word);
                 // TinyGo's must not be 0.
                 word[0] |= 1;
             }
         }
-        Ok(())
-    }
-}
-
-/// Random bytes for all generators of an instance by one system call.
-#[derive(Default)]
-struct Drawn {
-    bytes: [[u8; 32]; 4],
-    left: usize,
-}
-
-impl Drawn {
-    /// Fills up to 32 bytes.
-    fn fill(&mut self, to: &mut [u8]) -> Result<(), getrandom::Error> {
-        if self.left == 0 {
-            getrandom::fill(self.bytes.as_flattened_mut())?;
-            self.left = self.bytes.len();
-        }
-        self.left -= 1;
-        to.copy_from_slice(&self.bytes[self.left][..to.len()]);
-        Ok(())
     }
 }
 
@@ -420,7 +400,7 @@ mod tests {
         assert_eq!(found.words, [1024]);
 
         let mut renewed = first.clone();
-        found.renew(&mut renewed).unwrap();
+        found.renew(&mut renewed);
         assert_eq!(word(&renewed, 68), Some(RESERVE));
         for changed in [72..104, 1024..1028, 1032..1040] {
             assert_ne!(renewed[changed.clone()], first[changed]);
@@ -448,7 +428,7 @@ mod tests {
         assert_eq!(found.words, [thread + STATE_BYTES as u32]);
 
         let mut renewed = first.clone();
-        found.renew(&mut renewed).unwrap();
+        found.renew(&mut renewed);
         for at in &found.generators {
             let at = *at as usize;
             assert_ne!(renewed[at + SEED..at + USED], first[at + SEED..at + USED]);
