@@ -173,6 +173,14 @@ FUNCTION(run_jobs) {
     return ran < 0 ? JS_EXCEPTION : JS_UNDEFINED;
 }
 
+// resultOf(promise, pending): its value, or `pending` while it has none. Throws what it is rejected with.
+FUNCTION(result_of) {
+    JSPromiseStateEnum state = JS_PromiseState(js, arguments[0]);
+    if (state == JS_PROMISE_PENDING) return JS_DupValue(js, arguments[1]);
+    JSValue result = JS_PromiseResult(js, arguments[0]);
+    return state == JS_PROMISE_REJECTED ? JS_Throw(js, result) : result;
+}
+
 void add_system_functions(JSContext *js, JSValueConst object) {
     static const struct {
         const char *name;
@@ -182,6 +190,7 @@ void add_system_functions(JSContext *js, JSValueConst object) {
         {"decode", 2, decode}, {"encode", 1, encode}, {"write", 2, write_to},
         {"exit", 1, exit_with}, {"now", 0, now},       {"sleep", 1, sleep_for},
         {"fill", 1, fill},     {"random", 0, random_number}, {"runJobs", 0, run_jobs},
+        {"resultOf", 2, result_of},
     };
     for (size_t i = 0; i < COUNT(functions); i++) {
         JSValue function = JS_NewCFunction(js, functions[i].function, functions[i].name, functions[i].arguments);

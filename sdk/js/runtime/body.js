@@ -21,6 +21,8 @@ export function extract(body) {
   return [`${body}`, "text/plain;charset=UTF-8"];
 }
 
+/** Whether a content is a stream. Most are not, and `instanceof` takes far longer than this. */
+const isStream = (content) => content?.locked !== undefined;
 const unusable = () => new TypeError("Body is unusable: Body has already been read");
 const asBytes = (content) => (typeof content === "string" ? encode(content) : content);
 
@@ -68,29 +70,30 @@ export class Body {
     };
     copyContent = (body) => {
       body.#checkUsable();
-      if (!(body.#content instanceof ReadableStream)) return body.#content?.slice() ?? null;
+      if (!isStream(body.#content)) return body.#content?.slice() ?? null;
       const [own, copy] = body.#content.tee();
       body.#content = own;
       return copy;
     };
-    isUnfinished = (body) => body.#content instanceof ReadableStream && stateOf(body.#content).isOpen;
+    isUnfinished = (body) => isStream(body.#content) && stateOf(body.#content).isOpen;
     consume = (body) => {
       const content = takeContent(body) ?? "";
-      return content instanceof ReadableStream ? collect(content) : content;
+      return isStream(content) ? collect(content) : content;
     };
   }
 
   #checkUsable() {
-    if (this.bodyUsed || this.#content?.locked) throw unusable();
+    const content = this.#content;
+    if (this.#isUsed || (isStream(content) && (content.locked || stateOf(content).isDisturbed))) throw unusable();
   }
 
   async #read(convert) {
     const content = consume(this);
-    return convert(content instanceof Promise ? await content : content);
+    return convert(content.then ? await content : content);
   }
 
   get body() {
-    if (this.#content !== null && !(this.#content instanceof ReadableStream)) {
+    if (this.#content !== null && !isStream(this.#content)) {
       this.#content = streamOf(asBytes(this.#content));
       if (this.#isUsed) this.#content.getReader();
     }
@@ -98,7 +101,7 @@ export class Body {
   }
 
   get bodyUsed() {
-    return this.#isUsed || (this.#content instanceof ReadableStream && stateOf(this.#content).isDisturbed);
+    return this.#isUsed || (isStream(this.#content) && stateOf(this.#content).isDisturbed);
   }
 
   text() {

@@ -3,7 +3,10 @@
 // Host functions answer before they return, so only timers are ever waited for.
 import { host, system } from "orama:native";
 
+// The engine knows the state only of its own promises, and a script may replace the global.
+const { Promise } = globalThis;
 const DELAY_MAX = 2 ** 31 - 1;
+const PENDING = Symbol();
 
 /** The timers that wait, the next one first. */
 const timers = [];
@@ -12,7 +15,7 @@ const unhandled = new Map();
 let lastId = 0;
 /** When the current turn set its first timer. Its timers are ordered by their delays, however long it computes. */
 let turnBegan;
-/** How many promises the call still waits for. */
+/** How many promises of `waitUntil` have not settled. */
 let awaited = 0;
 let atTopLevel = true;
 
@@ -59,6 +62,7 @@ export function afterDueTimers() {
 
 function runNextTimer() {
   const timer = timers.shift();
+  if (!timer) throw new Error("the function waits for a promise that nothing is left to settle");
   const rest = timer.due - system.now();
   if (rest > 0) system.sleep(rest);
   turnBegan = undefined;
@@ -72,22 +76,28 @@ export function waitUntil(promise) {
   Promise.resolve(promise).finally(() => awaited--);
 }
 
-/** Runs jobs and timers until a value is there, and returns it. Throws what it or any unhandled promise is rejected with. */
-export function settle(value) {
-  if (typeof value?.then === "function") {
-    awaited++;
-    Promise.resolve(value).then((result) => {
-      value = result;
-      awaited--;
-    });
-  }
+/** Runs jobs, and throws what any unhandled promise is rejected with. */
+function runJobs() {
+  system.runJobs();
+  if (unhandled.size > 0) throw unhandled.values().next().value;
+}
+
+/** Runs jobs and timers until a value is there, and returns it. Other work may be left. */
+export function valueOf(value) {
+  if (typeof value?.then !== "function") return value;
+  const promise = Promise.resolve(value);
   for (;;) {
-    system.runJobs();
-    if (unhandled.size > 0) throw unhandled.values().next().value;
-    if (awaited === 0) break;
-    if (timers.length === 0) throw new Error("the function waits for a promise that nothing is left to settle");
+    runJobs();
+    const result = system.resultOf(promise, PENDING);
+    if (result !== PENDING) return result;
     runNextTimer();
   }
+}
+
+/** The same, but it ends the call's work: it waits for what `waitUntil` was given, and drops the timers that are left. */
+export function settle(value) {
+  value = valueOf(value);
+  for (runJobs(); awaited > 0; runJobs()) runNextTimer();
   if (timers.length > 0) dropTimers();
   turnBegan = undefined;
   return value;

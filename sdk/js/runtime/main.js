@@ -2,10 +2,10 @@
 import { host, system } from "orama:native";
 import "./globals.js";
 import { consume, eachChunk, isUnfinished, takeContent } from "./body.js";
-import { decode } from "./bytes.js";
+import { decode, encode } from "./bytes.js";
 import { openLog } from "./console.js";
 import { inspect } from "./inspect.js";
-import { leaveTopLevel, reset, settle, waitUntil } from "./loop.js";
+import { leaveTopLevel, reset, settle, valueOf, waitUntil } from "./loop.js";
 import { env, secret } from "./orama.js";
 import { Failure, jsonOrBytes } from "./platform.js";
 import { incomingRequest } from "./request.js";
@@ -51,8 +51,17 @@ function fail(error) {
   system.exit(isExpected ? error.status | 0 : 1);
 }
 
+/** QuickJS makes a built-in function when it is first used. Here it makes those of most calls, which would else each do so. */
+async function rehearse() {
+  const head = { method: "POST", host: "host", path: "/path", query: "a=b", headers: { "Content-Type": ["text/plain"] } };
+  const request = incomingRequest(encode(JSON.stringify(head)), encode("{}"));
+  const response = Response.json([await request.json(), new URL(request.url).searchParams.get("a"), request.headers.get("content-type")]);
+  return [response instanceof Response, isUnfinished(response), headersAsJson(response), await response.text()];
+}
+
 export function load() {
   try {
+    settle(rehearse());
     script = settle(import("script")).default;
     // A router may answer any name that it is asked for, so `in` decides.
     for (const name of HANDLERS) if (name in Object(script) && typeof script[name] === "function") handlers[name] = script[name];
@@ -116,15 +125,10 @@ function stream(response) {
 
 function serve(input) {
   const head = host.get_http_request();
-  let response;
-  const read = (answer) => {
-    if (!(answer instanceof Response)) throw new TypeError(`the handler \`fetch\` must answer a Response, not ${inspect(answer)}`);
-    response = answer;
-    return head && isUnfinished(response) ? stream(response) : consume(response);
-  };
-  const answer = handlers.fetch.call(script, incomingRequest(head, input), environment, context);
-  // The body is read in the same run of the loop, as the handler's timers may still write it.
-  const body = settle(typeof answer?.then === "function" ? answer.then(read) : read(answer));
+  const response = valueOf(handlers.fetch.call(script, incomingRequest(head, input), environment, context));
+  if (!(response instanceof Response)) throw new TypeError(`the handler \`fetch\` must answer a Response, not ${inspect(response)}`);
+  // Only now are timers dropped, as those of the handler may still write the body.
+  const body = settle(head && isUnfinished(response) ? stream(response) : consume(response));
   if (head) {
     if (body !== undefined) respond(response, body);
   } else if (response.status >= 400) {
