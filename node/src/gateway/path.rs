@@ -117,7 +117,7 @@ impl FunctionRef {
         match found.version {
             None => Ok(found.name),
             Some(version) => Err(ApiError::validation(format!(
-                "this call is about the whole function: leave @{version} away"
+                "this call is about the whole function: leave out @{version}"
             ))),
         }
     }

@@ -38,6 +38,12 @@ async fn a_repository_goes_online_whole_or_not_at_all() {
         orama.ok(&deploy).await,
         "Unchanged: mailer version 1\nUnchanged: orders version 1\n"
     );
+    std::fs::create_dir(shop.join("orders/migrations")).unwrap();
+    let warned = orama.run(&deploy).await.expect_code(0).stderr;
+    assert!(warned.contains("orders/migrations are not"), "{warned}");
+    let alone = orama.run(&["deploy", "shop/orders", "--no-build"]).await;
+    assert!(!alone.stderr.contains("not carried out"), "{alone:?}");
+    std::fs::remove_dir(shop.join("orders/migrations")).unwrap();
     // A setting counts as well as the code.
     project(&shop.join("more"), "mailer", "1", "env: {SENDER: b}\n");
     assert_eq!(

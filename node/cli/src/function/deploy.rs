@@ -289,7 +289,7 @@ pub(super) async fn up_to_date(
         return match project.wasm().is_file() {
             true => read_wasm(&project.wasm()),
             false => Err(CliError::NotFound(format!(
-                "there is no {WASM} in {}; leave --no-build away to build it",
+                "there is no {WASM} in {}; leave out --no-build to build it",
                 project.dir.display()
             ))),
         };

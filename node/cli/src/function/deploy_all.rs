@@ -54,6 +54,7 @@ pub async fn run(
     };
     // Only now, when everything has been built: a mistake in a program changes no database.
     let dir = args.dir.join(MIGRATIONS);
+    warn_of_other_migrations(app, &projects, &dir);
     let migrated = match dir.is_dir() {
         false => Vec::new(),
         true => {
@@ -90,6 +91,19 @@ pub async fn run(
     }
     tell_late(app, &made.late_nodes);
     Ok(())
+}
+
+/// A namespace has one database, so only one directory can say in which order its migrations come.
+fn warn_of_other_migrations(app: &mut App, projects: &[Project], used: &Path) {
+    for project in projects {
+        let own = project.dir.join(MIGRATIONS);
+        if own.is_dir() && own.canonicalize().ok() != used.canonicalize().ok() {
+            let (own, used) = (own.display(), used.display());
+            app.out.warn(format_args!(
+                "the migrations in {own} are not carried out: move them to {used}"
+            ));
+        }
+    }
 }
 
 /// Builds all functions, and stores the modules and pages that the gateway does not have.

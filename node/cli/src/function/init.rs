@@ -196,7 +196,7 @@ fn template(language: Language, purpose: Purpose) -> Result<Template, CliError> 
         (Language::Ts, Purpose::Greeting) => Ok(TYPESCRIPT),
         (Language::Go, Purpose::Accounts) => Ok(ACCOUNTS),
         (_, Purpose::Accounts) => Err(CliError::Usage(
-            "the template `accounts` is written in Go; leave --language away".into(),
+            "the template `accounts` is written in Go; leave out --language".into(),
         )),
     }
 }

@@ -5,4 +5,4 @@ timeout: 30     # seconds, 1 to 300
 retry:
   count: 0      # further attempts after a failed one
   delay: 5      # seconds before the first of them
-env: {}         # NAME: "value", read with get_env
+env: {}         # NAME: "value", which the function can read
