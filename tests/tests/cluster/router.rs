@@ -45,6 +45,8 @@ async fn records(tenant: &Tenant, function: &str, request: &str) -> Vec<Invocati
 #[tokio::test(flavor = "multi_thread")]
 async fn what_does_not_fit_runs_on_a_peer() {
     let (cluster, tenants) = crowded(2_000).await;
+    let streams = Deploy::new("streams", &guests::echo()).metadata("stream", true.into());
+    tenants[0].deploy(streams).await;
     idle(&cluster).await;
     let reply = tenants[0].invoke("echo", "2").await;
     assert_eq!(ran_on(&cluster, &reply).await, 0, "local first");
@@ -55,6 +57,11 @@ async fn what_does_not_fit_runs_on_a_peer() {
     });
     // Only then: an echo that had the place would send the slow one away.
     running(&cluster, 0).await;
+    // Parts of an answer do not travel between nodes, so this one waits for the place.
+    let streamed = tokio::spawn({
+        let tenant = tenants[0].clone();
+        async move { tenant.invoke("streams", "4").await }
+    });
     let began = Instant::now();
     let (mut elsewhere, mut last) = (0, None);
     while began.elapsed() < Duration::from_millis(1_000) {
@@ -66,6 +73,7 @@ async fn what_does_not_fit_runs_on_a_peer() {
         }
     }
     assert_eq!(ran_on(&cluster, &busy.await.unwrap()).await, 0);
+    assert_eq!(ran_on(&cluster, &streamed.await.unwrap()).await, 0);
     let last = last.expect("an echo that ran on a peer while the only place here was taken");
     println!("{elsewhere} invocations ran on a peer");
     // The record is found through any node.

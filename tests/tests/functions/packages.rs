@@ -5,6 +5,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use orama_proto::ErrorCode;
 use orama_tests::sql::Database;
 use orama_tests::{Node, Orama, Reply, Socket, Tenant, await_record, guests};
 use serde_json::{Value, json};
@@ -75,6 +76,8 @@ async fn deploy(tenant: &Tenant, orama: &Orama, (init, file): Language, code: &s
     let greeting = tenant.invoke("uses", r#"{"name":"Ada"}"#).await.expect(200);
     assert_eq!(greeting.json(), json!({"message": "Hello, Ada!"}));
     logged(tenant, &greeting, "greeting Ada").await;
+    let wrong = tenant.invoke("uses", "name=Ada").await;
+    wrong.expect_error(ErrorCode::ValidationFailed, &["input"]);
 
     std::fs::write(dir.join(file), code).unwrap();
     let yaml = "name: uses\nenv: {PLACE: here}\n";

@@ -4,7 +4,9 @@
 use std::process::Stdio;
 use std::time::Duration;
 
+use orama_tests::browser::Browser;
 use orama_tests::{Orama, guests, http_client};
+use serde_json::json;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::ChildStdout;
 
@@ -160,6 +162,9 @@ fn page(text: &str) -> Vec<u8> {
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_saved_goes_online_and_pages_hear_of_it() {
     const WATCHING: &str = "for changes";
+    const PARAGRAPH: &str = "document.querySelector('p').innerText";
+    const MISTAKE: &str = "document.querySelector('pre')?.innerText.includes('memroy') ?? false";
+    let browser = Browser::start().await;
     // The terminal is set up for another cluster, which gets nothing.
     let elsewhere = orama_tests::Upstream::start(|_| (500, String::new())).await;
     let orama = Orama::new()
@@ -199,11 +204,11 @@ async fn what_is_saved_goes_online_and_pages_hear_of_it() {
         "{html}"
     );
     assert_eq!(get("/v1/invoke/default/shop", "*/*").await, "<p>one");
-    assert!(
-        get("/_orama/reload.js", "*/*")
-            .await
-            .contains("location.reload")
-    );
+    let site = url.replace("127.0.0.1", "ns-default.localhost");
+    let mut tab = browser
+        .open(&format!("{site}/v1/invoke/default/shop"))
+        .await;
+    tab.until(PARAGRAPH, json!("one")).await;
 
     // A mistake is shown, and the version before stays.
     save("function.yaml", format!("{settings}memroy: 1\n").as_bytes());
@@ -218,11 +223,14 @@ async fn what_is_saved_goes_online_and_pages_hear_of_it() {
         "{failed}"
     );
     assert_eq!(failed["deployed"], first["deployed"]);
+    tab.until(MISTAKE, json!(true)).await;
 
     save("page.bin", &page("<p>second"));
     save("function.yaml", settings.as_bytes());
     dev.until("Online").await;
     assert_eq!(get("/v1/invoke/default/shop", "*/*").await, "<p>second");
+    tab.until(PARAGRAPH, json!("second")).await;
+    assert_eq!(tab.value(MISTAKE).await, false);
     let second = build().await;
     assert!(
         second["error"].is_null() && second["deployed"] != first["deployed"],
