@@ -19,6 +19,7 @@ pub mod cli;
 mod client;
 pub mod cluster;
 pub mod documented;
+pub mod gate;
 pub mod guests;
 pub mod history;
 mod node;

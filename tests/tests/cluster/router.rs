@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use orama_proto::invocation::InvocationRecord;
 use orama_tests::cluster::Cluster;
-use orama_tests::{Deploy, Reply, Tenant, guests};
+use orama_tests::{Deploy, Reply, Tenant, gate, guests};
 use reqwest::Method;
 
 /// The header that names the node that ran it.
@@ -44,7 +44,8 @@ async fn records(tenant: &Tenant, function: &str, request: &str) -> Vec<Invocati
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_does_not_fit_runs_on_a_peer() {
-    let (cluster, tenants) = crowded(2_000).await;
+    let (cluster, tenants) = crowded(1).await;
+    tenants[0].deploy(gate::function("held", "")).await;
     let streams = Deploy::new("streams", &guests::echo()).metadata("stream", true.into());
     tenants[0].deploy(streams).await;
     idle(&cluster).await;
@@ -53,10 +54,10 @@ async fn what_does_not_fit_runs_on_a_peer() {
     idle(&cluster).await;
     let busy = tokio::spawn({
         let tenant = tenants[0].clone();
-        async move { tenant.invoke("slow", "").await }
+        async move { tenant.invoke("held", "").await }
     });
-    // Only then: an echo that had the place would send the slow one away.
-    running(&cluster, 0).await;
+    // Only then: an echo that had the place would send the other call away.
+    gate::await_guests(&tenants[0], 1).await;
     // Parts of an answer do not travel between nodes, so this one waits for the place.
     let streamed = tokio::spawn({
         let tenant = tenants[0].clone();
@@ -72,6 +73,7 @@ async fn what_does_not_fit_runs_on_a_peer() {
             last = Some(reply);
         }
     }
+    gate::release(&tenants[0]).await;
     assert_eq!(ran_on(&cluster, &busy.await.unwrap()).await, 0);
     assert_eq!(ran_on(&cluster, &streamed.await.unwrap()).await, 0);
     let last = last.expect("an echo that ran on a peer while the only place here was taken");

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use orama_proto::error::ErrorCode;
 use orama_proto::limits::MIB;
 use orama_tests::cluster::Cluster;
-use orama_tests::{Deploy, Node, Reply, Tenant, guests};
+use orama_tests::{Deploy, Node, Reply, Tenant, gate, guests};
 use reqwest::{Body, Method};
 
 /// JSON text of so many bytes.
@@ -66,15 +66,13 @@ async fn all_bodies_together_have_a_bound() {
         .await;
     let tenant = node.tenant("bodies").await;
     tenant.deploy(Deploy::new("ops", &guests::c("ops"))).await;
+    tenant.deploy(gate::function("held", "")).await;
     let held = tokio::spawn({
         let tenant = tenant.clone();
-        async move { tenant.invoke("ops", padded("sleep 15000", 6 * MIB)).await }
+        async move { tenant.invoke("held", text(6 * MIB)).await }
     });
-    let began = Instant::now();
-    while node.metric("orama_bodies_bytes").await < (6 * MIB) as f64 {
-        assert!(began.elapsed() < Duration::from_secs(10));
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    gate::await_guests(&tenant, 1).await;
+    assert!(node.metric("orama_bodies_bytes").await >= (6 * MIB) as f64);
     // It waits for room, and is told why there is none.
     let refused = tenant.invoke("ops", padded("sleep 1", 3 * MIB)).await;
     refused.expect_error(ErrorCode::ServiceUnavailable, &["bodies", "8 MiB"]);
@@ -84,6 +82,7 @@ async fn all_bodies_together_have_a_bound() {
         let reply = tenant.invoke("ops", padded("sleep 1", bytes)).await;
         assert_eq!(reply.output(), br#"{"slept":1}"#);
     }
+    gate::release(&tenant).await;
     held.await.unwrap().output();
     let reply = tenant.invoke("ops", padded("sleep 1", 6 * MIB)).await;
     reply.output();

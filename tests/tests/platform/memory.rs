@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use orama_proto::error::{ApiError, ErrorCode, ErrorEnvelope};
 
-use orama_tests::{Deploy, Node, Reply, Tenant, await_record, guests};
+use orama_tests::{Deploy, Node, Reply, Tenant, await_record, gate, guests};
 use tokio::task::JoinHandle;
 
 const MIB: u64 = 1 << 20;
@@ -104,7 +104,21 @@ impl Limited {
     }
 }
 
-/// Takes a MiB for each byte of its input, touches all of it, keeps it for so long and answers `1`.
+/// Takes a MiB for each byte of the input, and touches all of it.
+const TAKE: &str = "
+    (i32.store (i32.const 0) (i32.const 1024))
+    (i32.store (i32.const 4) (i32.const 1024))
+    (if (call $read (i32.const 0) (i32.const 0) (i32.const 1) (i32.const 8)) (then unreachable))
+    (if (i32.eq (i32.const -1)
+            (memory.grow (i32.mul (i32.const 16) (i32.load (i32.const 8))))) (then unreachable))
+    (local.set $at (i32.const 65536))
+    (local.set $end (i32.mul (memory.size) (i32.const 65536)))
+    (loop $next
+        (i32.store (local.get $at) (i32.const 1))
+        (local.set $at (i32.add (local.get $at) (i32.const 4096)))
+        (br_if $next (i32.lt_u (local.get $at) (local.get $end))))";
+
+/// Takes memory by [`TAKE`], keeps it for so long and answers `1`.
 fn taker(millis: u64) -> Vec<u8> {
     guests::wat(&format!(
         r#"(module
@@ -114,17 +128,7 @@ fn taker(millis: u64) -> Vec<u8> {
             (memory (export "memory") 1)
             (data (i32.const 256) "1")
             (func (export "_start") (local $at i32) (local $end i32)
-                (i32.store (i32.const 0) (i32.const 1024))
-                (i32.store (i32.const 4) (i32.const 1024))
-                (if (call $read (i32.const 0) (i32.const 0) (i32.const 1) (i32.const 8)) (then unreachable))
-                (if (i32.eq (i32.const -1)
-                        (memory.grow (i32.mul (i32.const 16) (i32.load (i32.const 8))))) (then unreachable))
-                (local.set $at (i32.const 65536))
-                (local.set $end (i32.mul (memory.size) (i32.const 65536)))
-                (loop $next
-                    (i32.store (local.get $at) (i32.const 1))
-                    (local.set $at (i32.add (local.get $at) (i32.const 4096)))
-                    (br_if $next (i32.lt_u (local.get $at) (local.get $end))))
+                {TAKE}
                 (i32.store (i32.const 80) (i32.const 1))
                 (i64.store (i32.const 88) (i64.const {nanos}))
                 (if (call $poll (i32.const 64) (i32.const 128) (i32.const 1) (i32.const 192)) (then unreachable))
@@ -151,25 +155,37 @@ async fn take(tenant: &Tenant, name: &str, mib: usize) -> Reply {
     tenant.invoke(name, vec![b'x'; mib]).await
 }
 
-/// Has calls of two other tenants keep memory for four seconds, until hardly 100 MiB of the budget are free.
-async fn fill(node: &Node) -> Vec<JoinHandle<Reply>> {
-    let mut held = Vec::new();
-    for (name, calls, reserved) in [("first", 4, 800), ("second", 1, 1_000)] {
-        let tenant = node.tenant(name).await;
-        tenant
-            .deploy(Deploy::new("keep", &taker(4_000)).memory(256))
-            .await;
-        held.extend((0..calls).map(|_| {
-            let tenant = tenant.clone();
-            tokio::spawn(async move { take(&tenant, "keep", 200).await })
-        }));
-        let began = Instant::now();
-        while node.metric("orama_memory_reserved_bytes").await < (reserved * MIB) as f64 {
-            assert!(began.elapsed() < Duration::from_secs(10), "it stays free");
-            tokio::time::sleep(Duration::from_millis(5)).await;
+/// Calls of two other tenants, which keep so much memory that hardly 100 MiB of the budget are free.
+struct Filled(Vec<(Tenant, Vec<JoinHandle<Reply>>)>);
+
+impl Filled {
+    async fn fill(node: &Node) -> Self {
+        let mut held = Vec::new();
+        for (name, count) in [("first", 4), ("second", 1)] {
+            let tenant = node.tenant(name).await;
+            let keep = gate::function("keep", TAKE).memory(256);
+            tenant.deploy(keep).await;
+            let calls = (0..count).map(|_| {
+                let tenant = tenant.clone();
+                tokio::spawn(async move { take(&tenant, "keep", 200).await })
+            });
+            let calls = calls.collect();
+            gate::await_guests(&tenant, count).await;
+            held.push((tenant, calls));
+        }
+        assert!(node.metric("orama_memory_reserved_bytes").await >= (1_000 * MIB) as f64);
+        Self(held)
+    }
+
+    /// Lets the calls end. None of them has come to harm.
+    async fn release(self) {
+        for (tenant, calls) in self.0 {
+            gate::release(&tenant).await;
+            for call in calls {
+                call.await.unwrap().output();
+            }
         }
     }
-    held
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -230,17 +246,19 @@ async fn a_function_that_grows_gets_free_memory_or_ends_with_a_clear_answer() {
     for _ in 0..60 {
         take(&tenant, "grows", 1).await.output();
     }
-    let held = fill(node).await;
+    let filled = Filled::fill(node).await;
     take(&tenant, "grows", 1).await.output();
     let reply = take(&tenant, "grows", 250).await;
     assert!(!ended_for_memory(&reply).retryable, "it has begun its work");
     // One record: it was not repeated.
     await_record(&tenant, "grows", &reply.request_id()).await;
     // Now it is known what it may need, so it waits until there is room.
-    take(&tenant, "grows", 250).await.output();
-    for reply in held {
-        reply.await.unwrap().output();
+    let waiting = tokio::spawn(async move { take(&tenant, "grows", 250).await });
+    while node.metric("orama_invocations_queued").await < 1.0 {
+        assert!(!waiting.is_finished(), "{:?}", waiting.await);
     }
+    filled.release().await;
+    waiting.await.unwrap().output();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -248,13 +266,27 @@ async fn a_module_is_compiled_once_there_is_memory_for_it() {
     let limited = limited(LIMIT).await;
     let node = &limited.node;
     let tenant = node.tenant("deploys").await;
-    let held = fill(node).await;
-    tenant.deploy(Deploy::new("go", &guests::go("echo"))).await;
-    // Its memory came from calls that had ended by then.
-    assert!(held.iter().any(JoinHandle::is_finished));
-    tenant.invoke("go", "{}").await.output();
-    for reply in held {
-        reply.await.unwrap().output();
+    let go = Deploy::new("go", &guests::go("echo"));
+    let filled = Filled::fill(node).await;
+    let deploying = tokio::spawn({
+        let tenant = tenant.clone();
+        async move { tenant.deploy(go).await }
+    });
+    let reserved = async |of: &str| {
+        let series = format!(r#"orama_memory_reserved_bytes{{of="{of}"}}"#);
+        node.metric(&series).await
+    };
+    while reserved("bodies").await == 0.0 {
+        assert!(!deploying.is_finished(), "it did not wait");
     }
+    // The module has come, and no compiler begins.
+    for _ in 0..40 {
+        assert_eq!(reserved("compilers").await, 0.0);
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    assert!(!deploying.is_finished(), "it did not wait");
+    filled.release().await;
+    deploying.await.unwrap();
+    tenant.invoke("go", "{}").await.output();
     limited.check();
 }
