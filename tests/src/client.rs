@@ -25,6 +25,8 @@ pub fn http_client() -> reqwest::Client {
         .redirect(reqwest::redirect::Policy::none())
         .pool_max_idle_per_host(256)
         .timeout(Duration::from_secs(120))
+        // Else an upload has a second limit: reqwest lets the kernel end it when nothing was read for 30 seconds.
+        .tcp_user_timeout(None)
         .build()
         .expect("an HTTP client")
 }
