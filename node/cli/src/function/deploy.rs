@@ -286,13 +286,7 @@ pub(super) async fn up_to_date(
         return Ok(pages::NOT_FOUND_MODULE.to_vec());
     }
     if args.no_build {
-        return match project.wasm().is_file() {
-            true => read_wasm(&project.wasm()),
-            false => Err(CliError::NotFound(format!(
-                "there is no {WASM} in {}; leave out --no-build to build it",
-                project.dir.display()
-            ))),
-        };
+        return unbuilt(app, project);
     }
     let tool = Finder::from_env(app.home.path()).choose(project);
     // Held until the module is read, since another build could delete it.
@@ -314,6 +308,24 @@ pub(super) async fn up_to_date(
         }
         Err(error @ CliError::Toolchain { .. }) if !args.rebuild => as_it_is(app, project, error)?,
         Err(error) => return Err(error),
+    }
+    read_wasm(&project.wasm())
+}
+
+/// The module for `--no-build`.
+fn unbuilt(app: &mut App, project: &Project) -> Result<Vec<u8>, CliError> {
+    if !project.wasm().is_file() {
+        return Err(CliError::NotFound(format!(
+            "there is no {WASM} in {}; leave out --no-build to build it",
+            project.dir.display()
+        )));
+    }
+    // Sources that cannot be read are no obstacle: they are not needed.
+    if let Ok(Freshness::Older(source)) = project.freshness() {
+        app.out.warn(format_args!(
+            "{} is newer than {WASM}, which --no-build deploys as it is",
+            source.display()
+        ));
     }
     read_wasm(&project.wasm())
 }

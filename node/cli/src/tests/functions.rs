@@ -192,6 +192,29 @@ async fn a_prebuilt_module_is_deployed_with_a_warning_and_its_absence_named() {
     assert_eq!(server.requests().len(), 1);
 }
 
+#[tokio::test]
+async fn without_a_build_a_newer_source_is_named() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().to_str().unwrap();
+    let write = |name: &str, content: &[u8], second: u64| {
+        std::fs::write(dir.path().join(name), content).unwrap();
+        let file = std::fs::File::open(dir.path().join(name)).unwrap();
+        let time = std::time::UNIX_EPOCH + std::time::Duration::from_secs(second);
+        file.set_modified(time).unwrap();
+    };
+    write("function.yaml", b"name: f\n", 1);
+    write("function.wasm", b"\0asm\x01\0\0\0", 2);
+    for (second, is_named) in [(1, false), (3, true)] {
+        write("function.go", b"package main\n", second);
+        let body = format!(r#"{{"message":"","function":{}}}"#, function(1));
+        let server = ScriptedGateway::start(vec![(201, body)]).await;
+        let ran = run(&server.url, &["function", "deploy", path, "--no-build"]).await;
+        ran.result.unwrap();
+        let warning = "function.go is newer than function.wasm";
+        assert_eq!(ran.err.contains(warning), is_named, "{}", ran.err);
+    }
+}
+
 fn record(id: &str, status: &str, error: &str) -> String {
     format!(
         r#"{{"id":"{id}","request_id":"r{id}","namespace":"default","function":"f","version":1,"attempt":1,"trigger_type":"http","caller_wallet":"","input_size":2,"output_size":3,"started_at":"2026-01-02T03:04:05.678901Z","completed_at":"2026-01-02T03:04:05.7Z","duration_ms":4,"status":"{status}","error_message":"{error}","memory_used_mb":1,"wasm_logs":[{{"level":"info","message":"hi\u001b[2J","timestamp":"2026-01-02T03:04:05.68Z"}}],"dropped_log_lines":0}}"#
