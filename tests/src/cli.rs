@@ -2,12 +2,11 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
-use std::time::Duration;
 
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::client::Tenant;
+use crate::client::{DEPLOY_TIMEOUT, Tenant};
 use crate::guests;
 use crate::node::orama_binary;
 
@@ -100,7 +99,7 @@ impl Orama {
     /// Runs a command in this directory.
     pub async fn run_in(&self, dir: impl Into<PathBuf>, args: &[&str]) -> Said {
         let output = self.command(&dir.into(), args).output();
-        let output = tokio::time::timeout(Duration::from_secs(180), output)
+        let output = tokio::time::timeout(DEPLOY_TIMEOUT, output)
             .await
             .unwrap_or_else(|_| panic!("orama {args:?} did not end"))
             .expect("running orama");

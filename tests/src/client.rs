@@ -16,6 +16,9 @@ use reqwest::multipart::{Form, Part};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+/// How long a deploy may take, as for the command line. A compiler gets a small part of a busy machine.
+pub(crate) const DEPLOY_TIMEOUT: Duration = Duration::from_secs(600);
+
 /// A client without proxies and without redirects, for plain HTTP.
 pub fn http_client() -> reqwest::Client {
     // reqwest is built without a crypto provider of its own and refuses to be made without one.
@@ -287,22 +290,17 @@ impl Tenant {
         send(self.request(method, path).json(body)).await
     }
 
+    fn deploy_request(&self, deploy: Deploy) -> reqwest::RequestBuilder {
+        let request = self.request(Method::POST, "/v1/functions");
+        request.multipart(deploy.form()).timeout(DEPLOY_TIMEOUT)
+    }
     /// Deploys; any answer.
     pub async fn try_deploy(&self, deploy: Deploy) -> Reply {
-        send(
-            self.request(Method::POST, "/v1/functions")
-                .multipart(deploy.form()),
-        )
-        .await
+        send(self.deploy_request(deploy)).await
     }
     /// Deploys; `None` when the node was gone before it answered.
     pub async fn deploy_or_die(&self, deploy: Deploy) -> Option<Reply> {
-        try_send(
-            self.request(Method::POST, "/v1/functions")
-                .multipart(deploy.form()),
-        )
-        .await
-        .ok()
+        try_send(self.deploy_request(deploy)).await.ok()
     }
     /// Deploys; must succeed.
     pub async fn deploy(&self, deploy: Deploy) -> FunctionInfo {

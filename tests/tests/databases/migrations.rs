@@ -113,7 +113,9 @@ async fn migrations_run_by_every_entrance() {
         let said = orama.run(&["db", "import", "migration.sql"]).await;
         let words = format!("in {transactions} transaction(s)");
         assert!(said.stdout.contains(&words), "{name}: {said:?}");
-        assert_eq!(said.stderr, "", "{name}");
+        // No warning. An import that takes a second says how far it is.
+        let is_progress = |line: &str| line.contains(" statements (") && line.ends_with(" %)");
+        assert!(said.stderr.lines().all(is_progress), "{name}: {said:?}");
         migrated(&orama, name).await;
 
         let (_tenant, orama) = prepared(&node, &format!("{name}-shell")).await;
