@@ -80,8 +80,11 @@ fn the_image_gets_all_files_that_the_program_is_made_of() {
     let mut needed: BTreeSet<PathBuf> = compiled().union(&manifests()).cloned().collect();
     let scripts = ["build-release", "link-hot-first", "hot-functions.txt"];
     needed.extend(scripts.map(|name| root.join("scripts").join(name).canonicalize().unwrap()));
+    // What the build generates is no source, also when the target directory is inside the checkout.
+    let target = orama_tests::target_dir().canonicalize().unwrap();
     let own = needed
         .iter()
+        .filter(|file| !file.starts_with(&target))
         .filter_map(|file| file.strip_prefix(&root).ok());
     // The linter's settings are no part of the program, nor is the history.
     let own = own.filter(|file| !file.starts_with(".git") && *file != Path::new("clippy.toml"));
