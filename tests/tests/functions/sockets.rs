@@ -226,6 +226,17 @@ async fn listener(tenant: &Tenant, topic: &str) -> Socket {
     socket
 }
 
+/// The next event that is not `last` again. Each new leader repeats the last event, since the one before it may not
+/// have sent it.
+async fn after(listener: &mut Socket, last: &Value) -> Value {
+    loop {
+        let event = listener.json().await;
+        if event != *last {
+            return event;
+        }
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_of_all_nodes_reach_each_other_and_see_who_leaves() {
     let mut cluster = Cluster::start(3, Options::default()).await;
@@ -307,12 +318,7 @@ async fn clients_of_all_nodes_reach_each_other_and_see_who_leaves() {
     assert_eq!(listener.json().await, set);
     let killed = Instant::now();
     cluster.kill(2);
-    // An election may have the last thing told twice.
-    let mut heard = listener.json().await;
-    if heard == set {
-        heard = listener.json().await;
-    }
-    assert_eq!(heard, clear(&id, "disconnect"));
+    assert_eq!(after(&mut listener, &set).await, clear(&id, "disconnect"));
     let took = killed.elapsed();
     println!("a dead node's clients were gone after {took:?}");
     assert!(took < Duration::from_secs(10), "{took:?}");
@@ -336,7 +342,14 @@ async fn a_rolling_restart_tells_every_client_and_those_who_listen() {
         let mut listener = listener(&other, "typing").await;
         let mut client = Socket::open(&cluster.node(node).tenant_of(&tenant), "room").await;
         assert_eq!(client.ask("set typing ada 60000 hi").await, "1");
-        assert_eq!(listener.json().await["_orama"], "ephemeral.set");
+        let set = loop {
+            // A new leader may repeat the end of the round before.
+            let event = listener.json().await;
+            if event["reason"] != "disconnect" {
+                break event;
+            }
+        };
+        assert_eq!(set["_orama"], "ephemeral.set");
         let mut slow = Socket::open(&cluster.node(node).tenant_of(&tenant), "slow").await;
         for _ in 0..3 {
             slow.send("x").await;
@@ -348,7 +361,7 @@ async fn a_rolling_restart_tells_every_client_and_those_who_listen() {
         assert_eq!(slow.json().await["status"], "success");
         assert_eq!(slow.json().await["status"], "success");
         assert_eq!(slow.next().await, Err(Some(1012)));
-        assert_eq!(listener.json().await["reason"], "disconnect");
+        assert_eq!(after(&mut listener, &set).await["reason"], "disconnect");
         // Another node answers at once, and has nothing of it any more.
         let mut client = Socket::open(&other, "room").await;
         assert_eq!(client.ask("list typing").await, "{\"entries\":[]}");

@@ -143,7 +143,10 @@ async fn metadata_that_lack_something_are_noticed() {
         assert!(Instant::now() < deadline, "nobody noticed");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    // It sees the same of the others.
-    assert_eq!(differing(&nodes[2]).await.len(), 2);
+    // It sees the same of the others, once it has links to both.
+    while differing(&nodes[2]).await.len() != 2 {
+        assert!(Instant::now() < deadline, "it did not notice");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
     stop(nodes).await;
 }
