@@ -15,7 +15,7 @@
 name: orama
 
 x-node: &node
-  image: orama:0.2.9
+  image: orama:0.2.10
   environment: &environment
     ORAMA_MASTER_KEY: "${ORAMA_MASTER_KEY:?is not set, see the head of deploy/compose.yaml}"
     ORAMA_ADMIN_TOKEN: "${ORAMA_ADMIN_TOKEN:?is not set, see the head of deploy/compose.yaml}"

@@ -5,6 +5,7 @@
 pub mod budget;
 pub mod cache;
 pub mod clients;
+pub mod cpu;
 pub mod errors;
 pub mod events;
 pub mod files;

@@ -67,6 +67,7 @@ async fn run(runtime: &Runtime, module: &Arc<PreparedModule>) {
         input: Bytes::new(),
         memory: None,
         slow_lane: Arc::default(),
+        activity: None,
     };
     runtime.run(module, call).await.result.unwrap();
 }

@@ -74,6 +74,9 @@ pub struct DeployMetadata {
     /// A topic for notices of events that the function failed to handle.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dlq_topic: Option<String>,
+    /// Most events of the function that run at once in the whole cluster; absent: as many as the cluster can run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub concurrency: Option<u32>,
     /// Whether the function may set status, headers and body of its response.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub raw_http_response: Option<bool>,

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::http::HttpHead;
 use crate::invocation::{Lineage, Principal, Trigger};
+use crate::load::CpuLoad;
 use crate::record::{self, RecordError};
 use crate::traceparent::TraceParent;
 use crate::{ApiError, ClientId, ContentId, ErrorCode, FunctionName, Namespace, RequestId};
@@ -28,6 +29,9 @@ const FORWARD_VERSION_REQUEST: u8 = 4;
 /// The version of a head that is a `traceparent` alone, and is followed by an invocation of any other version. Since
 /// release 0.2.9; older nodes decline it.
 const FORWARD_VERSION_TRACE: u8 = 128;
+/// The version of a [`ForwardResponse`] that is followed by the node's [`CpuLoad`]. Since release 0.2.10; older nodes
+/// cannot read it.
+const RESPONSE_VERSION_LOAD: u8 = 2;
 /// How often an invocation may be forwarded. The second node runs it or declines, so that nodes cannot forward
 /// it in a circle.
 pub const FORWARD_HOPS_MAX: u8 = 1;
@@ -178,20 +182,29 @@ pub enum ForwardResponse {
 }
 
 impl ForwardResponse {
-    /// Encodes the body of the response. Only a successful function has output.
+    /// Encodes the body of the response. Only a successful function has output. A node of a release before 0.2.10
+    /// must get it without `load`.
     ///
     /// # Errors
     /// See [`RecordError`].
-    pub fn encode(&self, output: &[u8]) -> Result<Vec<u8>, RecordError> {
-        encode(FORWARD_VERSION, self, output)
+    pub fn encode(&self, load: Option<CpuLoad>, output: &[u8]) -> Result<Vec<u8>, RecordError> {
+        match load {
+            Some(load) => encode(RESPONSE_VERSION_LOAD, &(self, load), output),
+            None => encode(FORWARD_VERSION, self, output),
+        }
     }
 
-    /// Decodes the body of a response. Returns also where the output begins.
+    /// Decodes the body of a response. Returns also the node's load, and where the output begins.
     ///
     /// # Errors
     /// See [`RecordError`].
-    pub fn decode(body: &[u8]) -> Result<(Self, usize), RecordError> {
-        decode(FORWARD_VERSION, body)
+    pub fn decode(body: &[u8]) -> Result<(Self, Option<CpuLoad>, usize), RecordError> {
+        if body.get(LENGTH) == Some(&RESPONSE_VERSION_LOAD) {
+            let ((response, load), at) = decode(RESPONSE_VERSION_LOAD, body)?;
+            return Ok((response, Some(load), at));
+        }
+        let (response, at) = decode(FORWARD_VERSION, body)?;
+        Ok((response, None, at))
     }
 }
 
@@ -304,8 +317,8 @@ mod tests {
         let (head, at) = ForwardedInvoke::decode(&body).unwrap();
         assert_eq!((head, &body[at..]), (invoke(), &b"input"[..]));
         let done = ForwardResponse::Done { duration_ms: 3 };
-        let body = done.encode(b"").unwrap();
-        let (head, at) = ForwardResponse::decode(&body).unwrap();
+        let body = done.encode(None, b"").unwrap();
+        let (head, _, at) = ForwardResponse::decode(&body).unwrap();
         assert_eq!((head, at), (done, body.len()));
     }
 
@@ -314,8 +327,8 @@ mod tests {
         let mut error = ApiError::new(ErrorCode::RateLimited, "wait").after(1.5);
         error.retryable = false;
         let reply = ForwardResponse::Failed(error.clone().into());
-        let body = reply.encode(b"").unwrap();
-        let (ForwardResponse::Failed(wire), _) = ForwardResponse::decode(&body).unwrap() else {
+        let body = reply.encode(None, b"").unwrap();
+        let (ForwardResponse::Failed(wire), ..) = ForwardResponse::decode(&body).unwrap() else {
             panic!("another kind of answer");
         };
         assert_eq!(ApiError::from(wire), error);

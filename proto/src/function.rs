@@ -52,6 +52,9 @@ pub struct KnownOptions {
     /// A topic for notices of events that the function failed to handle.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dlq_topic: Option<String>,
+    /// Most events of the function that run at once in the whole cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub concurrency: Option<u32>,
     /// Whether the function may set status, headers and body of its response.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub raw_http_response: bool,
@@ -187,6 +190,7 @@ impl KnownOptions {
     /// The release that every member must have before a version with these settings is deployed.
     pub fn since(&self) -> Release {
         match () {
+            () if self.concurrency.is_some() => Release::EVENT_CONCURRENCY,
             () if self.stream || self.own_cors || self.pages.is_some() => Release::PAGES,
             () if self.site => Release::SITES,
             () if !self.sockets.ws_protocols.is_empty() => Release::SOCKET_KINDS,
@@ -198,6 +202,12 @@ impl KnownOptions {
     /// An error that names the setting.
     pub fn validate(&self) -> Result<(), ApiError> {
         self.sockets.validate()?;
+        let most = limits::EVENT_CONCURRENCY_MAX;
+        if let Some(given) = self.concurrency.filter(|n| !(1..=most).contains(n)) {
+            return Err(ApiError::validation(format!(
+                "concurrency must be between 1 and {most} events (got {given})"
+            )));
+        }
         let Some(topic) = &self.dlq_topic else {
             return Ok(());
         };
@@ -436,6 +446,9 @@ pub struct FunctionInfo {
     /// The topic for notices of events that the function failed to handle.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dlq_topic: Option<String>,
+    /// Most events of the function that run at once in the whole cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub concurrency: Option<u32>,
     /// Whether the function may set status, headers and body of its response.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub raw_http_response: bool,
@@ -548,6 +561,7 @@ impl From<&FunctionVersion> for FunctionInfo {
             retry_count: v.spec.retry_count,
             retry_delay_seconds: v.spec.retry_delay_seconds,
             dlq_topic: v.spec.options.dlq_topic.clone(),
+            concurrency: v.spec.options.concurrency,
             raw_http_response: v.spec.options.raw_http_response,
             site: v.spec.options.site,
             stream: v.spec.options.stream,

@@ -27,6 +27,14 @@ fn namespace() -> Namespace {
     Namespace::parse("acme").unwrap()
 }
 
+fn cpu_load() -> crate::load::CpuLoad {
+    crate::load::CpuLoad {
+        work_us: 70_000,
+        millicores: 350,
+        utilization_percent: 90,
+    }
+}
+
 fn client() -> ClientId {
     ClientId {
         node: NodeId(1),

@@ -183,6 +183,8 @@ pub const EVENTS_SHARE_MIN_BYTES: u64 = 16 * MIB as u64;
 pub const EVENTS_WAITING_DAYS: u64 = 30;
 /// Events that a function gets in a second of those that waited while it was disabled or failed.
 pub const EVENTS_RETURNING_PER_SEC: u32 = 200;
+/// The largest `concurrency` of a function.
+pub const EVENT_CONCURRENCY_MAX: u32 = 10_000;
 /// Largest input and largest output of an asynchronous call.
 pub const ASYNC_CALL_MAX_BYTES: usize = 900 * KIB;
 /// Hours for which the result of an asynchronous call is kept.

@@ -1,9 +1,15 @@
 //! Load reports, which nodes send each other several times a second.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
+
+use crate::record::{self, RecordError};
 
 /// The version of [`LoadReport`] on the wire.
 pub const LOAD_VERSION: u8 = 1;
+/// The version of one that is followed by a [`CpuLoad`]. Since release 0.2.10; older nodes decline it.
+const LOAD_VERSION_CPU: u8 = 2;
 
 /// The load of a node.
 #[derive(
@@ -20,4 +26,79 @@ pub struct LoadReport {
     pub latency_us: u32,
     /// Whether the node accepts no forwarded invocations, because it is draining or leaving.
     pub closed: bool,
+}
+
+impl LoadReport {
+    /// Encodes the report. A node of a release before 0.2.10 must get it without `cpu`.
+    ///
+    /// # Errors
+    /// When serde rejects the value.
+    pub fn encode(&self, cpu: Option<CpuLoad>) -> Result<Vec<u8>, RecordError> {
+        match cpu {
+            Some(cpu) => record::encode(LOAD_VERSION_CPU, &(self, cpu)),
+            None => record::encode(LOAD_VERSION, self),
+        }
+    }
+
+    /// Decodes a report of either version.
+    ///
+    /// # Errors
+    /// When the bytes are neither.
+    pub fn decode(body: &[u8]) -> Result<(Self, Option<CpuLoad>), RecordError> {
+        if body.first() != Some(&LOAD_VERSION_CPU) {
+            return Ok((record::decode(LOAD_VERSION, body)?, None));
+        }
+        let (report, cpu) = record::decode(LOAD_VERSION_CPU, body)?;
+        Ok((report, Some(cpu)))
+    }
+}
+
+/// The work that waits for a node's CPU, and how much CPU the node has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CpuLoad {
+    /// The CPU time in microseconds that is ahead of a new invocation.
+    pub work_us: u64,
+    /// The CPU that the node can get, in thousandths of a core.
+    pub millicores: u32,
+    /// The share of it that the node used recently.
+    pub utilization_percent: u8,
+}
+
+impl CpuLoad {
+    /// The CPU that the node can get; never 0.
+    pub fn cores(&self) -> f64 {
+        f64::from(self.millicores.max(1)) / 1e3
+    }
+
+    /// The time that the node needs for its work.
+    pub fn delay(&self) -> Duration {
+        // A cast from a float saturates.
+        Duration::from_micros((self.work_us as f64 / self.cores()) as u64)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    proptest::proptest! {
+        #[test]
+        fn a_report_comes_back_with_or_without_cpu_load(running: u32, cpu: Option<(u64, u32, u8)>) {
+            let report = LoadReport { running, ..LoadReport::default() };
+            let cpu = cpu.map(|(work_us, millicores, utilization_percent)| {
+                CpuLoad { work_us, millicores, utilization_percent }
+            });
+            let body = report.encode(cpu).unwrap();
+            assert_eq!(LoadReport::decode(&body).unwrap(), (report, cpu));
+            let older_node_reads = record::decode::<LoadReport>(LOAD_VERSION, &body);
+            assert_eq!(older_node_reads.is_ok(), cpu.is_none());
+        }
+
+        #[test]
+        fn any_bytes_are_rejected_or_decoded_without_panic(version in 0..4_u8, bytes: Vec<u8>) {
+            if let Ok((_, Some(cpu))) = LoadReport::decode(&[&[version][..], &bytes].concat()) {
+                assert!(cpu.cores() > 0.0 && cpu.delay() < Duration::MAX);
+            }
+        }
+    }
 }

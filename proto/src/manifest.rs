@@ -72,6 +72,7 @@ const KEYS: &[&str] = &[
     "env",
     "triggers",
     "dlq_topic",
+    "concurrency",
     "raw_http_response",
     "site",
     "stream",
@@ -185,7 +186,17 @@ impl Manifest {
         }
         let is_set = |key| present(map, key).map_or(Ok(false), |value| flag(key, value));
         let snapshot = present(map, "snapshot");
+        let concurrency = present(map, "concurrency").map(|value| {
+            number(
+                "concurrency",
+                value,
+                1,
+                limits::EVENT_CONCURRENCY_MAX,
+                "events",
+            )
+        });
         let options = KnownOptions {
+            concurrency: concurrency.transpose()?,
             dlq_topic: text_of(map, "dlq_topic", "")?.map(str::to_owned),
             raw_http_response: is_set("raw_http_response")?,
             site: is_set("site")?,

@@ -97,6 +97,10 @@ impl Release {
     pub const PEOPLE: Self = Self(0, 2, 9);
     /// Brought functions in JavaScript.
     pub const SCRIPTS: Self = Self(0, 2, 9);
+    /// Reads the CPU load in load reports and in responses to forwarded invocations.
+    pub const CPU_LOAD: Self = Self(0, 2, 10);
+    /// Limits how many events of a function run at once.
+    pub const EVENT_CONCURRENCY: Self = Self(0, 2, 10);
 
     /// The release of a version. An unknown version counts as the first release.
     pub fn of(version: &str) -> Self {

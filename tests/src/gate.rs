@@ -58,7 +58,8 @@ pub async fn release(tenant: &Tenant) {
     add(tenant, "released", waiting(tenant).await).await;
 }
 
-async fn waiting(tenant: &Tenant) -> i64 {
+/// How many guests of the namespace wait at the gate.
+pub async fn waiting(tenant: &Tenant) -> i64 {
     add(tenant, "arrived", 0).await - add(tenant, "released", 0).await
 }
 

@@ -236,6 +236,36 @@ pub fn slow_to_start(digit: u8) -> Vec<u8> {
     ))
 }
 
+/// A small module that reads its input, computes for so many rounds of about a nanosecond, waits, and returns `1`.
+pub fn computes(rounds: u32, wait_millis: u64) -> Vec<u8> {
+    // Reading the input comes first, because a snapshot would include whatever is computed before it.
+    wat(&format!(
+        r#"(module
+            (import "wasi_snapshot_preview1" "fd_read" (func $read (param i32 i32 i32 i32) (result i32)))
+            (import "wasi_snapshot_preview1" "poll_oneoff" (func $poll (param i32 i32 i32 i32) (result i32)))
+            (import "wasi_snapshot_preview1" "fd_write" (func $write (param i32 i32 i32 i32) (result i32)))
+            (memory (export "memory") 1)
+            (data (i32.const 256) "1")
+            (func (export "_start") (local $round i32) (local $hash i32)
+                (i32.store (i32.const 0) (i32.const 512))
+                (i32.store (i32.const 4) (i32.const 512))
+                (drop (call $read (i32.const 0) (i32.const 0) (i32.const 1) (i32.const 8)))
+                (loop $again
+                    (local.set $hash (i32.xor (i32.mul (local.get $hash) (i32.const 16777619)) (local.get $round)))
+                    (local.set $round (i32.add (local.get $round) (i32.const 1)))
+                    (br_if $again (i32.lt_u (local.get $round) (i32.const {rounds}))))
+                (i32.store (i32.const 16) (local.get $hash))
+                (i32.store (i32.const 80) (i32.const 1))
+                (i64.store (i32.const 88) (i64.const {nanos}))
+                (if (i64.ne (i64.load (i32.const 88)) (i64.const 0))
+                    (then (drop (call $poll (i32.const 64) (i32.const 128) (i32.const 1) (i32.const 192)))))
+                (i32.store (i32.const 0) (i32.const 256))
+                (i32.store (i32.const 4) (i32.const 1))
+                (drop (call $write (i32.const 1) (i32.const 0) (i32.const 1) (i32.const 8)))))"#,
+        nanos = wait_millis * 1_000_000,
+    ))
+}
+
 /// A module that never ends.
 pub fn endless() -> Vec<u8> {
     wat(r#"(module (memory (export "memory") 1) (func (export "_start") (loop $l (br $l))))"#)

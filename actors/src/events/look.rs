@@ -14,6 +14,7 @@ use orama_proto::topology::Release;
 use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace, Timestamp};
 
 use super::Inner;
+use super::concurrency::Running;
 use super::due::{FunctionEvents, Wanted};
 use super::event::Event;
 use super::outcome::after;
@@ -72,6 +73,7 @@ impl Inner {
         under_way: &HashMap<i64, usize>,
         room: usize,
         paces: &mut Paces,
+        running: &mut Running,
     ) -> Result<Found, SqlError> {
         let (now, namespace) = (Timestamp::now(), &database.namespace);
         let changed = |function: &FunctionName| {
@@ -81,11 +83,12 @@ impl Inner {
         let held = paces.held(now, changed);
         let paused = self.meta.paused_functions(namespace);
         let share = self.share();
+        let batch = running.batch(room);
         let wanted = Wanted {
             now,
             under_way,
-            most: room,
-            held: &[&held.waiting[..], &paused].concat(),
+            most: batch,
+            held: &[&held.waiting[..], &paused, running.limited()].concat(),
             on_trial: &held.on_trial,
             dead_bytes: share,
         };
@@ -105,7 +108,8 @@ impl Inner {
                 times.push(Some(after(now, CHECK_INTERVAL)));
             } else {
                 times.push(of.next.map(Timestamp));
-                oldest.extend(of.oldest.filter(|_| is_held));
+                let is_unread = is_held || running.limited().contains(&of.function);
+                oldest.extend(of.oldest.filter(|_| is_unread));
             }
             if of.dead_bytes > share && !self.drop_dead_letters(database, of, share).await {
                 times.push(Some(after(now, RETRY_DELAY)));
@@ -122,13 +126,25 @@ impl Inner {
             }
         }
         // Nothing may fail from here on: what may start is taken for started.
+        let (read, limited) = (due.events.len(), running.limited().len());
+        let mut limits = HashMap::new();
         for event in due.events {
+            let function = &event.function;
             let is_given_up = found.given_up.iter().any(|g| g.event.id == event.id);
-            if !is_given_up && paces.may_start(&event, changed(&event.function), now) {
+            let limit = limits
+                .entry(function.clone())
+                .or_insert_with(|| self.limit(namespace, function));
+            if !is_given_up
+                && running.has_room(function, *limit)
+                && paces.may_start(&event, changed(function), now)
+            {
+                running.started(function);
                 found.start.push(event);
             }
         }
-        found.more = due.more && !found.start.is_empty();
+        running.adapt_batch(batch, read, found.start.len());
+        // The next read leaves out a function that has reached its limit, and finds the events behind it.
+        found.more = due.more && (!found.start.is_empty() || running.limited().len() > limited);
         times.push(paces.next(now));
         found.next = times.into_iter().flatten().min();
         let oldest = oldest.into_iter().min().map(Timestamp);

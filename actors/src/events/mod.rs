@@ -1,5 +1,6 @@
 //! Messages that start functions, schedules, and asynchronous calls. See `OVERVIEW.md`.
 
+mod concurrency;
 mod dead_letters;
 mod dispatch;
 mod due;

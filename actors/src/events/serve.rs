@@ -15,6 +15,7 @@ use orama_proto::{ApiError, ErrorCode, Timestamp};
 use tokio::sync::{Notify, mpsc};
 
 use super::Inner;
+use super::concurrency::Running;
 use super::dispatch::Unsettled;
 use super::event::Event;
 use super::pace::Paces;
@@ -25,6 +26,9 @@ use crate::platform::Completed;
 const BYTES_UNDER_WAY: usize = 32 << 20;
 /// Results that are recorded in one transaction.
 const NOTED_AT_ONCE: usize = 20;
+/// While a backlog waits, results are collected for up to this long, because each transaction costs the leader CPU.
+/// Limits are checked as often, since they grow with the cluster.
+const BACKLOG_INTERVAL: Duration = Duration::from_millis(50);
 /// The pause after a read that failed.
 const READ_RETRY_DELAY: Duration = Duration::from_millis(500);
 
@@ -86,13 +90,26 @@ pub(super) async fn run(events: Arc<Inner>, database: DatabaseId, server: Arc<Da
     let mut next: Option<Timestamp> = None;
     let mut look = true;
     let mut paces = Paces::default();
+    let mut running = Running::default();
+    let mut backlog_ticks = tokio::time::interval(BACKLOG_INTERVAL);
+    backlog_ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut has_ticked = false;
     loop {
+        let had_backlog = !running.limited().is_empty();
+        look |= running.release(|function| events.limit(&database.namespace, function));
         let serves = events.serves(&database);
         let room = events.most.saturating_sub(under_way.len());
         let has_room = room > 0 && under_way.values().sum::<usize>() < BYTES_UNDER_WAY;
         if look && serves && has_room {
             look = false;
-            let looked = events.look(&database, &server, &under_way, room, &mut paces);
+            let looked = events.look(
+                &database,
+                &server,
+                &under_way,
+                room,
+                &mut paces,
+                &mut running,
+            );
             match looked.await {
                 Ok(found) => {
                     look = found.more;
@@ -120,7 +137,10 @@ pub(super) async fn run(events: Arc<Inner>, database: DatabaseId, server: Arc<Da
                 }
             }
         }
-        if noting.is_none() && !handled.is_empty() {
+        let has_backlog = had_backlog || !running.limited().is_empty();
+        let collects = has_backlog && !has_ticked && handled.len() < NOTED_AT_ONCE;
+        if noting.is_none() && !handled.is_empty() && !collects {
+            has_ticked = false;
             let at_once = handled.len().min(NOTED_AT_ONCE);
             let batch = handled.drain(..at_once).collect();
             noting = Some(Arc::clone(&events).note(database.clone(), batch).boxed());
@@ -143,6 +163,7 @@ pub(super) async fn run(events: Arc<Inner>, database: DatabaseId, server: Arc<Da
                 }
                 let now = Timestamp::now();
                 for ended in &mut handled[before..] {
+                    running.ended(&ended.event.function);
                     if !paces.ended(&ended.event, ended.result.as_ref(), now) {
                         let why = "the function keeps failing";
                         ended.result = Some(Err(ApiError::new(ErrorCode::ServiceUnavailable, why)));
@@ -156,6 +177,7 @@ pub(super) async fn run(events: Arc<Inner>, database: DatabaseId, server: Arc<Da
                 look = true;
             }
             () = until(timer), if timer.is_some() => look = true,
+            _ = backlog_ticks.tick(), if has_backlog => has_ticked = true,
         }
     }
 }

@@ -29,6 +29,7 @@ pub struct PlatformOptions {
     pub max_queued_per_namespace: usize,
     /// How long an invocation waits until it may run.
     pub max_queue_wait: Duration,
+    pub cpu: crate::cpu::CpuOptions,
     /// The memory that functions, compilers and the bodies of requests share, in bytes.
     pub memory: u64,
     /// The part of it that the bodies of requests may take together.

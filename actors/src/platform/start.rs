@@ -22,6 +22,7 @@ use super::{Inner, Platform, PlatformOptions, StartError, master_keys, prepare, 
 use crate::budget::MemoryBudget;
 use crate::cache::Cache;
 use crate::clients::Clients;
+use crate::cpu::Cpu;
 use crate::events::Events;
 use crate::files::Storage;
 use crate::hostfn::{self, HostForTests, HostServices};
@@ -151,7 +152,8 @@ pub(super) async fn start(
         options.database_max_bytes,
         registry,
     )?;
-    let router = Router::new(&cluster, registry)?;
+    let cpu = Cpu::new(options.cpu, registry)?;
+    let router = Router::new(&cluster, &cpu, registry)?;
     let places = options.max_running_per_namespace.min(options.max_running);
     let events = Events::new(&cluster, &sql, &router, places, registry)?;
     let egress = Egress::new(options.egress_allow);
@@ -254,6 +256,7 @@ pub(super) async fn start(
             &budget,
             registry,
         )?),
+        cpu,
         workers: Workers::new(),
         journal: journal.clone(),
         metrics,

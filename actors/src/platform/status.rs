@@ -20,6 +20,12 @@ use crate::errors;
 const LAST_FLUSH_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Platform {
+    /// Whether the connection of the response at hand is to be closed, because this node stays much busier than
+    /// a peer. It is true for a bounded number of calls a second.
+    pub fn sheds_connection(&self) -> bool {
+        self.inner.router.sheds_connection()
+    }
+
     /// Deletes records of invocations on every member. Returns how many, and the names of members that did not
     /// answer and may still have them.
     ///

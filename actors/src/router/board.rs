@@ -5,10 +5,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
-use orama_proto::load::LoadReport;
+use orama_proto::load::{CpuLoad, LoadReport};
 use orama_proto::{ContentId, Namespace, NodeId};
 use parking_lot::Mutex;
 
+use super::by_load::Candidate;
 use super::choose::Load;
 use super::peers::Linked;
 
@@ -29,7 +30,9 @@ pub(super) struct LoadBoard {
 pub(super) struct PeerLoad {
     pub(super) id: NodeId,
     pub(super) name: Arc<str>,
+    is_worker: bool,
     active: AtomicBool,
+    reads_cpu_load: AtomicBool,
     /// Whether the last report that was sent to this member is still unanswered.
     telling: AtomicBool,
     state: Mutex<State>,
@@ -38,6 +41,11 @@ pub(super) struct PeerLoad {
 #[derive(Default)]
 struct State {
     report: Option<(LoadReport, Instant)>,
+    /// The newest CPU load from a report or a response, plus the work that was sent since. `None` for a node of an
+    /// older release.
+    cpu: Option<CpuLoad>,
+    /// The shortest recent round trip of a report.
+    round_trip: Option<Duration>,
     /// Counts reports, so that invocations from before the newest are not subtracted from it.
     round: u64,
     /// Invocations that were sent since the report and have not ended.
@@ -61,12 +69,16 @@ impl LoadBoard {
                 match known.iter().find(same) {
                     Some(peer) => {
                         peer.active.store(member.active, Ordering::Relaxed);
+                        peer.reads_cpu_load
+                            .store(member.reads_cpu_load, Ordering::Relaxed);
                         Arc::clone(peer)
                     }
                     None => Arc::new(PeerLoad {
                         id: member.id,
                         name: Arc::from(member.name),
+                        is_worker: member.is_worker,
                         active: AtomicBool::new(member.active),
+                        reads_cpu_load: AtomicBool::new(member.reads_cpu_load),
                         telling: AtomicBool::new(false),
                         state: Mutex::default(),
                     }),
@@ -84,15 +96,36 @@ impl LoadBoard {
 
     /// Records a member's newest report. A report of an unknown node is dropped: the next round of gossip adds
     /// the node, and its next report follows.
-    pub(super) fn report(&self, from: NodeId, report: LoadReport, now: Instant) {
+    pub(super) fn report(
+        &self,
+        from: NodeId,
+        report: LoadReport,
+        cpu: Option<CpuLoad>,
+        now: Instant,
+    ) {
         if let Some(peer) = self.members.load().iter().find(|p| p.id == from) {
             let mut state = peer.state.lock();
             *state = State {
                 report: Some((report, now)),
+                cpu,
+                round_trip: state.round_trip,
                 round: state.round + 1,
                 ..State::default()
             };
         }
+    }
+
+    /// Whether a node is linked and its release can read a CPU load.
+    pub(super) fn reads_cpu_load(&self, node: NodeId) -> bool {
+        let members = self.members.load();
+        members.iter().any(|p| p.id == node && p.reads_cpu_load())
+    }
+
+    /// The CPU loads of the peers that may be offered an invocation now: of this module and namespace, if given.
+    pub(super) fn cpu_loads(&self, what: Option<(&ContentId, &Namespace)>) -> Vec<CpuLoad> {
+        let (members, now) = (self.members.load(), Instant::now());
+        let candidates = members.iter().filter_map(|p| p.candidate(what, now));
+        candidates.map(|peer| peer.load).collect()
     }
 
     /// The reports that are not too old.
@@ -137,11 +170,46 @@ impl PeerLoad {
         })
     }
 
+    /// Like [`Self::eligible`], for routing by CPU load.
+    pub(super) fn candidate(
+        &self,
+        what: Option<(&ContentId, &Namespace)>,
+        now: Instant,
+    ) -> Option<Candidate> {
+        self.eligible(what, now)?;
+        let state = self.state.lock();
+        Some(Candidate {
+            load: state.cpu?,
+            round_trip: state.round_trip.unwrap_or_default(),
+            is_worker: self.is_worker,
+        })
+    }
+
+    pub(super) fn reads_cpu_load(&self) -> bool {
+        self.reads_cpu_load.load(Ordering::Relaxed)
+    }
+
+    /// Records the CPU load that came with a response.
+    pub(super) fn has_cpu_load(&self, load: CpuLoad) {
+        self.state.lock().cpu = Some(load);
+    }
+
+    /// Records how long a report took. The estimate rises slowly, because a slow report mostly shows a busy CPU,
+    /// which the load already covers.
+    pub(super) fn report_took(&self, time: Duration) {
+        let known = &mut self.state.lock().round_trip;
+        *known = Some(known.map_or(time, |known| time.min(known + known / 16)));
+    }
+
     /// Counts an invocation as sent to the member until the guard is dropped or the member's next report
-    /// includes it.
-    pub(super) fn send(self: &Arc<Self>) -> SentInvocation {
+    /// includes it. Its CPU time counts until the next report or response.
+    pub(super) fn send(self: &Arc<Self>, cpu: Duration) -> SentInvocation {
         let mut state = self.state.lock();
         state.sent += 1;
+        if let Some(load) = &mut state.cpu {
+            let micros = u64::try_from(cpu.as_micros()).unwrap_or(u64::MAX);
+            load.work_us = load.work_us.saturating_add(micros);
+        }
         SentInvocation {
             round: state.round,
             peer: Arc::clone(self),

@@ -10,6 +10,8 @@ fn board(active: bool) -> LoadBoard {
         id: ID,
         name: "b".into(),
         active,
+        is_worker: false,
+        reads_cpu_load: true,
     }]);
     board
 }
@@ -32,12 +34,12 @@ fn a_report_counts_until_it_is_old() {
     let (board, now) = (board(true), Instant::now());
     assert_eq!(busy(&board, now), None, "nothing is known yet");
     assert_eq!(board.members()[0].age(now), None);
-    board.report(ID, report(1), now);
+    board.report(ID, report(1), None, now);
     assert_eq!(busy(&board, now + REPORT_MAX_AGE), Some(1));
     let late = now + REPORT_MAX_AGE + Duration::from_millis(1);
     assert_eq!((busy(&board, late), board.fresh(late)), (None, vec![]));
     assert_eq!(board.fresh(now), [(ID, report(1))]);
-    board.report(ID, report(2), late);
+    board.report(ID, report(2), None, late);
     assert_eq!(busy(&board, late), Some(2));
     assert_eq!(board.members()[0].age(late), Some(Duration::ZERO));
 }
@@ -46,7 +48,7 @@ fn a_report_counts_until_it_is_old() {
 fn full_queued_closed_and_inactive_ones_are_not_asked() {
     let (all, now) = (board(true), Instant::now());
     let eligible = |report| {
-        all.report(ID, report, now);
+        all.report(ID, report, None, now);
         busy(&all, now).is_some()
     };
     assert!(eligible(report(3)) && !eligible(report(4)));
@@ -60,25 +62,25 @@ fn full_queued_closed_and_inactive_ones_are_not_asked() {
     };
     assert!(!eligible(queued) && !eligible(closed) && eligible(report(0)));
     let inactive = board(false);
-    inactive.report(ID, report(0), now);
+    inactive.report(ID, report(0), None, now);
     assert_eq!(busy(&inactive, now), None);
 }
 
 #[test]
 fn what_was_sent_since_the_report_counts() {
     let (board, now) = (board(true), Instant::now());
-    board.report(ID, report(2), now);
+    board.report(ID, report(2), None, now);
     let peer = Arc::clone(&board.members()[0]);
-    let first = peer.send();
+    let first = peer.send(Duration::ZERO);
     assert_eq!(busy(&board, now), Some(3));
-    let second = peer.send();
+    let second = peer.send(Duration::ZERO);
     assert_eq!(busy(&board, now), None, "a burst fills it");
     drop(second);
     assert_eq!(busy(&board, now), Some(3));
     // The next report counts the first; its end makes room at once.
-    board.report(ID, report(3), now);
+    board.report(ID, report(3), None, now);
     assert_eq!(busy(&board, now), Some(3));
-    let third = peer.send();
+    let third = peer.send(Duration::ZERO);
     assert_eq!(busy(&board, now), None);
     drop(first);
     assert_eq!(busy(&board, now), Some(3));
@@ -90,7 +92,7 @@ fn what_was_sent_since_the_report_counts() {
 fn a_refusal_counts_until_the_next_report() {
     let (board, now) = (board(true), Instant::now());
     let (a, b) = (ContentId::of(b"a"), ContentId::of(b"b"));
-    board.report(ID, report(0), now);
+    board.report(ID, report(0), None, now);
     let peer = Arc::clone(&board.members()[0]);
     let (ours, theirs) = (ns("ours"), ns("theirs"));
     let eligible = |module, namespace| peer.eligible(Some((module, namespace)), now).is_some();
@@ -100,7 +102,7 @@ fn a_refusal_counts_until_the_next_report() {
     assert!(!eligible(&b, &theirs) && eligible(&b, &ours));
     peer.takes_nothing();
     assert!(!eligible(&b, &ours));
-    board.report(ID, report(0), now);
+    board.report(ID, report(0), None, now);
     assert!(eligible(&a, &theirs));
     for i in 0..100_u8 {
         peer.lacks(ContentId::of(&[i]));
@@ -118,13 +120,15 @@ fn ns(text: &str) -> Namespace {
 #[test]
 fn only_linked_members_have_a_line() {
     let (board, now) = (board(true), Instant::now());
-    board.report(NodeId(99), report(0), now);
+    board.report(NodeId(99), report(0), None, now);
     assert!(board.fresh(now).is_empty());
-    board.report(ID, report(0), now);
+    board.report(ID, report(0), None, now);
     let again = || Linked {
         id: ID,
         name: "b".into(),
         active: true,
+        is_worker: false,
+        reads_cpu_load: true,
     };
     board.set_linked(vec![again()]);
     assert_eq!(

@@ -8,8 +8,6 @@ use actix::fut::wrap_future;
 use actix::{Actor, AsyncContext, Context};
 use bytes::Bytes;
 use orama_cluster::{Lane, Service};
-use orama_proto::load::LOAD_VERSION;
-use orama_proto::record;
 use tokio::time::MissedTickBehavior;
 
 use super::Shared;
@@ -96,15 +94,15 @@ pub(super) fn round(shared: &Arc<Shared>, peers: &Arc<dyn Peers>) {
     let Some(report) = shared.report() else {
         return;
     };
-    let body = match record::encode(LOAD_VERSION, &report) {
-        Ok(body) => Bytes::from(body),
-        Err(error) => {
-            tracing::error!(%error, "a load report cannot be written");
-            return;
-        }
-    };
+    let cpu = shared.cpu.node.now();
+    let others = shared.board.cpu_loads(None).into_iter();
+    let least = others.map(|load| load.utilization_percent).min();
+    shared.rebalancer.round(cpu.utilization_percent, least);
     for peer in members.iter() {
-        send_report(shared, peers, peer, body.clone());
+        match report.encode(peer.reads_cpu_load().then_some(cpu)) {
+            Ok(body) => send_report(shared, peers, peer, body.into()),
+            Err(error) => tracing::error!(%error, "a load report cannot be written"),
+        }
     }
 }
 
@@ -114,13 +112,15 @@ fn send_report(shared: &Shared, peers: &Arc<dyn Peers>, peer: &Arc<PeerLoad>, bo
         shared.metrics.skipped.inc();
         return;
     };
-    let (peers, id) = (Arc::clone(peers), peer.id);
+    let (peers, peer) = (Arc::clone(peers), Arc::clone(peer));
     tokio::spawn(async move {
-        let deadline = Instant::now() + ANSWER_TIMEOUT;
-        let call = peers.call(id, Lane::Heartbeat, Service::Load, body, deadline);
-        if let Err(error) = call.await {
+        let sent = Instant::now();
+        let deadline = sent + ANSWER_TIMEOUT;
+        let call = peers.call(peer.id, Lane::Heartbeat, Service::Load, body, deadline);
+        match call.await {
+            Ok(_) => peer.report_took(sent.elapsed()),
             // The peer's missing reports and its link show the same, so this is not worth a warning.
-            tracing::trace!(%error, "a load report was not taken");
+            Err(error) => tracing::trace!(%error, "a load report was not taken"),
         }
         drop(telling);
     });

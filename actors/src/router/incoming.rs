@@ -1,8 +1,8 @@
-//! Handles requests of other nodes: their load reports, and invocations that they have no room for.
+//! Handles requests of other nodes: their load reports, and the invocations that they forward.
 //!
-//! A forwarded invocation starts at once or not at all. It waits neither until it may run nor for its module.
-//! So a caller that has sent its request either learns soon that nothing was started, or may assume that
-//! something was.
+//! A forwarded invocation is accepted at once or not at all. It waits neither for a slot nor for its module, only
+//! for the CPU. So a caller that has sent its request either learns soon that nothing was started, or must assume
+//! that something was.
 
 use std::collections::HashSet;
 use std::sync::{Arc, Weak};
@@ -12,13 +12,14 @@ use bytes::Bytes;
 use orama_cluster::mesh::BoxFuture;
 use orama_cluster::{Declined, Handler, Incoming};
 use orama_proto::forward::{FORWARD_HOPS_MAX, ForwardResponse, ForwardedInvoke, NotStarted};
-use orama_proto::load::{LOAD_VERSION, LoadReport};
-use orama_proto::{ApiError, ContentId, RequestId, record};
+use orama_proto::load::LoadReport;
+use orama_proto::{ApiError, ContentId, RequestId};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::Shared;
 use super::metrics::ReceivedResult;
+use crate::cpu::Meter;
 use crate::platform::Completed;
 use crate::runtime::HttpExchange;
 use crate::worker::{InFlight, Invoker, NoRoom, Place, Request, Share};
@@ -31,11 +32,13 @@ pub(super) struct Loads(pub(super) Weak<Shared>);
 
 impl Handler for Loads {
     fn call(&self, incoming: Incoming) -> BoxFuture<'static, Result<Bytes, Declined>> {
-        let result = record::decode::<LoadReport>(LOAD_VERSION, &incoming.body)
+        let result = LoadReport::decode(&incoming.body)
             .map_err(|error| Declined(format!("a load report: {error}")))
-            .map(|report| {
+            .map(|(report, cpu)| {
                 if let Some(shared) = self.0.upgrade() {
-                    shared.board.report(incoming.from, report, Instant::now());
+                    shared
+                        .board
+                        .report(incoming.from, report, cpu, Instant::now());
                 }
                 Bytes::new()
             });
@@ -98,7 +101,8 @@ impl Handler for Invocations {
                     }
                 },
             };
-            match reply.encode(&output) {
+            let reads_load = shared.board.reads_cpu_load(incoming.from);
+            match reply.encode(reads_load.then(|| shared.cpu.node.now()), &output) {
                 Ok(body) => Ok(Bytes::from(body)),
                 Err(error) => {
                     // This must not be declined, because the function may have run.
@@ -207,10 +211,15 @@ impl Shared {
     ) -> Option<oneshot::Receiver<GuestResult>> {
         let (mut answer, ended) = oneshot::channel();
         let shared = Arc::clone(self);
+        let cost = self.cpu.costs.of(&request.function);
+        // It is load from now on, although its thread may be busy for a while.
+        let on_its_way = self.cpu.node.runnable(Meter::expected(&cost));
+        let counted = invoker.count_for_shedding(&request, &cost);
         let job = move |busy| {
             actix::spawn(async move {
-                let (_busy, _share) = (busy, share);
-                let run = invoker.run_here(&request, input, Some(place));
+                let _held = (busy, share, counted);
+                drop(on_its_way);
+                let run = invoker.run_here(&request, &cost, input, Some(place));
                 let result = tokio::select! {
                     // Checked first, so that a function does not start when its caller has already gone.
                     biased;

@@ -3,6 +3,30 @@
 use orama_cluster::Counters;
 use prometheus::{Gauge, Histogram, HistogramOpts, IntCounter, IntGauge, Registry};
 
+use super::Reason;
+
+/// Why a node with a busy CPU ran an invocation itself.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kept {
+    /// No peer would finish clearly sooner.
+    NoFasterPeer,
+    /// Forwarding would cost more CPU than running.
+    ForwardingCostsMore,
+    /// No invocation of the version has ended here yet.
+    CostUnknown,
+    /// A streaming response cannot be forwarded.
+    Streaming,
+}
+
+/// The labels, in the order of [`Kept`] and of [`Reason`].
+const KEPT: [&str; 4] = [
+    "no_faster_peer",
+    "forwarding_costs_more",
+    "cost_unknown",
+    "streaming",
+];
+const REASONS: [&str; 3] = ["cpu", "slots", "module"];
+
 /// How offering an invocation to a peer ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum SentResult {
@@ -76,6 +100,10 @@ const IN: [(ReceivedResult, &str); 9] = [
 pub(super) struct Metrics {
     forwarded: Vec<(SentResult, IntCounter)>,
     taken: Vec<(ReceivedResult, IntCounter)>,
+    ran_elsewhere: [IntCounter; 3],
+    kept: [IntCounter; 4],
+    /// Keep-alive connections that were closed to move them to other nodes.
+    pub(super) rebalanced: IntCounter,
     /// The duration of forwarded invocations that were answered, as measured here.
     pub(super) seconds: Histogram,
     /// Offers to a second peer after a first that declined.
@@ -104,6 +132,18 @@ impl Metrics {
             "Invocations offered by other nodes, by how that ended.",
             &[("outcome", &IN.map(|(_, name)| name))],
         )?;
+        let ran_elsewhere = Counters::register(
+            registry,
+            "orama_forwarded_total",
+            "Invocations that a peer ran for this node, by what this node lacked.",
+            &[("reason", &REASONS)],
+        )?;
+        let kept = Counters::register(
+            registry,
+            "orama_not_forwarded_total",
+            "Invocations that this node ran although its CPU was busy, by reason. Cheap functions are not counted.",
+            &[("reason", &KEPT)],
+        )?;
         let seconds = HistogramOpts::new(
             "orama_forwarded_seconds",
             "Time from sending an invocation to another node to its answer.",
@@ -119,6 +159,12 @@ impl Metrics {
             taken: IN
                 .map(|(taking, name)| (taking, taken.with_label_values(&[name])))
                 .to_vec(),
+            ran_elsewhere: REASONS.map(|name| ran_elsewhere.with_label_values(&[name])),
+            kept: KEPT.map(|name| kept.with_label_values(&[name])),
+            rebalanced: IntCounter::new(
+                "orama_connections_rebalanced_total",
+                "Keep-alive connections closed because this node stayed much busier than a peer.",
+            )?,
             seconds: Histogram::with_opts(seconds)?,
             retries: IntCounter::new(
                 "orama_forward_retries_total",
@@ -142,6 +188,7 @@ impl Metrics {
             )?,
         };
         registry.register(Box::new(metrics.seconds.clone()))?;
+        registry.register(Box::new(metrics.rebalanced.clone()))?;
         registry.register(Box::new(metrics.retries.clone()))?;
         registry.register(Box::new(metrics.repeats.clone()))?;
         registry.register(Box::new(metrics.eligible.clone()))?;
@@ -154,6 +201,19 @@ impl Metrics {
         if let Some((_, counter)) = self.forwarded.iter().find(|(out, _)| *out == how) {
             counter.inc();
         }
+    }
+
+    pub(super) fn ran_elsewhere(&self, reason: Reason) {
+        let [cpu, slots, module] = &self.ran_elsewhere;
+        match reason {
+            Reason::Cpu(_) => cpu.inc(),
+            Reason::Slots => slots.inc(),
+            Reason::Module => module.inc(),
+        }
+    }
+
+    pub(super) fn kept(&self, why: Kept) {
+        self.kept[why as usize].inc();
     }
 
     pub(super) fn taken(&self, how: ReceivedResult) {

@@ -1,13 +1,16 @@
-//! Runs invocations on other nodes when the node that received them has no room: nodes send each other load
-//! reports, and forward invocations to each other. See `OVERVIEW.md`.
+//! Spreads invocations over the cluster: nodes send each other load reports, and a busy node forwards invocations
+//! to its peers. See `OVERVIEW.md`.
 
 mod board;
+mod by_load;
+mod capacity;
 mod choose;
 mod gossip;
 mod incoming;
 mod metrics;
 mod offer;
 mod peers;
+mod rebalance;
 #[cfg(test)]
 mod tests;
 mod threads;
@@ -23,8 +26,9 @@ use orama_proto::{ApiError, NodeId};
 use parking_lot::Mutex;
 use prometheus::Registry;
 
-pub(crate) use offer::{Offer, OfferResult, PeerLimit};
+pub(crate) use offer::{Offer, OfferResult, Reason};
 
+use crate::cpu::Cpu;
 use crate::errors;
 use crate::platform::{Completed, Invoke};
 use crate::worker::Invoker;
@@ -32,6 +36,7 @@ use board::LoadBoard;
 use incoming::{Invocations, LoadingSet, Loads};
 use metrics::Metrics;
 use peers::{Members, Peers};
+use rebalance::Rebalancer;
 use threads::Threads;
 
 /// The router. Cheap to clone; its threads end with the last handle.
@@ -50,6 +55,8 @@ struct Shared {
     name: Arc<str>,
     peers: Option<Arc<dyn Peers>>,
     board: LoadBoard,
+    cpu: Arc<Cpu>,
+    rebalancer: Rebalancer,
     metrics: Metrics,
     /// Set once at the start. Weak, because the invoker holds the router.
     invoker: OnceLock<Weak<Invoker>>,
@@ -69,15 +76,20 @@ impl Router {
     ///
     /// # Errors
     /// When the name of a metric is used twice.
-    pub(crate) fn new(cluster: &Cluster, registry: &Registry) -> Result<Self, prometheus::Error> {
+    pub(crate) fn new(
+        cluster: &Cluster,
+        cpu: &Arc<Cpu>,
+        registry: &Registry,
+    ) -> Result<Self, prometheus::Error> {
         let peers = Members::of(cluster).map(|members| Arc::new(members) as Arc<dyn Peers>);
-        Self::with_peers(cluster.node_id(), cluster.name(), peers, registry)
+        Self::with_peers(cluster.node_id(), cluster.name(), peers, cpu, registry)
     }
 
     fn with_peers(
         node: NodeId,
         name: &str,
         peers: Option<Arc<dyn Peers>>,
+        cpu: &Arc<Cpu>,
         registry: &Registry,
     ) -> Result<Self, prometheus::Error> {
         Ok(Self(Arc::new(Parts {
@@ -86,6 +98,8 @@ impl Router {
                 name: Arc::from(name),
                 peers,
                 board: LoadBoard::default(),
+                cpu: Arc::clone(cpu),
+                rebalancer: Rebalancer::default(),
                 metrics: Metrics::register(registry)?,
                 invoker: OnceLock::new(),
                 threads: OnceLock::new(),
@@ -167,6 +181,16 @@ impl Router {
 
     pub(crate) fn has_peers(&self) -> bool {
         self.0.shared.peers.is_some()
+    }
+
+    /// Whether the connection of the response at hand is to be closed, so that it moves to another node.
+    pub(crate) fn sheds_connection(&self) -> bool {
+        let shared = &self.0.shared;
+        let closes = shared.rebalancer.take();
+        if closes {
+            shared.metrics.rebalanced.inc();
+        }
+        closes
     }
 
     pub(crate) fn name(&self) -> &Arc<str> {

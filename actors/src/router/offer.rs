@@ -11,28 +11,31 @@ use orama_proto::topology::Release;
 use orama_proto::{ApiError, NodeId, Timestamp};
 
 use super::board::PeerLoad;
+use super::by_load::Job;
 use super::choose::{random_below, two_choices};
-use super::metrics::SentResult;
+use super::metrics::{Kept, SentResult};
 use super::{Router, Shared};
 use crate::errors;
 use crate::platform::Completed;
 use crate::worker::{BodyMemory, Request, Share};
 
-/// Peers that are asked for room before the invocation waits here.
-const PEERS_ASKED_FOR_ROOM: usize = 2;
+/// Peers that are asked before the invocation waits here.
+const PEERS_ASKED: usize = 2;
 /// The hop count of a forwarded invocation; one from outside has 0.
 const NEXT_HOP: u8 = 1;
 
-/// How many peers an invocation is offered to.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum PeerLimit {
-    /// Two peers. This node has no room, and when two others have none either, the whole cluster is busy.
-    Few,
-    /// All peers that seem to have room. This node lacks the module, and any of them may have it.
-    All,
+/// Why an invocation is offered to peers.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Reason {
+    /// This node's CPU is busy. Only peers that would finish clearly sooner are asked.
+    Cpu(Job),
+    /// This node has no free slot. When two peers have none either, the whole cluster is busy.
+    Slots,
+    /// This node lacks the module. All peers with a free slot are asked, because any of them may have it.
+    Module,
 }
 
-/// An invocation that this node cannot start.
+/// An invocation that a peer may run.
 pub(crate) struct Offer<'a> {
     pub(crate) request: &'a Request,
     pub(crate) input: &'a Bytes,
@@ -42,8 +45,7 @@ pub(crate) struct Offer<'a> {
     pub(crate) repeatable: bool,
     /// The longest time that the invocation can take.
     pub(crate) within: Duration,
-    /// How many peers are asked.
-    pub(crate) asked: PeerLimit,
+    pub(crate) reason: Reason,
 }
 
 /// The result of offering an invocation.
@@ -55,6 +57,17 @@ pub(crate) enum OfferResult {
     Ran(Completed),
     /// It failed with this error for the client.
     Failed(ApiError),
+}
+
+impl OfferResult {
+    /// The result of the invocation; `None` when it is still to be run here.
+    pub(crate) fn ended(self) -> Option<Result<Completed, ApiError>> {
+        match self {
+            Self::Here => None,
+            Self::Ran(completed) => Some(Ok(completed)),
+            Self::Failed(error) => Some(Err(error)),
+        }
+    }
 }
 
 /// Records an attempt that was lost with its node: when it was sent, how long ago that is, and the error that
@@ -85,12 +98,12 @@ impl Router {
         let bodies = offer.bodies.of(&offer.request.function.namespace);
         let mut asked: Vec<NodeId> = Vec::new();
         let mut body: Option<(Bytes, Option<Share>)> = None;
-        let most = match offer.asked {
-            PeerLimit::Few => PEERS_ASKED_FOR_ROOM,
-            PeerLimit::All => usize::MAX,
+        let most = match offer.reason {
+            Reason::Cpu(_) | Reason::Slots => PEERS_ASKED,
+            Reason::Module => usize::MAX,
         };
         while asked.len() < most {
-            let Some(peer) = shared.choose(offer.request, &asked) else {
+            let Some(peer) = shared.choose(offer, &asked) else {
                 return OfferResult::Here;
             };
             let body = match &body {
@@ -147,37 +160,45 @@ impl Router {
 
 impl Shared {
     /// Chooses one of the peers with room, none of those in `asked`.
-    fn choose(&self, request: &Request, asked: &[NodeId]) -> Option<Arc<PeerLoad>> {
+    fn choose(&self, offer: &Offer<'_>, asked: &[NodeId]) -> Option<Arc<PeerLoad>> {
         let now = Instant::now();
-        let function = &request.function;
+        let function = &offer.request.function;
+        let what = Some((&function.wasm_cid, &function.namespace));
         let members = self.board.members();
-        let eligible = members
-            .iter()
-            .filter(|peer| !asked.contains(&peer.id))
-            .filter_map(|peer| {
-                let what = (&function.wasm_cid, &function.namespace);
-                Some((peer.eligible(Some(what), now)?, peer))
-            })
-            .collect();
-        two_choices(eligible, random_below).map(Arc::clone)
+        // Begins anywhere, so that nodes do not all take the same one of several idle peers.
+        let (before, after) = members.split_at(random_below(members.len()));
+        let peers = after.iter().chain(before);
+        let peers = peers.filter(|peer| !asked.contains(&peer.id));
+        let Reason::Cpu(job) = offer.reason else {
+            let eligible = peers.filter_map(|peer| Some((peer.eligible(what, now)?, peer)));
+            return two_choices(eligible.collect(), random_below).map(Arc::clone);
+        };
+        let candidates = peers.filter_map(|peer| Some((peer.candidate(what, now)?, peer)));
+        let sooner = job.sooner(self.cpu.node.now(), candidates);
+        if sooner.is_none() {
+            self.metrics.kept(Kept::NoFasterPeer);
+        }
+        sooner.map(Arc::clone)
     }
 
     async fn ask(&self, peer: &Arc<PeerLoad>, offer: &Offer<'_>, body: Bytes) -> PeerAnswer {
         let Some(peers) = &self.peers else {
             return PeerAnswer::NotStarted;
         };
-        let _sent = peer.send();
+        let function = &offer.request.function;
+        let cost = self.cpu.costs.of(function).mean().unwrap_or_default();
+        let _sent = (peer.send(cost.cpu), self.cpu.node.forwarded(cost.load()));
         let start = Instant::now();
         let deadline = start + offer.within;
         let called = peers.call(peer.id, Lane::Calls, Service::Invoke, body, deadline);
         let (how, answer) = match called.await {
-            Ok(reply) => read(&reply),
+            Ok(reply) => read(&reply, peer),
             Err(error) => not_answered(&error),
         };
         self.metrics.forwarded(how);
-        let function = &offer.request.function;
         match how {
             SentResult::Done | SentResult::Failed => {
+                self.metrics.ran_elsewhere(offer.reason);
                 self.metrics.seconds.observe(start.elapsed().as_secs_f64());
             }
             SentResult::Busy | SentResult::Draining | SentResult::NotSent | SentResult::Lost => {
@@ -224,18 +245,22 @@ fn encode(shared: &Shared, offer: &Offer<'_>) -> Result<Bytes, ApiError> {
         .map_err(|error| errors::unexpected(&format!("an invocation cannot be written: {error}")))
 }
 
-fn read(reply: &Bytes) -> (SentResult, PeerAnswer) {
-    match ForwardResponse::decode(reply) {
-        Ok((ForwardResponse::Done { duration_ms }, output)) => {
-            success(reply.slice(output..), None, duration_ms)
-        }
-        Ok((ForwardResponse::DoneHttp { duration_ms, head }, output)) => {
+fn read(reply: &Bytes, peer: &PeerLoad) -> (SentResult, PeerAnswer) {
+    let (response, load, output) = match ForwardResponse::decode(reply) {
+        Ok(decoded) => decoded,
+        // There was a response, so the function may have run.
+        Err(error) => return (SentResult::Lost, PeerAnswer::Lost(error.to_string())),
+    };
+    if let Some(load) = load {
+        peer.has_cpu_load(load);
+    }
+    match response {
+        ForwardResponse::Done { duration_ms } => success(reply.slice(output..), None, duration_ms),
+        ForwardResponse::DoneHttp { duration_ms, head } => {
             success(reply.slice(output..), Some(head), duration_ms)
         }
-        Ok((ForwardResponse::Failed(error), _)) => {
-            (SentResult::Failed, PeerAnswer::Failed(error.into()))
-        }
-        Ok((ForwardResponse::NotStarted(why), _)) => {
+        ForwardResponse::Failed(error) => (SentResult::Failed, PeerAnswer::Failed(error.into())),
+        ForwardResponse::NotStarted(why) => {
             let how = match why {
                 NotStarted::Busy => SentResult::Busy,
                 NotStarted::NamespaceBusy => SentResult::NamespaceBusy,
@@ -244,8 +269,6 @@ fn read(reply: &Bytes) -> (SentResult, PeerAnswer) {
             };
             (how, PeerAnswer::NotStarted)
         }
-        // There was an answer, so the function may have run.
-        Err(error) => (SentResult::Lost, PeerAnswer::Lost(error.to_string())),
     }
 }
 

@@ -17,6 +17,10 @@ pub(super) struct Linked {
     pub(super) name: String,
     /// Whether it may take forwarded invocations, as the topology says.
     pub(super) active: bool,
+    /// Whether it is a worker, which holds no data.
+    pub(super) is_worker: bool,
+    /// Whether its release can read a CPU load.
+    pub(super) reads_cpu_load: bool,
 }
 
 /// The other members, and the connections to them.
@@ -25,6 +29,8 @@ pub(super) trait Peers: Send + Sync + 'static {
     fn linked(&self) -> Vec<Linked>;
     /// Whether this node itself may take forwarded invocations, as the topology says.
     fn active(&self) -> bool;
+    /// Whether this node is a worker, which holds no data.
+    fn is_worker(&self) -> bool;
     /// Whether every member has this release.
     fn all_know(&self, release: Release) -> bool;
     /// See [`Mesh::call`].
@@ -57,10 +63,13 @@ impl Members {
 
 impl Peers for Members {
     fn linked(&self) -> Vec<Linked> {
+        let topology = self.cluster.topology();
         let members = self.cluster.everyone_linked().into_iter();
         members
             .map(|member| Linked {
                 id: member.id,
+                is_worker: topology.workers.contains_key(&member.id),
+                reads_cpu_load: Release::of(&member.version) >= Release::CPU_LOAD,
                 name: member.name,
                 active: member.state == NodeState::Active,
             })
@@ -72,6 +81,10 @@ impl Peers for Members {
         let mut everyone = topology.everyone();
         let own = everyone.find(|node| node.id == self.cluster.node_id());
         own.is_some_and(|node| node.state == NodeState::Active)
+    }
+
+    fn is_worker(&self) -> bool {
+        self.cluster.is_worker()
     }
 
     fn all_know(&self, release: Release) -> bool {

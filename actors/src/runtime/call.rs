@@ -11,7 +11,7 @@ use orama_proto::invocation::{Lineage, LogLine, Principal, Trigger};
 use orama_proto::{RequestId, Timestamp};
 
 use super::HttpExchange;
-use super::slices::SlowLane;
+use super::slices::{Activity, SlowLane};
 use crate::budget::Reservation;
 
 pub struct Call {
@@ -31,6 +31,8 @@ pub struct Call {
     pub memory: Option<Arc<Reservation>>,
     /// The slow lane of this worker thread, which a guest needs for every slice after its first few.
     pub slow_lane: Arc<SlowLane>,
+    /// Where the guest says what it waits for, if its CPU time is measured.
+    pub activity: Option<Arc<Activity>>,
 }
 
 /// Why a guest did not succeed.

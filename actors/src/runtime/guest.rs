@@ -20,7 +20,7 @@ use super::exchange::HttpExchange;
 use super::headroom::Headroom;
 use super::limiter::MemoryAccount;
 use super::output::{LineStream, Log, Output};
-use super::slices::Lane;
+use super::slices::{Activity, Lane};
 use super::wasi::Stdio;
 
 /// The first value of a guest's monotonic clock. It is not 0, because some language runtimes take 0 for "not
@@ -114,6 +114,7 @@ pub(crate) struct Guest {
     pub(crate) monotonic_start: u64,
     pub(crate) deadline: Deadline,
     pub(crate) lane: Lane,
+    pub(crate) activity: Option<Arc<Activity>>,
     pub(crate) account: MemoryAccount,
     pub(crate) memory: Option<Memory>,
     pub(crate) allocator: Allocator,
@@ -166,6 +167,7 @@ impl Guest {
                 call.memory,
             ),
             lane: Lane::new(call.slow_lane),
+            activity: call.activity,
             request_id: call.request_id,
             function: call.function,
             principal: call.principal,

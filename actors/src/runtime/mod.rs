@@ -56,7 +56,7 @@ pub use import::ImportTable;
 pub use prepared::PreparedModule;
 pub(crate) use script::is_script;
 pub use session::{ClientEvent, Session};
-pub use slices::SlowLane;
+pub use slices::{Activity, SlowLane};
 
 use crate::budget::MemoryBudget;
 use cache::Cache;

@@ -7,6 +7,7 @@
 
 use std::future::Future;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Instant;
 
 use orama_proto::Namespace;
@@ -37,6 +38,28 @@ impl Default for SlowLane {
             turn: Arc::new(Semaphore::new(1)),
             namespaces: KeyedSemaphore::new(1),
         }
+    }
+}
+
+/// What a running guest tells the code that measures it.
+#[derive(Debug, Default)]
+pub struct Activity {
+    waiting: AtomicBool,
+    sql_calls: AtomicU32,
+}
+
+impl Activity {
+    /// Whether the guest waits for a host function or timer, and not for the CPU.
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.waiting.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn sql_calls(&self) -> u32 {
+        self.sql_calls.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn count_sql_call(&self) {
+        self.sql_calls.fetch_add(1, Ordering::Relaxed);
     }
 }
 
@@ -122,10 +145,14 @@ pub(crate) fn at_tick(
 /// for a moment between short pieces of work would all run before others get their turn.
 pub(crate) async fn wait<F: Future>(caller: &mut Caller<'_, Guest>, future: F) -> F::Output {
     let held = caller.data().lane.held.clone();
+    let activity = caller.data().activity.clone();
     let mut waited = false;
     let mut future = std::pin::pin!(future);
     let output = std::future::poll_fn(|cx| {
         let poll = future.as_mut().poll(cx);
+        if let Some(activity) = &activity {
+            activity.waiting.store(poll.is_pending(), Ordering::Relaxed);
+        }
         if poll.is_pending() && !waited {
             waited = true;
             if let Some(held) = &held {

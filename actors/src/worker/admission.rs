@@ -294,6 +294,11 @@ impl Admission {
         InFlight(Arc::clone(self))
     }
 
+    /// The number of requests that are being handled.
+    pub(super) fn in_flight(&self) -> usize {
+        self.in_flight.load(Ordering::Relaxed)
+    }
+
     /// Sleeps. Returns false when the node began to drain meanwhile.
     pub(super) async fn pause(&self, time: Duration) -> bool {
         tokio::select! {

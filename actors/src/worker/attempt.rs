@@ -40,6 +40,13 @@ pub(crate) struct Request {
 }
 
 impl Request {
+    /// Whether the response may be streamed. Its parts do not travel between nodes.
+    pub(crate) fn streams(&self) -> bool {
+        self.http_request
+            .as_ref()
+            .is_some_and(|http| http.streams())
+    }
+
     /// Whether a part of the answer was sent. Then there can be neither another attempt nor another answer.
     pub(super) fn has_begun_to_answer(&self) -> bool {
         self.http_request
@@ -101,8 +108,8 @@ pub(super) enum Failure {
     Refused(Refusal),
     /// The guest of the last attempt failed.
     Guest(GuestError),
-    /// The module could not be loaded.
-    Module(ApiError),
+    /// The guest did not start: its module could not be loaded, or it waited too long for the CPU.
+    NotStarted(ApiError),
 }
 
 /// What the successful attempt answered.
@@ -173,7 +180,7 @@ impl Attempts<'_> {
             let error = match ended {
                 Err(unavailable) => {
                     open.unavailable(&unavailable);
-                    return Err(Failure::Module(unavailable));
+                    return Err(Failure::NotStarted(unavailable));
                 }
                 Ok(mut outcome) => {
                     let (http, took) = (outcome.http.take(), outcome.duration);

@@ -210,7 +210,7 @@ async fn attempts_end_with_the_count_and_with_hopeless_errors() {
     let world = World::new(5);
     let gone = || ApiError::new(ErrorCode::FunctionUnavailable, "no module");
     let result = world.run(|| async { Err(gone()) }).await;
-    assert!(matches!(result, Err(Failure::Module(_))));
+    assert!(matches!(result, Err(Failure::NotStarted(_))));
     assert_eq!(
         world.journal(),
         [(1, InvocationStatus::Error, "no module".into())]

@@ -160,6 +160,7 @@ fn call(invoker: &Invoker, request: &Request, input: &Bytes) -> Call {
         input: input.clone(),
         memory: None,
         slow_lane: Arc::clone(&invoker.workers.here().slow_lane),
+        activity: None,
     }
 }
 

@@ -1,4 +1,4 @@
-//! Runs invocations on another node when this one has no room for them or has not loaded their module yet.
+//! Runs invocations on another node when this one is short of CPU or slots, or has not loaded their module yet.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -9,8 +9,9 @@ use orama_proto::Timestamp;
 use super::attempt::Request;
 use super::invoke::Invoker;
 use super::retry;
+use crate::cpu::FunctionCost;
 use crate::errors;
-use crate::router::{Offer, OfferResult, PeerLimit};
+use crate::router::{Offer, OfferResult, Reason};
 
 /// The first and the longest pause before nodes that had no room are asked again, while this one loads a
 /// module.
@@ -23,6 +24,31 @@ impl Invoker {
         self.runtime.at_hand(&request.function.wasm_cid)
     }
 
+    /// Offers an invocation to a peer that would finish it clearly sooner, if there is one.
+    pub(super) async fn offer_by_load(
+        &self,
+        request: &Request,
+        cost: &FunctionCost,
+        input: &Bytes,
+        repeatable: bool,
+    ) -> OfferResult {
+        // The request that this invocation belongs to is one of those in flight.
+        let is_idle = || self.admission.in_flight() <= 1 || self.cpu.node.now().work_us == 0;
+        if !self.router.has_peers() || self.admission.is_closed() || is_idle() {
+            return OfferResult::Here;
+        }
+        match self.router.job(request, cost, input.len()) {
+            Ok(job) => {
+                self.offer(request, input, repeatable, Reason::Cpu(job))
+                    .await
+            }
+            Err(why) => {
+                self.router.count_kept(why);
+                OfferResult::Here
+            }
+        }
+    }
+
     /// Offers an invocation to a few nodes that seem to have room, because this one has none.
     pub(super) async fn offer_for_room(
         &self,
@@ -30,7 +56,7 @@ impl Invoker {
         input: &Bytes,
         repeatable: bool,
     ) -> OfferResult {
-        self.offer(request, input, repeatable, PeerLimit::Few).await
+        self.offer(request, input, repeatable, Reason::Slots).await
     }
 
     /// Loads the module of an invocation, which takes seconds when it must be compiled. Meanwhile it offers the
@@ -47,7 +73,7 @@ impl Invoker {
         let mut loading = tokio::spawn(async move { modules.get(module).await });
         let mut pause = FIRST_OFFER_INTERVAL;
         loop {
-            match self.offer(request, input, repeatable, PeerLimit::All).await {
+            match self.offer(request, input, repeatable, Reason::Module).await {
                 OfferResult::Here => {}
                 taken => return taken,
             }
@@ -71,7 +97,7 @@ impl Invoker {
         request: &Request,
         input: &Bytes,
         repeatable: bool,
-        asked: PeerLimit,
+        reason: Reason,
     ) -> OfferResult {
         let spec = &request.function.spec;
         let offer = Offer {
@@ -80,7 +106,7 @@ impl Invoker {
             bodies: &self.bodies,
             repeatable,
             within: retry::longest(spec, self.admission.limits().wait),
-            asked,
+            reason,
         };
         let lost = |started_at, took, error: &orama_proto::ApiError| {
             let record = request.lost(started_at, took, error.message.clone());

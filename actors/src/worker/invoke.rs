@@ -15,10 +15,12 @@ use super::attempt::{Attempts, Failure, Request};
 use super::bodies::BodyMemory;
 use super::confirm::{CONFIRM_TIMEOUT, Confirmations};
 use super::failures;
+use super::measure::SUSPICIOUS_DURATION;
 use super::metrics::Metrics;
 use super::modules::Modules;
 use super::resolve::{self, Catalog};
 use super::thread::Workers;
+use crate::cpu::{Cpu, FunctionCost};
 use crate::errors;
 use crate::journal::Journal;
 use crate::platform::{Completed, Invoke};
@@ -32,6 +34,7 @@ pub(crate) struct Invoker {
     pub(crate) runtime: Runtime,
     pub(crate) modules: Arc<Modules>,
     pub(crate) admission: Arc<Admission>,
+    pub(crate) cpu: Arc<Cpu>,
     pub(crate) bodies: Arc<BodyMemory>,
     pub(crate) workers: Workers,
     pub(crate) journal: Journal,
@@ -91,8 +94,8 @@ impl Invoker {
         resolve::resolve(&*self.catalog, namespace, name, version)
     }
 
-    /// Runs a function with its retries: on the calling thread when it can start at once, else on another node
-    /// that can, else here after a wait.
+    /// Runs a function with its retries: on a peer that would finish clearly sooner, else on the calling thread when
+    /// it has a slot, else on a peer that has one, else here after a wait.
     ///
     /// # Errors
     /// An error for the client.
@@ -121,27 +124,31 @@ impl Invoker {
             input_size: invoke.input.len() as u64,
             in_callers_place: false,
         };
+        let (input, repeatable) = (&invoke.input, invoke.repeatable);
+        let cost = self.cpu.costs.of(&request.function);
+        let mut _counted = None;
+        if !cost.is_cheap() {
+            self.shed(&request, &cost, input.len())?;
+            _counted = self.count_for_shedding(&request, &cost);
+            let sooner = self.offer_by_load(&request, &cost, input, repeatable);
+            if let Some(result) = Box::pin(sooner).await.ended() {
+                return result.map_err(|error| failures::for_caller(error, &request));
+            }
+        }
         let place = self
             .admission
             .try_place(&request.function.namespace, request.memory);
-        let (input, repeatable) = (&invoke.input, invoke.repeatable);
-        // Parts of an answer do not travel between nodes.
-        let streams = request
-            .http_request
-            .as_ref()
-            .is_some_and(|http| http.streams());
         let elsewhere = match place {
-            _ if streams => OfferResult::Here,
+            _ if request.streams() => OfferResult::Here,
             _ if !self.router.has_peers() || self.admission.is_closed() => OfferResult::Here,
             None => Box::pin(self.offer_for_room(&request, input, repeatable)).await,
             Some(_) if self.has_module(&request) => OfferResult::Here,
             // The invocation keeps its place, which limits how many wait for modules.
             Some(_) => Box::pin(self.offer_while_loading(&request, input, repeatable)).await,
         };
-        let result = match elsewhere {
-            OfferResult::Here => self.run_here(&request, invoke.input, place).await,
-            OfferResult::Ran(completed) => Ok(completed),
-            OfferResult::Failed(error) => Err(error),
+        let result = match elsewhere.ended() {
+            Some(result) => result,
+            None => self.run_here(&request, &cost, invoke.input, place).await,
         };
         result.map_err(|error| failures::for_caller(error, &request))
     }
@@ -170,15 +177,20 @@ impl Invoker {
             input_size: invoke.input.len() as u64,
             in_callers_place: true,
         };
-        if self.router.has_peers() && !self.has_module(&request) {
-            let offer = self.offer_while_loading(&request, &invoke.input, invoke.repeatable);
-            match Box::pin(offer).await {
-                OfferResult::Here => {}
-                OfferResult::Ran(completed) => return Ok(completed),
-                OfferResult::Failed(error) => return Err(error),
-            }
+        let (input, repeatable) = (&invoke.input, invoke.repeatable);
+        let cost = self.cpu.costs.of(&request.function);
+        let _counted = self.count_for_shedding(&request, &cost);
+        let elsewhere = if self.router.has_peers() && !self.has_module(&request) {
+            Box::pin(self.offer_while_loading(&request, input, repeatable)).await
+        } else if cost.is_cheap() {
+            OfferResult::Here
+        } else {
+            Box::pin(self.offer_by_load(&request, &cost, input, repeatable)).await
+        };
+        match elsewhere.ended() {
+            Some(result) => result,
+            None => self.run_here(&request, &cost, invoke.input, None).await,
         }
-        self.run_here(&request, invoke.input, None).await
     }
 
     /// Runs a function on the calling thread, with its retries. The first attempt uses `place` or waits for
@@ -189,6 +201,7 @@ impl Invoker {
     pub(crate) async fn run_here(
         &self,
         request: &Request,
+        cost: &FunctionCost,
         input: Bytes,
         place: Option<Place>,
     ) -> Result<Completed, ApiError> {
@@ -221,8 +234,18 @@ impl Invoker {
                 input: input.clone(),
                 memory,
                 slow_lane: Arc::clone(&worker.slow_lane),
+                activity: None,
             };
-            let mut outcome = self.runtime.run_leaving(&module, call, &left).await;
+            let mut outcome = if cost.is_cheap() && !worker.takes_sample() {
+                let outcome = self.runtime.run_leaving(&module, call, &left).await;
+                if outcome.duration > SUSPICIOUS_DURATION {
+                    cost.measure_next();
+                }
+                outcome
+            } else {
+                // Boxed, so that the future of a cheap invocation stays small.
+                Box::pin(self.run_measured(request, cost, &module, call, &left)).await?
+            };
             failures::answer_expected(&mut outcome, request);
             worker.took(outcome.duration);
             Ok(outcome)
@@ -249,7 +272,7 @@ impl Invoker {
             Failure::Refused(refusal) => {
                 refusal.error(&function.namespace, self.admission.limits())
             }
-            Failure::Module(error) => error,
+            Failure::NotStarted(error) => error,
         }
     }
 

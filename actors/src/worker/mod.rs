@@ -8,6 +8,7 @@ mod conversation;
 mod failures;
 mod forward;
 mod invoke;
+mod measure;
 mod metrics;
 mod modules;
 mod refusal;

@@ -24,10 +24,14 @@ pub(crate) enum Refusal {
     NodeMemory,
     /// The node is shutting down.
     Draining,
+    /// Earlier invocations of the function had the CPU for too long.
+    CpuBusy,
+    /// The cluster sheds load.
+    Overloaded,
 }
 
 impl Refusal {
-    pub(super) const ALL: [Self; 7] = [
+    pub(super) const ALL: [Self; 9] = [
         Self::NamespaceQueueFull,
         Self::NamespaceBusy,
         Self::NodeQueueFull,
@@ -35,6 +39,8 @@ impl Refusal {
         Self::NamespaceMemory,
         Self::NodeMemory,
         Self::Draining,
+        Self::CpuBusy,
+        Self::Overloaded,
     ];
 
     /// The value of the label in metrics.
@@ -47,6 +53,8 @@ impl Refusal {
             Self::NamespaceMemory => "namespace_memory",
             Self::NodeMemory => "node_memory",
             Self::Draining => "draining",
+            Self::CpuBusy => "cpu_busy",
+            Self::Overloaded => "overloaded",
         }
     }
 
@@ -81,6 +89,17 @@ impl Refusal {
             Self::Draining => (
                 ErrorCode::ServiceUnavailable,
                 "this node is shutting down".to_owned(),
+            ),
+            Self::CpuBusy => (
+                ErrorCode::ServiceUnavailable,
+                "the invocation did not start: it waited too long for the CPU behind earlier invocations of this function"
+                    .to_owned(),
+            ),
+            Self::Overloaded => (
+                ErrorCode::ServiceUnavailable,
+                format!(
+                    "the invocation did not start: the cluster is overloaded, and namespace {namespace:?} is among its heaviest users"
+                ),
             ),
         };
         ApiError::new(code, message).after(RETRY_AFTER_SECS)

@@ -40,11 +40,17 @@ pub(crate) fn pause_before(spec: &FunctionSpec, retry: u32) -> Duration {
 /// The longest time that an invocation can take: all attempts take their whole time, all pauses are the
 /// longest, and every further attempt waits for the time `wait`.
 pub(super) fn longest(spec: &FunctionSpec, wait: Duration) -> Duration {
-    let attempt = Duration::from_secs(u64::from(spec.timeout_seconds));
+    let attempt = Duration::from_secs(u64::from(spec.timeout_seconds)) + cpu_wait(spec, wait);
     let pauses: Duration = (0..spec.retry_count)
         .map(|retry| pause(spec, retry, 1.0).saturating_add(wait))
         .sum();
     attempt * spec.retry_count.saturating_add(1) + pauses + OVERHEAD_TIMEOUT
+}
+
+/// How long an attempt may wait for the CPU. It is at least the function's timeout, so that a burst which the node can
+/// finish within that time is not rejected.
+pub(super) fn cpu_wait(spec: &FunctionSpec, wait: Duration) -> Duration {
+    Duration::from_secs(u64::from(spec.timeout_seconds)).max(wait)
 }
 
 /// A random number in 0..=1.
@@ -84,10 +90,10 @@ mod tests {
             ..FunctionSpec::default()
         };
         let wait = Duration::from_secs(3);
-        // 3 × 30, pauses of 4 and 8 with a quarter on top, two waits, the margin.
+        // 3 × 30 to run and as long for the CPU, pauses of 4 and 8 with a quarter on top, two waits, the margin.
         assert_eq!(
             longest(&spec, wait),
-            Duration::from_secs(90 + 5 + 10 + 6 + 10)
+            Duration::from_secs(180 + 5 + 10 + 6 + 10)
         );
     }
 

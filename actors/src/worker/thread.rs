@@ -19,6 +19,10 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 /// A thread that was silent for this long is reported as stopped.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// One in so many invocations of cheap functions is measured. It is prime, so that functions that take turns are all
+/// measured.
+const SAMPLE_EVERY: u64 = 61;
+
 static NEXT_NODE: AtomicU64 = AtomicU64::new(0);
 
 thread_local! {
@@ -73,6 +77,13 @@ impl WorkerState {
     pub(super) fn busy(self: &Arc<Self>) -> Busy {
         self.running.fetch_add(1, Ordering::Relaxed);
         Busy(Arc::clone(self))
+    }
+
+    /// Whether the next invocation of a cheap function is measured. Reading the CPU clock is a system call.
+    pub(super) fn takes_sample(&self) -> bool {
+        self.handled
+            .load(Ordering::Relaxed)
+            .is_multiple_of(SAMPLE_EVERY)
     }
 
     /// Adds the duration of an attempt. The estimate moves up or down by a sixteenth, so that it settles where

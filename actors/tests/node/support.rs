@@ -122,6 +122,7 @@ impl Node {
             max_running_per_namespace: settings.per_namespace,
             max_queued_per_namespace: settings.queued,
             max_queue_wait: settings.wait,
+            cpu: Default::default(),
             memory: 4 << 30,
             body_memory_bytes: orama_proto::limits::BODY_MEMORY_BYTES,
             warm_memory: 16 << 20,

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
+use orama_actors::cpu::CpuOptions;
 use orama_actors::runtime::Compiler;
 use orama_actors::vault::MasterKeys;
 use orama_actors::{Platform, PlatformOptions};
@@ -258,6 +259,11 @@ async fn start(mut config: Config, watched: Option<PathBuf>) -> anyhow::Result<R
         max_running_per_namespace: config.max_running_per_namespace,
         max_queued_per_namespace: config.max_queued_per_namespace,
         max_queue_wait: config.max_queue_wait,
+        cpu: CpuOptions {
+            cores: config.cpu_cores,
+            threads: config.workers,
+            shed_above: config.shed_above,
+        },
         body_memory_bytes: config.body_memory_bytes,
         memory: config.memory_budget,
         warm_memory: config.warm_memory,
@@ -276,6 +282,7 @@ async fn start(mut config: Config, watched: Option<PathBuf>) -> anyhow::Result<R
             addr: config.http_addr,
             workers: config.workers,
             max_connections: config.max_connections,
+            rebalance_connections: config.rebalance_connections,
             base_domain: config.base_domain.clone(),
             body_max_bytes: config.body_max_bytes,
             drain_timeout: config.drain_timeout,
@@ -310,6 +317,7 @@ async fn start(mut config: Config, watched: Option<PathBuf>) -> anyhow::Result<R
         mesh = mesh.unwrap_or_default().join(" "),
         data_dir = %dir.path().display(),
         workers = config.workers,
+        cpu_cores = config.cpu_cores,
         memory_budget = config.memory_budget,
         "the node has started"
     );

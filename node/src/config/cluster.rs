@@ -107,10 +107,8 @@ pub(super) fn worker(
     let Some(found) = layers.find("worker") else {
         return Ok(false);
     };
-    match found.text.as_str() {
-        "false" => return Ok(false),
-        "true" => {}
-        _ => return Err(found.wrong("must be true or false")),
+    if !super::settings::switch(layers, "worker", false)? {
+        return Ok(false);
     }
     if secrets::find(layers, environment, CLUSTER_SECRET, "cluster_secret_file")?.is_none() {
         return Err(ConfigError::NeedsClusterSecret {

@@ -3,8 +3,8 @@
 
 mod cluster;
 mod layers;
-mod memory;
 mod outbound;
+mod resources;
 mod secrets;
 mod settings;
 mod shares;

@@ -17,7 +17,8 @@ use orama_proto::topology::Location;
 
 use super::layers::{FoundValue, Layers};
 use super::{
-    ADMIN_TOKEN, ConfigError, Environment, MASTER_KEY, Secret, cluster, outbound, secrets, shares,
+    ADMIN_TOKEN, ConfigError, Environment, MASTER_KEY, Secret, cluster, outbound, resources,
+    secrets, shares,
 };
 
 /// The data directory of a node in production.
@@ -78,6 +79,12 @@ pub struct Config {
     pub max_queued_per_namespace: usize,
     /// How long an invocation waits until it may run.
     pub max_queue_wait: Duration,
+    /// The CPU that the node may use, in cores.
+    pub cpu_cores: f64,
+    /// The queueing delay above which load is shed.
+    pub shed_above: Option<Duration>,
+    /// Whether a node that is much busier than a peer closes keep-alive connections.
+    pub rebalance_connections: bool,
     /// Memory that functions, compilers and the bodies of requests share.
     pub memory_budget: u64,
     /// The memory that finished instances may keep resident for the next ones, in bytes.
@@ -221,6 +228,9 @@ impl Config {
                 100_000,
             )?,
             max_queue_wait: duration(&layers, "max_queue_wait", Duration::from_secs(10))?,
+            cpu_cores: resources::cpu_cores(),
+            shed_above: shed_above(&layers)?,
+            rebalance_connections: switch(&layers, "rebalance_connections", true)?,
             memory_budget: shares.budget,
             warm_memory: shares.warm,
             cache_memory: shares.cache,
@@ -284,6 +294,27 @@ fn duration(layers: &Layers<'_>, name: &str, default: Duration) -> Result<Durati
     parse_duration(&found.text)
         .filter(|d| *d <= Duration::from_secs(24 * 3600))
         .ok_or_else(|| found.wrong("must be a time of at most 24h such as 500ms, 30s, 2m or 1h"))
+}
+
+pub(super) fn switch(layers: &Layers<'_>, name: &str, default: bool) -> Result<bool, ConfigError> {
+    layers.find(name).map_or(Ok(default), |found| {
+        let value = found.text.parse();
+        value.map_err(|_| found.wrong("must be true or false"))
+    })
+}
+
+fn shed_above(layers: &Layers<'_>) -> Result<Option<Duration>, ConfigError> {
+    let Some(found) = layers
+        .find("shed_above")
+        .filter(|found| found.text != "off")
+    else {
+        return Ok(None);
+    };
+    // A busy node that is not overloaded has shorter delays than this.
+    parse_duration(&found.text)
+        .filter(|delay| (Duration::from_millis(100)..=Duration::from_secs(60)).contains(delay))
+        .map(Some)
+        .ok_or_else(|| found.wrong("must be off, or a time from 100ms to 60s such as 500ms"))
 }
 
 fn replace_after(layers: &Layers<'_>) -> Result<Duration, ConfigError> {

@@ -6,7 +6,7 @@
 use orama_proto::limits::{CACHE_MEMORY_BYTES, MIB};
 
 use super::layers::Layers;
-use super::{ConfigError, memory};
+use super::{ConfigError, resources};
 use orama_cli::quantities::parse_size;
 
 /// The memory of an idle node, and a reserve for the kernel.
@@ -31,7 +31,7 @@ pub(super) struct Shares {
 pub(super) fn shares(layers: &Layers<'_>) -> Result<Shares, ConfigError> {
     let all = match size(layers, "memory_limit", 64 * MIB as u64)? {
         Some(all) => all,
-        None => memory::usable().unwrap_or(USABLE_IF_UNKNOWN),
+        None => resources::memory().unwrap_or(USABLE_IF_UNKNOWN),
     };
     let cache = size(layers, "cache_memory", MIB as u64)?;
     let warm = size(layers, "warm_memory", 0)?;

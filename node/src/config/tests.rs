@@ -50,6 +50,19 @@ fn defaults_are_the_contracts() {
 }
 
 #[test]
+fn shedding_is_off_and_rebalancing_is_on_unless_set() {
+    let config = |flags| Config::for_node(&with(flags), &environment);
+    let scaling = |flags| config(flags).map(|c| (c.shed_above, c.rebalance_connections));
+    assert_eq!(scaling(&[]).unwrap(), (None, true));
+    assert_eq!(scaling(&[("shed_above", "off")]).unwrap(), (None, true));
+    let set = scaling(&[("shed_above", "2s"), ("rebalance_connections", "false")]);
+    assert_eq!(set.unwrap(), (Some(Duration::from_secs(2)), false));
+    let error = |flags| config(flags).unwrap_err().to_string();
+    assert!(error(&[("shed_above", "1ms")]).contains("from 100ms to 60s"));
+    assert!(error(&[("rebalance_connections", "no")]).contains("true or false"));
+}
+
+#[test]
 fn functions_reach_what_the_operator_opens() {
     let open = |value: &str| {
         let args = with(&[("egress_allow", value)]);

@@ -111,12 +111,18 @@ pub(crate) trait Backend: 'static {
     fn answers_options(&self, _namespace: &Namespace, _function: Option<FunctionRef>) -> bool {
         false
     }
+    /// Whether the connection of the response at hand should move to a less busy node.
+    fn sheds_connection(&self) -> bool {
+        false
+    }
     async fn call(&self, call: Call) -> Result<HttpResponse, ApiError>;
 }
 
 pub(crate) struct FrontOptions {
     /// Hosts `ns-NAME.DOMAIN` select a namespace.
     pub(crate) base_domain: Option<String>,
+    /// Whether keep-alive connections are closed when the backend asks for that.
+    pub(crate) rebalance_connections: bool,
 }
 
 /// All workers share one front.
@@ -173,7 +179,12 @@ impl<B: Backend> Front<B> {
         let socket = response.status() == StatusCode::SWITCHING_PROTOCOLS;
         // After a request for another protocol the connection is not used again, which a client must know.
         let upgrades = head.head().connection_type() == ConnectionType::Upgrade;
-        if (self.health.is_draining() || upgrades) && !socket {
+        let moves = || {
+            self.options.rebalance_connections
+                && head.head().connection_type() == ConnectionType::KeepAlive
+                && self.backend.sheds_connection()
+        };
+        if !socket && (self.health.is_draining() || upgrades || moves()) {
             response
                 .head_mut()
                 .set_connection_type(ConnectionType::Close);

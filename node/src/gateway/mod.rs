@@ -54,6 +54,8 @@ pub struct GatewayOptions {
     pub workers: usize,
     /// Most connections of one thread.
     pub max_connections: usize,
+    /// Whether keep-alive connections are closed while this node is much busier than a peer.
+    pub rebalance_connections: bool,
     /// Hosts `ns-NAME.DOMAIN` select a namespace.
     pub base_domain: Option<String>,
     /// Largest body of an invocation.
@@ -121,6 +123,7 @@ pub fn start(
     );
     let front_options = FrontOptions {
         base_domain: options.base_domain.clone(),
+        rebalance_connections: options.rebalance_connections,
     };
     let front = Front::new(front_options, api, health, metrics);
     server::listen(&options, front, sockets)

@@ -44,6 +44,7 @@ fn node() -> Node {
         addr: ([127, 0, 0, 1], 0).into(),
         workers: 1,
         max_connections: 64,
+        rebalance_connections: true,
         base_domain: None,
         body_max_bytes: MIB,
         drain_timeout: Duration::from_secs(30),
@@ -57,7 +58,10 @@ fn node() -> Node {
     let metrics = Metrics::register(&registry).unwrap();
     let sockets = Arc::new(Sockets::register(64, 1, Duration::from_secs(30), &registry).unwrap());
     let fake = Arc::new(Fake::new());
-    let front_options = FrontOptions { base_domain: None };
+    let front_options = FrontOptions {
+        base_domain: None,
+        rebalance_connections: true,
+    };
     let front = Front::new(front_options, Shared(fake.clone()), health.clone(), metrics);
     Node {
         gateway: listen(&options, front, sockets).unwrap(),
@@ -246,6 +250,7 @@ async fn a_used_address_is_named() {
         addr: first.gateway.addr,
         workers: 1,
         max_connections: 1,
+        rebalance_connections: true,
         base_domain: None,
         body_max_bytes: MIB,
         drain_timeout: Duration::ZERO,
@@ -256,7 +261,10 @@ async fn a_used_address_is_named() {
         },
     };
     let metrics = Metrics::register(&Registry::new()).unwrap();
-    let front_options = FrontOptions { base_domain: None };
+    let front_options = FrontOptions {
+        base_domain: None,
+        rebalance_connections: true,
+    };
     let front = Front::new(
         front_options,
         Shared(first.fake.clone()),

@@ -1,6 +1,6 @@
 //! Forwarded invocations, and records of the journal.
 
-use super::{client, function, holds, namespace};
+use super::{client, cpu_load, function, holds, namespace};
 use crate::error::ErrorCode;
 use crate::forward::{ForwardResponse, ForwardedInvoke, NotStarted, WireError};
 use crate::golden::{Golden, has_every_variant};
@@ -131,10 +131,18 @@ fn golden_forwarded_invocations() {
         ForwardResponse::NotStarted(why) => Some(why),
         _ => None,
     }));
-    for (sample, reply) in replies {
-        golden.holds(sample, &reply.encode(b"out").unwrap(), |bytes| {
-            let (head, at) = ForwardResponse::decode(bytes).unwrap();
-            head.encode(&bytes[at..]).unwrap()
+    let with_load = (
+        "done-with-load",
+        ForwardResponse::Done { duration_ms: 3 },
+        Some(cpu_load()),
+    );
+    let replies = replies
+        .into_iter()
+        .map(|(sample, reply)| (sample, reply, None));
+    for (sample, reply, load) in replies.chain([with_load]) {
+        golden.holds(sample, &reply.encode(load, b"out").unwrap(), |bytes| {
+            let (head, load, at) = ForwardResponse::decode(bytes).unwrap();
+            head.encode(load, &bytes[at..]).unwrap()
         });
     }
 }

@@ -140,6 +140,11 @@ fn golden_messages_between_nodes() {
         closed: true,
     };
     holds(golden, "load", LOAD_VERSION, &load);
+    let with_cpu = load.encode(Some(super::cpu_load())).unwrap();
+    golden.holds("load-with-cpu", &with_cpu, |bytes| {
+        let (load, cpu) = LoadReport::decode(bytes).unwrap();
+        load.encode(cpu).unwrap()
+    });
 }
 
 fn journal(golden: &mut Golden) {

@@ -67,7 +67,8 @@ impl Cluster {
     /// Starts a node that does not run and does not wait for it.
     pub fn begin(&mut self, i: usize) {
         let args = self.arguments(i);
-        let (wrapper, host) = (self.links.wrapper(i), self.links.host(i));
+        let (mut wrapper, host) = (self.links.wrapper(i), self.links.host(i));
+        wrapper.extend(self.options.wrappers.get(i).into_iter().flatten().cloned());
         let node = &mut self.slots[i].node;
         node.reconfigure(|builder| builder.args(args).wrapper(wrapper).host(&host));
         node.begin();

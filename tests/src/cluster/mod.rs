@@ -49,6 +49,8 @@ pub struct Options {
     pub program: Option<PathBuf>,
     /// Nodes whose data directory lies on a file system of its own, of this many MiB.
     pub small_disks: Vec<(usize, u64)>,
+    /// For the first nodes, a command that each is started through.
+    pub wrappers: Vec<Vec<String>>,
 }
 
 impl Default for Options {
@@ -61,6 +63,7 @@ impl Default for Options {
             ready_within: Duration::from_secs(60),
             program: None,
             small_disks: Vec::new(),
+            wrappers: Vec::new(),
         }
     }
 }

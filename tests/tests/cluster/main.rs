@@ -12,6 +12,7 @@ mod recovery;
 mod resize;
 mod returning;
 mod router;
+mod scaling;
 mod strangers;
 mod traceparent;
 mod upgrade;

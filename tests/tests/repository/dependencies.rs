@@ -98,6 +98,7 @@ const ROOMS: &[(&str, &[&str])] = &[
     ("push", &["outbound"]),
     ("budget", &[]),
     ("runtime", &["keyed_semaphore", "budget"]),
+    ("cpu", &["runtime"]),
     ("sql", &["log_limiter"]),
     ("vault", &["log_limiter"]),
     ("hostfn", &["runtime", "sql", "outbound"]),

@@ -237,6 +237,9 @@ async fn read(
 
 /// Waits for the database. Meanwhile the guest has the text of what runs, without its arguments.
 async fn wait<F: Future>(caller: &mut Caller<'_, Guest>, sql: String, answer: F) -> F::Output {
+    if let Some(activity) = &caller.data().activity {
+        activity.count_sql_call();
+    }
     caller.data_mut().waits_for = Some(sql);
     let answer = slices::wait(caller, answer).await;
     caller.data_mut().waits_for = None;

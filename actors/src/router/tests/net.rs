@@ -48,6 +48,10 @@ impl Peers for FakePeers {
         true
     }
 
+    fn is_worker(&self) -> bool {
+        false
+    }
+
     fn linked(&self) -> Vec<Linked> {
         let members = self.net.members.lock();
         let others = members.values().filter(|member| member.id != self.own);

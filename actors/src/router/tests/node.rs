@@ -16,6 +16,7 @@ use super::fakes::{Disk, Functions, Gate, Services, Shared};
 use super::net::{FakePeers, Net};
 use super::{invoke, until};
 use crate::budget::MemoryBudget;
+use crate::cpu::{Cpu, CpuOptions};
 use crate::hostfn::{self, HostServices};
 use crate::journal::{Journal, JournalOptions};
 use crate::platform::{Completed, Invoke};
@@ -57,6 +58,8 @@ impl Node {
             id,
             name: name.to_owned(),
             active: true,
+            is_worker: false,
+            reads_cpu_load: true,
         };
         net.members.lock().insert(id, member);
         let dir = tempfile::tempdir().unwrap();
@@ -103,7 +106,8 @@ impl Node {
             net: net.clone(),
             own: id,
         });
-        let router = Router::with_peers(id, name, Some(peers), &registry).unwrap();
+        let cpu = Cpu::new(CpuOptions::default(), &registry).unwrap();
+        let router = Router::with_peers(id, name, Some(peers), &cpu, &registry).unwrap();
         let functions = Arc::<Functions>::default();
         let invoker = Arc::new(Invoker {
             catalog: Arc::new(Shared(Arc::clone(&functions))),
@@ -114,6 +118,7 @@ impl Node {
                 BodyMemory::register("requests", 1 << 20, &memory, &registry).unwrap(),
             ),
             admission: Admission::new(limits, memory, Arc::clone(&metrics)),
+            cpu,
             workers: Workers::new(),
             journal,
             metrics,

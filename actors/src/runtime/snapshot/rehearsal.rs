@@ -472,5 +472,6 @@ pub(crate) fn nobody(name: &FunctionName) -> Result<Call, String> {
         input: INPUT.into(),
         memory: None,
         slow_lane: Arc::default(),
+        activity: None,
     })
 }

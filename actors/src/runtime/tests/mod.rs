@@ -125,6 +125,7 @@ pub(crate) fn call(input: &[u8], lane: Arc<SlowLane>) -> Call {
         input: Bytes::copy_from_slice(input),
         memory: None,
         slow_lane: lane,
+        activity: None,
     }
 }
 

@@ -408,6 +408,7 @@ fn settings_without_field(manifest: &Manifest) -> DeployMetadata {
         pubsub_topics: sources(manifest, true),
         cron_expressions: sources(manifest, false),
         dlq_topic: spec.options.dlq_topic.clone(),
+        concurrency: spec.options.concurrency,
         raw_http_response: spec.options.raw_http_response.then_some(true),
         site: spec.options.site.then_some(true),
         stream: spec.options.stream.then_some(true),

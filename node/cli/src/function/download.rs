@@ -100,6 +100,7 @@ fn manifest(of: &FunctionInfo) -> String {
         line("retry", retry.to_string());
     }
     let numbers = [
+        ("concurrency", of.concurrency.unwrap_or(0)),
         ("ws_idle_timeout_sec", of.sockets.ws_idle_timeout_sec),
         ("ws_max_frame_bytes", of.sockets.ws_max_frame_bytes),
         (
@@ -168,7 +169,7 @@ mod tests {
         let mut function: FunctionInfo = serde_json::from_value(json!({
             "id": "i", "name": "f", "namespace": "default", "version": 3, "wasm_cid": "bafk",
             "memory_limit_mb": 128, "timeout_seconds": 7, "is_public": true, "retry_count": 2,
-            "retry_delay_seconds": 9, "dlq_topic": "failed", "ws_persistent": true,
+            "retry_delay_seconds": 9, "dlq_topic": "failed", "concurrency": 3, "ws_persistent": true,
             "ws_max_frame_bytes": 1000, "ws_protocols": ["chat", "v2.chat"], "status": "active", "created_by": "default",
             "created_at": "2026-01-02T03:04:05Z", "updated_at": "2026-01-02T03:04:05Z",
         }))
@@ -192,6 +193,7 @@ mod tests {
         assert_eq!(spec, (128, 7, 2, 9, true));
         let options = &read.spec.options;
         assert_eq!(options.dlq_topic.as_deref(), Some("failed"));
+        assert_eq!(options.concurrency, Some(3));
         assert_eq!(options.snapshot, Some(false));
         assert_eq!(options.sockets, function.sockets);
         let triggers = [

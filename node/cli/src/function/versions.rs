@@ -95,6 +95,7 @@ fn settings(of: &FunctionInfo) -> BTreeMap<String, String> {
         ("retry.count", Some(of.retry_count.to_string())),
         ("retry.delay", Some(of.retry_delay_seconds.to_string())),
         ("dlq_topic", of.dlq_topic.clone()),
+        ("concurrency", of.concurrency.and_then(number)),
         ("raw_http_response", flag(of.raw_http_response)),
         ("site", flag(of.site)),
         ("stream", flag(of.stream)),

@@ -95,6 +95,10 @@ impl Backend for Api {
         self.has_own_cors(namespace, function)
     }
 
+    fn sheds_connection(&self) -> bool {
+        self.platform.sheds_connection()
+    }
+
     async fn call(&self, call: Call) -> Result<HttpResponse, ApiError> {
         match call.endpoint {
             Endpoint::Invoke | Endpoint::InvokeIn | Endpoint::Site => self.invoke(call).await,

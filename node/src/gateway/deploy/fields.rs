@@ -137,6 +137,7 @@ impl Fields {
             options: KnownOptions {
                 // As the other texts: an empty one is none.
                 dlq_topic: meta.dlq_topic.filter(|topic| !topic.is_empty()),
+                concurrency: meta.concurrency,
                 raw_http_response: meta.raw_http_response.unwrap_or(false),
                 site: meta.site.unwrap_or(false),
                 stream: meta.stream.unwrap_or(false),

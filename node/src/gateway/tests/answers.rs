@@ -9,7 +9,7 @@ use futures::stream::pending;
 use orama_proto::ErrorCode;
 use orama_proto::limits::MIB;
 
-use super::{front, send, send_with, with_key};
+use super::{Fake, Front, FrontOptions, Metrics, Registry, front, send, send_with, with_key};
 use crate::gateway::health::Health;
 use crate::gateway::routes::ROUTES;
 
@@ -123,6 +123,26 @@ async fn nobody_waits_for_the_end_of_a_stream() {
         let answer = front.answer(request.to_http_request(), endless);
         let answer = answer.now_or_never().expect("an answer without waiting");
         assert_eq!(answer.status(), status);
+    }
+}
+
+#[actix_web::test]
+async fn a_busy_node_closes_connections_unless_that_is_turned_off() {
+    for rebalance_connections in [true, false] {
+        let options = FrontOptions {
+            base_domain: None,
+            rebalance_connections,
+        };
+        let busy = Fake {
+            is_busy: true,
+            ..Fake::new()
+        };
+        let metrics = Metrics::register(&Registry::new()).unwrap();
+        let front = Front::new(options, busy, Health::starting(), metrics);
+        let request = TestRequest::get().uri("/v1/health").to_http_request();
+        let response = front.answer(request, Payload::None).await;
+        assert_eq!(response.status(), StatusCode::OK);
+        assert_eq!(response.head().keep_alive(), !rebalance_connections);
     }
 }
 

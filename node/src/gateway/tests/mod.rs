@@ -30,6 +30,7 @@ pub(super) struct Fake {
     uploads: BodyMemory,
     /// `whoami?wait` answers once this is notified.
     pub(super) gate: tokio::sync::Notify,
+    is_busy: bool,
 }
 
 impl Fake {
@@ -39,6 +40,7 @@ impl Fake {
         Self {
             uploads: BodyMemory::register("uploads", 256 * MIB, &memory, &registry).unwrap(),
             gate: tokio::sync::Notify::new(),
+            is_busy: false,
         }
     }
 }
@@ -48,6 +50,10 @@ fn ns(name: &str) -> Namespace {
 }
 
 impl Backend for Fake {
+    fn sheds_connection(&self) -> bool {
+        self.is_busy
+    }
+
     fn authenticate(&self, credential: &str) -> Result<Principal, ApiError> {
         let key = |name| Principal::ApiKey {
             namespace: ns(name),
@@ -155,6 +161,7 @@ async fn send(request: TestRequest) -> Response {
 fn front(health: Health) -> Front<Fake> {
     let options = FrontOptions {
         base_domain: Some("example.com".into()),
+        rebalance_connections: true,
     };
     let metrics = Metrics::register(&Registry::new()).unwrap();
     Front::new(options, Fake::new(), health, metrics)

@@ -1,0 +1,201 @@
+//! What an invocation of each function version has cost recently on this node.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::thread::ThreadId;
+use std::time::Duration;
+
+use orama_proto::function::FunctionVersion;
+use parking_lot::{Mutex, RwLock};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::meter::StartQueue;
+
+/// The CPU time of one round trip to a peer, on both nodes together. A function that needs less is never
+/// forwarded, queued or shed, and only some of its invocations are measured.
+pub(crate) const CHEAP: Duration = Duration::from_micros(250);
+/// A new sample has a weight of one in this many.
+const SAMPLES: u32 = 8;
+/// Most function versions in the table.
+const FUNCTIONS_MAX: usize = 4_096;
+
+/// The cost of one invocation, or the moving average of many.
+#[derive(Debug, Clone, Copy, PartialEq, Default)]
+pub(crate) struct Cost {
+    pub(crate) cpu: Duration,
+    /// Time spent waiting for host functions and timers.
+    pub(crate) waiting: Duration,
+    pub(crate) sql_calls: f64,
+    pub(crate) output_bytes: f64,
+}
+
+impl Cost {
+    /// The CPU time, weighted by the share of its time in which the invocation wants the CPU. This is the load
+    /// that one unfinished invocation stands for.
+    pub(crate) fn load(&self) -> Duration {
+        let busy = self.cpu.div_duration_f64(self.cpu + self.waiting);
+        Duration::try_from_secs_f64(self.cpu.as_secs_f64() * busy).unwrap_or_default()
+    }
+}
+
+#[derive(Default)]
+struct Averages {
+    samples: u32,
+    mean: Cost,
+    /// The mean logarithm of the CPU time in seconds, which rare long invocations hardly move.
+    log_cpu: f64,
+    /// Set when an invocation that was not measured took long.
+    suspect: bool,
+}
+
+/// The recent cost of one function version, and its invocations that wait.
+#[derive(Default)]
+pub(crate) struct FunctionCost {
+    averages: Mutex<Averages>,
+    /// Measured invocations that wait for a host function or timer now.
+    pub(super) waiting: AtomicUsize,
+    queues: Mutex<HashMap<ThreadId, Arc<StartQueue>>>,
+}
+
+impl FunctionCost {
+    /// `None` until an invocation has ended on this node.
+    pub(crate) fn mean(&self) -> Option<Cost> {
+        let averages = self.averages.lock();
+        (averages.samples > 0).then_some(averages.mean)
+    }
+
+    /// Whether the function is known to cost less than [`CHEAP`].
+    pub(crate) fn is_cheap(&self) -> bool {
+        let averages = self.averages.lock();
+        averages.samples > 0 && averages.mean.cpu < CHEAP && !averages.suspect
+    }
+
+    /// Has the next invocation measured, although the function is cheap.
+    pub(crate) fn measure_next(&self) {
+        self.averages.lock().suspect = true;
+    }
+
+    /// How many invocations wait for a host function or timer on this node.
+    pub(crate) fn waiting_now(&self) -> usize {
+        self.waiting.load(Ordering::Relaxed)
+    }
+
+    /// The geometric mean of the CPU time.
+    pub(super) fn typical_cpu(&self) -> Option<Duration> {
+        let averages = self.averages.lock();
+        let seconds = (averages.samples > 0).then(|| averages.log_cpu.exp())?;
+        Duration::try_from_secs_f64(seconds).ok()
+    }
+
+    pub(crate) fn record(&self, sample: Cost) {
+        let mut averages = self.averages.lock();
+        averages.samples = (averages.samples + 1).min(SAMPLES);
+        let weight = 1.0 / f64::from(averages.samples);
+        let mix = |old: f64, new: f64| old + (new - old) * weight;
+        let mix_time =
+            |old: Duration, new: Duration| old.mul_f64(1.0 - weight) + new.mul_f64(weight);
+        let old = averages.mean;
+        averages.mean = Cost {
+            cpu: mix_time(old.cpu, sample.cpu),
+            waiting: mix_time(old.waiting, sample.waiting),
+            sql_calls: mix(old.sql_calls, sample.sql_calls),
+            output_bytes: mix(old.output_bytes, sample.output_bytes),
+        };
+        averages.log_cpu = mix(averages.log_cpu, sample.cpu.as_secs_f64().max(1e-6).ln());
+        averages.suspect = false;
+    }
+
+    /// The function's start queue on the calling thread.
+    pub(super) fn queue_here(&self) -> Arc<StartQueue> {
+        let thread = std::thread::current().id();
+        Arc::clone(self.queues.lock().entry(thread).or_default())
+    }
+}
+
+/// The costs of the function versions that this node has seen.
+#[derive(Default)]
+pub(crate) struct CostTable(RwLock<HashMap<u64, Arc<FunctionCost>>>);
+
+impl CostTable {
+    pub(crate) fn of(&self, function: &FunctionVersion) -> Arc<FunctionCost> {
+        // The platform chooses function ids at random, so no tenant can cause a collision.
+        self.entry(xxh3_64_with_seed(
+            function.function_id.as_bytes(),
+            function.version,
+        ))
+    }
+
+    fn entry(&self, key: u64) -> Arc<FunctionCost> {
+        if let Some(cost) = self.0.read().get(&key) {
+            return Arc::clone(cost);
+        }
+        let mut table = self.0.write();
+        if table.len() >= FUNCTIONS_MAX {
+            // A function that is not running learns its cost again from one invocation.
+            table.retain(|_, cost| Arc::strong_count(cost) > 1);
+        }
+        Arc::clone(table.entry(key).or_default())
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.0.read().len()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn micros(cpu: u64) -> Cost {
+        Cost {
+            cpu: Duration::from_micros(cpu),
+            ..Cost::default()
+        }
+    }
+
+    #[test]
+    fn a_cold_first_invocation_is_forgotten() {
+        let cost = FunctionCost::default();
+        assert!(cost.mean().is_none() && !cost.is_cheap());
+        cost.record(micros(5_000));
+        assert_eq!(cost.mean(), Some(micros(5_000)));
+        (0..20).for_each(|_| cost.record(micros(20)));
+        assert!(cost.is_cheap());
+        cost.measure_next();
+        assert!(!cost.is_cheap());
+        cost.record(micros(20));
+        assert!(cost.is_cheap());
+    }
+
+    #[test]
+    fn a_rare_long_invocation_moves_the_mean_and_hardly_the_typical_cost() {
+        let cost = FunctionCost::default();
+        (0..20).for_each(|_| cost.record(micros(1_000)));
+        cost.record(micros(2_000_000));
+        assert!(cost.mean().unwrap().cpu > Duration::from_millis(200));
+        assert!(cost.typical_cpu().unwrap() < Duration::from_millis(3));
+    }
+
+    #[test]
+    fn an_invocation_that_mostly_waits_is_little_load() {
+        let waits = Cost {
+            waiting: Duration::from_millis(999),
+            ..micros(1_000)
+        };
+        assert_eq!(micros(1_000).load(), Duration::from_millis(1));
+        assert_eq!(waits.load(), Duration::from_micros(1));
+        assert_eq!(micros(0).load(), Duration::ZERO);
+    }
+
+    #[test]
+    fn a_full_table_keeps_only_running_functions() {
+        let table = CostTable::default();
+        let running = table.entry(0);
+        for key in 1..3 * FUNCTIONS_MAX as u64 {
+            table.entry(key);
+            assert!(table.len() <= FUNCTIONS_MAX);
+        }
+        assert!(Arc::ptr_eq(&running, &table.entry(0)));
+    }
+}

@@ -1,0 +1,168 @@
+//! Measures one attempt, and starts the attempts of a function in order.
+//!
+//! If all invocations started on arrival and shared the CPU, then under overload all would be slow, hold an
+//! instance, and finally time out with their work wasted. So each function has a queue on each thread, and an
+//! invocation starts when few others of its function want the CPU there.
+
+use std::future::{Future, poll_fn};
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+
+use rustix::time::ClockId;
+use tokio::sync::{Notify, Semaphore};
+
+use super::{Cost, FunctionCost, NodeLoad, Work, cpu_time};
+use crate::runtime::{Activity, Outcome};
+
+/// Invocations of one function that may want the CPU on one thread before the next one waits.
+const ACTIVE_MAX: usize = 2;
+/// The CPU time that is assumed for a function that has not run here yet.
+const UNKNOWN_CPU: Duration = Duration::from_millis(1);
+/// For how much CPU time an invocation of such a function keeps the next one waiting.
+const UNKNOWN_TURN: Duration = Duration::from_millis(100);
+/// The most that an invocation is assumed to need after it has used more than expected.
+const OVERRUN_MAX: Duration = Duration::from_millis(100);
+
+/// The invocations of one function that wait to start on one thread.
+pub(super) struct StartQueue {
+    /// Held by the first in line. Tokio's semaphore is first in, first out.
+    first: Semaphore,
+    active: AtomicUsize,
+    freed: Notify,
+}
+
+impl Default for StartQueue {
+    fn default() -> Self {
+        Self {
+            first: Semaphore::new(1),
+            active: AtomicUsize::new(0),
+            freed: Notify::new(),
+        }
+    }
+}
+
+/// One attempt in the node's accounts. Dropping it takes the attempt out of them.
+pub(crate) struct Meter<'a> {
+    node: &'a NodeLoad,
+    function: &'a FunctionCost,
+    queue: Arc<StartQueue>,
+    activity: Arc<Activity>,
+    work: Work,
+    expected: Duration,
+    /// After this much CPU time the attempt keeps no other waiting, so that a function's rare long invocations do
+    /// not block its short ones.
+    turn: Duration,
+    used: Cost,
+    is_active: bool,
+    waiting_since: Option<Instant>,
+    has_ended: bool,
+}
+
+impl<'a> Meter<'a> {
+    /// Adds the expected CPU time of an attempt to the node's load.
+    pub(crate) fn new(node: &'a NodeLoad, function: &'a FunctionCost) -> Self {
+        let expected = Self::expected(function);
+        Self {
+            node,
+            function,
+            queue: function.queue_here(),
+            activity: Arc::default(),
+            work: node.runnable(expected),
+            expected,
+            turn: function.typical_cpu().map_or(UNKNOWN_TURN, |cpu| cpu * 2),
+            used: Cost::default(),
+            is_active: false,
+            waiting_since: None,
+            has_ended: false,
+        }
+    }
+
+    /// The CPU time that an attempt of the function is expected to need.
+    pub(crate) fn expected(function: &FunctionCost) -> Duration {
+        function.mean().map_or(UNKNOWN_CPU, |cost| cost.cpu)
+    }
+
+    /// What the guest tells this meter.
+    pub(crate) fn activity(&self) -> Arc<Activity> {
+        Arc::clone(&self.activity)
+    }
+
+    /// Waits until the attempt may start.
+    pub(crate) async fn wait_for_turn(&mut self) {
+        let queue = Arc::clone(&self.queue);
+        // The semaphore is never closed.
+        let first = queue.first.acquire().await;
+        while queue.active.load(Ordering::Relaxed) >= ACTIVE_MAX {
+            queue.freed.notified().await;
+        }
+        self.set_active(true);
+        drop(first);
+        // Lets the thread read its sockets first. Requests that waited there would be missing from the load.
+        let _ = tokio::spawn(async {}).await;
+    }
+
+    /// Runs the guest, and records what it cost.
+    pub(crate) async fn measure(mut self, guest: impl Future<Output = Outcome>) -> Outcome {
+        let mut guest = pin!(guest);
+        let outcome = poll_fn(|context| {
+            let (began, before) = (Instant::now(), cpu_time(ClockId::ThreadCPUTime));
+            self.set_waiting(None);
+            let poll = guest.as_mut().poll(context);
+            let cpu = cpu_time(ClockId::ThreadCPUTime).saturating_sub(before);
+            self.node.ran(cpu, began.elapsed());
+            self.used.cpu += cpu;
+            self.after_poll();
+            poll
+        })
+        .await;
+        self.used.output_bytes = outcome.output_size as f64;
+        self.has_ended = true;
+        outcome
+    }
+
+    fn after_poll(&mut self) {
+        let (used, waits) = (self.used.cpu, self.activity.is_waiting());
+        self.set_waiting(waits.then(Instant::now));
+        self.set_active(!waits && used < self.turn);
+        self.work.set(match waits {
+            true => Duration::ZERO,
+            false if used <= self.expected => self.expected - used,
+            false => (used - self.expected).min(OVERRUN_MAX),
+        });
+    }
+
+    fn set_waiting(&mut self, since: Option<Instant>) {
+        if let Some(before) = std::mem::replace(&mut self.waiting_since, since) {
+            self.used.waiting += before.elapsed();
+            self.function.waiting.fetch_sub(1, Ordering::Relaxed);
+        }
+        if since.is_some() {
+            self.function.waiting.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    fn set_active(&mut self, active: bool) {
+        match (std::mem::replace(&mut self.is_active, active), active) {
+            (false, true) => drop(self.queue.active.fetch_add(1, Ordering::Relaxed)),
+            (true, false) => {
+                self.queue.active.fetch_sub(1, Ordering::Relaxed);
+                self.queue.freed.notify_one();
+            }
+            _ => {}
+        }
+    }
+}
+
+impl Drop for Meter<'_> {
+    fn drop(&mut self) {
+        self.set_waiting(None);
+        self.set_active(false);
+        // A cancelled attempt shows only a lower bound.
+        if self.has_ended || self.used.cpu > self.expected {
+            self.used.sql_calls = f64::from(self.activity.sql_calls());
+            self.function.record(self.used);
+        }
+    }
+}

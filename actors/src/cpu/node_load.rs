@@ -1,0 +1,249 @@
+//! How much CPU this node really gets, and how much work waits for it.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use orama_proto::load::CpuLoad;
+use parking_lot::Mutex;
+use rustix::time::ClockId;
+
+use super::cpu_time;
+
+/// Reading the process's CPU clock visits all its threads, so it is read at most this often.
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(1);
+/// The time constant of the moving averages, in seconds.
+const SMOOTHING: f64 = 0.5;
+/// Seconds of undisturbed running that are assumed besides the measured ones, so that an idle node counts as
+/// uncontended.
+const ASSUMED_RUNNING: f64 = 0.01;
+/// The share of its capacity that a node uses while peers can take the rest. At the full quota the kernel would
+/// pause the whole process for most of each period, and with it all forwarding.
+const TARGET_UTILIZATION: f64 = 0.9;
+/// Seconds of its capacity that a node may use beyond the target before that counts.
+const BURST: f64 = 0.03;
+/// The delay in seconds that stands for unmeasured work (cheap functions, SQL, consensus) on a saturated node. It
+/// grows from nothing at `BUSY_UTILIZATION` to all of it at the target.
+const SATURATED_DELAY: f64 = 0.02;
+const BUSY_UTILIZATION: f64 = 0.7;
+
+/// The load of this node.
+pub(crate) struct NodeLoad {
+    /// Microseconds of CPU time that runnable invocations still need.
+    runnable: Arc<AtomicU64>,
+    /// The same for the invocations that peers run for this node.
+    forwarded: Arc<AtomicU64>,
+    /// CPU time and wall time in which guests ran since the last sample, in nanoseconds.
+    ran: (AtomicU64, AtomicU64),
+    model: Mutex<(Model, Instant, Duration)>,
+}
+
+impl NodeLoad {
+    pub(super) fn new(cores: f64, threads: usize) -> Self {
+        let model = Model::new(cores, threads);
+        Self {
+            runnable: Arc::default(),
+            forwarded: Arc::default(),
+            ran: Default::default(),
+            model: Mutex::new((model, Instant::now(), cpu_time(ClockId::ProcessCPUTime))),
+        }
+    }
+
+    /// Counts work that waits for this node's CPU.
+    pub(crate) fn runnable(&self, cpu: Duration) -> Work {
+        Work::new(&self.runnable, cpu)
+    }
+
+    /// Counts work that a peer does for this node.
+    pub(crate) fn forwarded(&self, cpu: Duration) -> Work {
+        Work::new(&self.forwarded, cpu)
+    }
+
+    /// Notes that a guest got `cpu` while it had its thread for `wall`.
+    pub(super) fn ran(&self, cpu: Duration, wall: Duration) {
+        let nanos = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(0);
+        self.ran.0.fetch_add(nanos(cpu), Ordering::Relaxed);
+        self.ran.1.fetch_add(nanos(wall), Ordering::Relaxed);
+    }
+
+    pub(crate) fn now(&self) -> CpuLoad {
+        let seconds = |micros: &AtomicU64| micros.load(Ordering::Relaxed) as f64 / 1e6;
+        let mut state = self.model.lock();
+        let (model, sampled_at, used_before) = &mut *state;
+        let elapsed = sampled_at.elapsed();
+        if elapsed >= SAMPLE_INTERVAL {
+            let take = |nanos: &AtomicU64| nanos.swap(0, Ordering::Relaxed) as f64 / 1e9;
+            let used = cpu_time(ClockId::ProcessCPUTime);
+            model.advance(&Sample {
+                elapsed: elapsed.as_secs_f64(),
+                used: used.saturating_sub(*used_before).as_secs_f64(),
+                guest_cpu: take(&self.ran.0),
+                guest_wall: take(&self.ran.1),
+                forwarded: seconds(&self.forwarded),
+            });
+            *sampled_at += elapsed;
+            *used_before = used;
+        }
+        model.load(seconds(&self.runnable))
+    }
+}
+
+/// CPU time that is part of a total until this is dropped.
+pub(crate) struct Work {
+    total: Arc<AtomicU64>,
+    micros: u64,
+}
+
+impl Work {
+    pub(super) fn new(total: &Arc<AtomicU64>, cpu: Duration) -> Self {
+        let total = Arc::clone(total);
+        let mut work = Self { total, micros: 0 };
+        work.set(cpu);
+        work
+    }
+
+    pub(super) fn set(&mut self, cpu: Duration) {
+        let micros = u64::try_from(cpu.as_micros()).unwrap_or(0);
+        // Wrapping addition also subtracts.
+        let change = micros.wrapping_sub(self.micros);
+        self.total.fetch_add(change, Ordering::Relaxed);
+        self.micros = micros;
+    }
+}
+
+impl Drop for Work {
+    fn drop(&mut self) {
+        self.set(Duration::ZERO);
+    }
+}
+
+/// What happened in an interval, in seconds.
+struct Sample {
+    elapsed: f64,
+    /// CPU time of the whole process.
+    used: f64,
+    guest_cpu: f64,
+    guest_wall: f64,
+    /// Work that peers have for this node at the end of the interval.
+    forwarded: f64,
+}
+
+/// The arithmetic, without clocks. Times are seconds, and rates are cores.
+struct Model {
+    cores: f64,
+    threads: f64,
+    usage: f64,
+    guest_cpu: f64,
+    guest_wall: f64,
+    /// CPU time that was used beyond the target utilization: a leaky bucket.
+    excess: f64,
+}
+
+impl Model {
+    fn new(cores: f64, threads: usize) -> Self {
+        Self {
+            cores,
+            threads: threads as f64,
+            usage: 0.0,
+            guest_cpu: 0.0,
+            guest_wall: 0.0,
+            excess: 0.0,
+        }
+    }
+
+    fn advance(&mut self, sample: &Sample) {
+        let kept = (-sample.elapsed / SMOOTHING).exp();
+        self.usage = self.usage * kept + sample.used / sample.elapsed * (1.0 - kept);
+        // Spread over the interval, so that a long idle time after the guests lets them fade too.
+        let fresh = (1.0 - kept) * SMOOTHING / sample.elapsed;
+        self.guest_cpu = self.guest_cpu * kept + sample.guest_cpu * fresh;
+        self.guest_wall = self.guest_wall * kept + sample.guest_wall * fresh;
+        let capacity = self.capacity();
+        // The excess counts only as far as peers depend on this node. So an entry node can look as busy as
+        // any of them without queueing work, and a node that forwards nothing uses its whole quota.
+        let most = BURST * capacity + 2.0 * sample.forwarded;
+        let allowed = TARGET_UTILIZATION * capacity * sample.elapsed;
+        self.excess = (self.excess + sample.used - allowed).min(most).max(0.0);
+    }
+
+    /// The cores that the node can get: what its threads get when they want to run, within the quota.
+    fn capacity(&self) -> f64 {
+        let share = (self.guest_cpu + ASSUMED_RUNNING) / (self.guest_wall + ASSUMED_RUNNING);
+        let available = (self.threads * share.min(1.0)).max(self.usage);
+        available.min(self.cores).max(0.001)
+    }
+
+    fn load(&self, runnable: f64) -> CpuLoad {
+        let capacity = self.capacity();
+        let utilization = (self.usage / capacity).min(1.0);
+        let saturation = (utilization - BUSY_UTILIZATION) / (TARGET_UTILIZATION - BUSY_UTILIZATION);
+        let unmeasured = SATURATED_DELAY * saturation.clamp(0.0, 1.0) * capacity;
+        let excess = (self.excess - BURST * capacity).max(0.0);
+        // Casts from floats saturate.
+        CpuLoad {
+            work_us: ((runnable + unmeasured + excess) * 1e6) as u64,
+            millicores: (capacity * 1e3).round() as u32,
+            utilization_percent: (utilization * 100.0).round() as u8,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Five seconds in which the process uses `usage` cores, and guests get `share` of the time that they want.
+    fn run(model: &mut Model, usage: f64, share: f64, forwarded: f64) -> CpuLoad {
+        for _ in 0..500 {
+            model.advance(&Sample {
+                elapsed: 0.01,
+                used: usage * 0.01,
+                guest_cpu: usage * 0.01,
+                guest_wall: usage * 0.01 / share,
+                forwarded,
+            });
+        }
+        model.load(0.0)
+    }
+
+    #[test]
+    fn a_half_used_node_has_no_delay_and_its_whole_quota() {
+        let load = run(&mut Model::new(0.4, 1), 0.2, 1.0, 0.0);
+        let expected = CpuLoad {
+            work_us: 0,
+            millicores: 400,
+            utilization_percent: 50,
+        };
+        assert_eq!(load, expected);
+    }
+
+    #[test]
+    fn a_crowded_machine_lowers_the_capacity_until_the_node_is_idle() {
+        let mut model = Model::new(4.0, 4);
+        let crowded = run(&mut model, 1.0, 0.25, 0.0);
+        assert!((990..1_030).contains(&crowded.millicores), "{crowded:?}");
+        assert!(crowded.utilization_percent > 95);
+        assert_eq!(run(&mut model, 0.0, 1.0, 0.0).millicores / 100, 39);
+    }
+
+    #[test]
+    fn use_above_the_target_counts_only_while_peers_work_for_the_node() {
+        let mut model = Model::new(0.5, 1);
+        let alone = run(&mut model, 0.5, 0.5, 0.0).delay();
+        assert!((19..=20).contains(&alone.as_millis()), "{alone:?}");
+        let forwarding = run(&mut model, 0.5, 0.5, 0.1).delay();
+        assert!(forwarding > Duration::from_millis(400), "{forwarding:?}");
+        assert_eq!(run(&mut model, 0.3, 1.0, 0.1).work_us, 0);
+    }
+
+    #[test]
+    fn work_counts_until_it_is_dropped() {
+        let total = Arc::default();
+        let first = Work::new(&total, Duration::from_micros(7));
+        let mut second = Work::new(&total, Duration::from_micros(5));
+        second.set(Duration::from_micros(2));
+        assert_eq!(total.load(Ordering::Relaxed), 9);
+        drop((first, second));
+        assert_eq!(total.load(Ordering::Relaxed), 0);
+    }
+}

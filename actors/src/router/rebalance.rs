@@ -1,0 +1,71 @@
+//! Decides when this node closes HTTP keep-alive connections, so that the load balancer gives them to others.
+
+use std::sync::atomic::{AtomicU32, Ordering};
+
+/// The CPU utilization in percent from which a node gives connections away.
+const BUSY_PERCENT: u32 = 70;
+/// A peer is much less busy when its utilization is below this percentage of this node's.
+const MUCH_LESS_PERCENT: u32 = 60;
+/// Rounds of load reports for which that must hold: 2 s.
+const SUSTAINED_ROUNDS: u32 = 8;
+/// Connections that are closed in one round: 20 a second.
+const CLOSED_PER_ROUND: u32 = 5;
+
+#[derive(Default)]
+pub(super) struct Rebalancer {
+    busier_rounds: AtomicU32,
+    /// Connections that may still be closed in this round.
+    allowance: AtomicU32,
+}
+
+impl Rebalancer {
+    /// Begins a round, given the utilization of this node and of its least busy peer.
+    pub(super) fn round(&self, own: u8, least: Option<u8>) {
+        let own = u32::from(own);
+        let much_less = |peer: u8| u32::from(peer) * 100 < own * MUCH_LESS_PERCENT;
+        let rounds = match own >= BUSY_PERCENT && least.is_some_and(much_less) {
+            true => self.busier_rounds.load(Ordering::Relaxed).saturating_add(1),
+            false => 0,
+        };
+        self.busier_rounds.store(rounds, Ordering::Relaxed);
+        let allowance = u32::from(rounds > SUSTAINED_ROUNDS) * CLOSED_PER_ROUND;
+        self.allowance.store(allowance, Ordering::Relaxed);
+    }
+
+    /// Whether one more connection is to be closed now.
+    pub(super) fn take(&self) -> bool {
+        let less = |left: u32| left.checked_sub(1);
+        self.allowance
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, less)
+            .is_ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The connections that are closed in so many rounds, when each has a hundred responses.
+    fn closed(rebalancer: &Rebalancer, rounds: u32, own: u8, least: Option<u8>) -> u32 {
+        let round = |_| {
+            rebalancer.round(own, least);
+            (0..100).map(|_| u32::from(rebalancer.take())).sum::<u32>()
+        };
+        (0..rounds).map(round).sum()
+    }
+
+    #[test]
+    fn a_node_that_stays_much_busier_closes_at_a_bounded_rate() {
+        let node = Rebalancer::default();
+        assert_eq!(closed(&node, SUSTAINED_ROUNDS, 100, Some(5)), 0);
+        assert_eq!(closed(&node, 4, 100, Some(5)), 4 * CLOSED_PER_ROUND);
+        assert_eq!(closed(&node, 1, 100, Some(80)), 0);
+        assert_eq!(closed(&node, SUSTAINED_ROUNDS, 100, Some(5)), 0);
+    }
+
+    #[test]
+    fn a_node_with_spare_cpu_or_without_peers_closes_nothing() {
+        assert_eq!(closed(&Rebalancer::default(), 100, 60, Some(0)), 0);
+        assert_eq!(closed(&Rebalancer::default(), 100, 100, None), 0);
+    }
+}

@@ -1,0 +1,156 @@
+//! Finds how much memory and CPU this process may use: the limits of its cgroups, or else what the machine has.
+
+use std::fs;
+use std::num::NonZeroU64;
+use std::path::{Path, PathBuf};
+
+const GROUPS: &str = "/sys/fs/cgroup";
+
+/// Reads a file; a parameter so that tests need no cgroups.
+type Read<'a> = &'a dyn Fn(&Path) -> Option<String>;
+
+fn read(file: &Path) -> Option<String> {
+    fs::read_to_string(file).ok()
+}
+
+/// Bytes that may be used; `None` when the machine does not say.
+pub(super) fn memory() -> Option<u64> {
+    let own = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    let machine = fs::read_to_string("/proc/meminfo").unwrap_or_default();
+    [memory_limit(&own, &read), machine_total(&machine)]
+        .into_iter()
+        .flatten()
+        .min()
+}
+
+/// Cores that may be used, which may be a fraction.
+pub(super) fn cpu_cores() -> f64 {
+    let own = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    // This is already within the quota, but rounded down, and at least 1.
+    let whole = std::thread::available_parallelism().map_or(1, usize::from) as f64;
+    let quota = cpu_quota(&own, &read);
+    quota.filter(|quota| *quota < whole + 1.0).unwrap_or(whole)
+}
+
+fn memory_limit(own: &str, read: Read<'_>) -> Option<u64> {
+    let limit = |group: PathBuf| {
+        let version_1 = || read(&group.join("memory.limit_in_bytes"));
+        let text = read(&group.join("memory.max")).or_else(version_1)?;
+        text.trim().parse().ok()
+    };
+    groups(own, "memory").into_iter().filter_map(limit).min()
+}
+
+/// The lowest quota in cores. A group without one says `max` in version 2, and -1 in version 1.
+fn cpu_quota(own: &str, read: Read<'_>) -> Option<f64> {
+    let quota = |group: PathBuf| {
+        let file = |name| read(&group.join(name));
+        let version_1 = || Some(file("cpu.cfs_quota_us")? + " " + &file("cpu.cfs_period_us")?);
+        let text = file("cpu.max").or_else(version_1)?;
+        let mut numbers = text.split_whitespace().map(str::parse::<NonZeroU64>);
+        let (quota, period) = (numbers.next()?.ok()?, numbers.next()?.ok()?);
+        Some(quota.get() as f64 / period.get() as f64)
+    };
+    let quotas = groups(own, "cpu").into_iter().filter_map(quota);
+    quotas.min_by(f64::total_cmp)
+}
+
+/// The directories of the process's group and those above it, in version 2 (`0::/path`) or version 1
+/// (`7:memory:/path`). In a container the group is often the root, whatever its path says, so the root is
+/// always included.
+fn groups(own: &str, controller: &str) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    for line in own.lines() {
+        let mut fields = line.splitn(3, ':').skip(1);
+        let root = match fields.next() {
+            Some("") => Path::new(GROUPS).to_owned(),
+            Some(names) if names.split(',').any(|name| name == controller) => {
+                Path::new(GROUPS).join(controller)
+            }
+            _ => continue,
+        };
+        let group = root.join(fields.next().unwrap_or_default().trim_start_matches('/'));
+        let above = group.ancestors();
+        let within = above.take_while(|group| group.starts_with(&root));
+        found.extend(within.map(Path::to_owned));
+    }
+    found
+}
+
+/// Reads a line such as `MemTotal:       16384 kB`.
+fn machine_total(meminfo: &str) -> Option<u64> {
+    let total = meminfo
+        .lines()
+        .find_map(|line| line.strip_prefix("MemTotal:"))?;
+    let kib: u64 = total.trim().strip_suffix("kB")?.trim().parse().ok()?;
+    kib.checked_mul(1024)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_lowest_limit_counts() {
+        let limits = |file: &Path| {
+            let text = match file.to_str()? {
+                "/sys/fs/cgroup/memory.max" => "max\n",
+                "/sys/fs/cgroup/system.slice/memory.max" => "4000\n",
+                "/sys/fs/cgroup/system.slice/orama.service/memory.max" => "5000\n",
+                "/sys/fs/cgroup/memory/memory.limit_in_bytes" => "3000\n",
+                _ => return None,
+            };
+            Some(text.to_owned())
+        };
+        for (own, lowest) in [
+            ("0::/system.slice/orama.service\n", Some(4000)),
+            ("0::/\n", None),
+            ("0::/../../elsewhere\n", None),
+            ("7:cpu,memory:/docker/abc\n1:name=systemd:/\n", Some(3000)),
+            ("", None),
+            ("nonsense", None),
+        ] {
+            assert_eq!(memory_limit(own, &limits), lowest, "{own:?}");
+        }
+    }
+
+    #[test]
+    fn the_lowest_cpu_quota_counts() {
+        let files = |file: &Path| {
+            let text = match file.to_str()? {
+                "/sys/fs/cgroup/cpu.max" => "max 100000\n",
+                "/sys/fs/cgroup/pod/cpu.max" => "150000 100000\n",
+                "/sys/fs/cgroup/pod/orama/cpu.max" => "400000 100000\n",
+                "/sys/fs/cgroup/cpu/cpu.cfs_quota_us" => "-1\n",
+                "/sys/fs/cgroup/cpu/pod/cpu.cfs_quota_us" => "17500\n",
+                name if name.ends_with("cpu.cfs_period_us") => "50000\n",
+                _ => return None,
+            };
+            Some(text.to_owned())
+        };
+        for (own, lowest) in [
+            ("0::/pod/orama\n", Some(1.5)),
+            ("0::/\n", None),
+            ("3:cpuset:/\n2:cpu,cpuacct:/pod/orama\n", Some(0.35)),
+            ("2:cpu,cpuacct:/\n", None),
+        ] {
+            assert_eq!(cpu_quota(own, &files), lowest, "{own:?}");
+        }
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn any_text_gives_a_positive_quota_or_none(own: String, text in "(max|-?[0-9]{1,21}| |\n){0,4}") {
+            let quota = cpu_quota(&format!("0::/\n{own}"), &|_| Some(text.clone()));
+            assert!(quota.is_none_or(|cores| cores > 0.0 && cores.is_finite()));
+        }
+    }
+
+    #[test]
+    fn a_machine_says_what_it_has() {
+        let text = "MemTotal:       16384 kB\nMemFree:  1 kB\n";
+        assert_eq!(machine_total(text), Some(16 << 20));
+        assert_eq!(machine_total("MemFree: 1 kB\n"), None);
+        assert!(memory().is_some_and(|bytes| bytes > 64 << 20));
+    }
+}

@@ -1,0 +1,263 @@
+//! Work that arrives at one node uses the whole cluster, and overload does not waste it.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use orama_proto::error::ErrorCode;
+use orama_tests::cluster::{Cluster, Options};
+use orama_tests::{Deploy, Node, Reply, Tenant, gate, guests, orama_binary};
+use reqwest::Method;
+use serde_json::json;
+
+/// The header that names the node that ran an invocation.
+const RAN_ON: &str = "x-orama-node";
+const LIMIT: Duration = Duration::from_secs(100);
+
+/// A function that computes for about 20 ms.
+fn work() -> Deploy {
+    Deploy::new("work", &guests::computes(20_000_000, 0)).timeout(120)
+}
+
+fn options(args: &[&str]) -> Options {
+    Options {
+        args: args.iter().map(|arg| (*arg).to_owned()).collect(),
+        ..Options::default()
+    }
+}
+
+async fn member_and_worker(args: &[&str]) -> (Cluster, Tenant) {
+    let mut cluster = Cluster::founder(options(args)).await;
+    cluster.add_worker().await;
+    let tenant = cluster.node(0).tenant("shop").await;
+    (cluster, tenant)
+}
+
+async fn burst(tenant: &Tenant, function: &str, count: usize) -> Vec<Reply> {
+    join_all((0..count).map(|_| tenant.invoke(function, ""))).await
+}
+
+/// Sends bursts, all of which must succeed, until one response is as wanted.
+async fn until_response(tenant: &Tenant, function: &str, wanted: impl Fn(&Reply) -> bool) {
+    let began = Instant::now();
+    loop {
+        let replies = burst(tenant, function, 12).await.into_iter();
+        let replies: Vec<Reply> = replies.map(|reply| reply.expect(200)).collect();
+        if replies.iter().any(&wanted) {
+            return;
+        }
+        assert!(began.elapsed() < LIMIT, "not among {replies:?}");
+    }
+}
+
+async fn until_metric(node: &Node, name: &str, at_least: f64) {
+    let began = Instant::now();
+    while node.metric(name).await < at_least {
+        assert!(began.elapsed() < LIMIT, "{name} stays below {at_least}");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+/// Gives a function a trigger on the topic of its own name.
+fn triggered(deploy: Deploy, name: &str) -> Deploy {
+    deploy.metadata("pubsub_topics", json!([name]))
+}
+
+async fn publish(tenant: &Tenant, topic: &str, count: usize) {
+    let messages = vec![json!({"topic": topic, "data_base64": "e30="}); count];
+    let (path, body) = ("/v1/pubsub/publish-batch", json!({ "messages": messages }));
+    tenant.json(Method::POST, path, &body).await.expect(200);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_busy_node_forwards_to_a_new_worker_and_an_idle_one_does_not() {
+    let (cluster, tenant) = member_and_worker(&["--workers", "1"]).await;
+    tenant.deploy(work()).await;
+    until_response(&tenant, "work", |reply| reply.header(RAN_ON) == "n2").await;
+    let member = cluster.node(0);
+    let by_cpu = r#"orama_forwarded_total{reason="cpu"}"#;
+    assert!(member.metric(by_cpu).await >= 1.0);
+    for _ in 0..10 {
+        assert_eq!(tenant.invoke("work", "").await.header(RAN_ON), "n1");
+    }
+
+    // A streaming response cannot be forwarded, however busy the node is.
+    tenant.deploy(work().metadata("stream", json!(true))).await;
+    let before = member.metric(by_cpu).await;
+    for reply in burst(&tenant, "work", 12).await {
+        reply.expect(200);
+    }
+    assert_eq!(member.metric(by_cpu).await, before);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn invocations_that_wait_are_no_load() {
+    let (cluster, tenant) = member_and_worker(&[]).await;
+    let sleeper = Deploy::new("sleeper", &guests::sleeper(100_000)).timeout(120);
+    tenant.deploy(sleeper).await;
+    let member = cluster.node(0);
+    let settled = async {
+        until_metric(member, "orama_invocations_running", 50.0).await;
+        while member.metric("orama_cpu_queue_seconds").await > 0.0 {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    tokio::select! {
+        replies = burst(&tenant, "sleeper", 50) => panic!("they count as load: {replies:?}"),
+        () = settled => {}
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backlog_of_events_reaches_a_new_worker() {
+    let (cluster, tenant) = member_and_worker(&["--workers", "1"]).await;
+    tenant.deploy(triggered(work(), "work")).await;
+    let (member, began, mut published) = (cluster.node(0), Instant::now(), 0.0);
+    while cluster.node(1).metric("orama_invocations_total").await == 0.0 {
+        assert!(began.elapsed() < LIMIT, "the member keeps all events");
+        publish(&tenant, "work", 50).await;
+        published += 50.0;
+        until_metric(member, r#"orama_events_total{result="done"}"#, published).await;
+    }
+    let on_worker = cluster.node(1).metric("orama_invocations_total").await;
+    let on_member = member.metric("orama_invocations_total").await;
+    assert_eq!(on_member + on_worker, published, "each ran once");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn concurrency_limits_the_events_of_one_function_in_the_whole_cluster() {
+    let cluster = Cluster::start(3, Options::default()).await;
+    let tenant = cluster.node(0).tenant("shop").await;
+    let mail = triggered(gate::function("mail", ""), "mail").metadata("concurrency", json!(3));
+    assert_eq!(tenant.deploy(mail).await.concurrency, Some(3));
+    let other = triggered(Deploy::new("other", &guests::echo()), "other");
+    tenant.deploy(other).await;
+    for node in 0..3 {
+        publish(&cluster.node(node).tenant_of(&tenant), "mail", 3).await;
+    }
+    for round in 1..=3 {
+        gate::await_guests(&tenant, 3).await;
+        // A later event of another function passes the backlog. By then the leader has seen all of that.
+        publish(&tenant, "other", 1).await;
+        let began = Instant::now();
+        while tenant.logs("other").await.invocations.len() < round {
+            assert!(began.elapsed() < LIMIT, "it waits behind the backlog");
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        assert_eq!(gate::waiting(&tenant).await, 3);
+        gate::release(&tenant).await;
+    }
+
+    // HTTP invocations are not limited.
+    let released = async {
+        gate::await_guests(&tenant, 5).await;
+        gate::release(&tenant).await;
+    };
+    for reply in tokio::join!(burst(&tenant, "mail", 5), released).0 {
+        reply.expect(200);
+    }
+    let none = tenant.try_deploy(work().metadata("concurrency", json!(0)));
+    none.await
+        .expect_error(ErrorCode::ValidationFailed, &["concurrency", "1 and"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_burst_runs_in_order_and_is_not_shed_by_default() {
+    let node = Node::builder().env("ORAMA_WORKERS", "1").start().await;
+    let tenant = node.tenant("shop").await;
+    tenant.deploy(work()).await;
+    for reply in burst(&tenant, "work", 40).await {
+        reply.expect(200);
+    }
+    let records = tenant.logs("work").await.invocations;
+    let running_at = |time| {
+        let all = records.iter();
+        all.filter(|r| (r.started_at..r.completed_at).contains(&time))
+            .count()
+    };
+    let most = records.iter().map(|r| running_at(r.started_at)).max();
+    assert!(records.len() > 20 && most < Some(10), "{most:?} at once");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn shedding_rejects_the_heaviest_namespace_and_never_events() {
+    let builder = Node::builder().env("ORAMA_WORKERS", "1");
+    let node = builder.env("ORAMA_SHED_ABOVE", "100ms").start().await;
+    let (heavy, light) = (node.tenant("heavy").await, node.tenant("light").await);
+    for tenant in [&heavy, &light] {
+        tenant.deploy(triggered(work(), "work")).await;
+        tenant.invoke("work", "").await.expect(200);
+    }
+    let flood = join_all((0..40).map(|_| async {
+        loop {
+            let reply = heavy.invoke("work", "").await;
+            if reply.status != 200 {
+                reply.expect_error(ErrorCode::ServiceUnavailable, &["overloaded", "heavy"]);
+                assert_eq!(reply.header("retry-after"), "1");
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+        }
+    }));
+    let others = async {
+        let shed = r#"orama_invocations_refused_total{reason="overloaded"}"#;
+        until_metric(&node, shed, 50.0).await;
+        publish(&heavy, "work", 5).await;
+        for _ in 0..5 {
+            light.invoke("work", "").await.expect(200);
+        }
+        until_metric(&node, r#"orama_events_total{result="done"}"#, 5.0).await;
+    };
+    tokio::select! {
+        _ = flood => unreachable!(),
+        () = others => {}
+    }
+    assert_eq!(node.metric("orama_events_total").await, 5.0, "none put off");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_stays_busier_closes_connections_and_no_request_fails() {
+    let (cluster, tenant) = member_and_worker(&["--workers", "1"]).await;
+    tenant.deploy(work().metadata("stream", json!(true))).await;
+    let closes = |reply: &Reply| reply.header("connection") == "close";
+    for _ in 0..3 {
+        until_response(&tenant, "work", closes).await;
+    }
+    let closed = cluster.node(0).metric("orama_connections_rebalanced_total");
+    assert!(closed.await >= 3.0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs ORAMA_OLDER, the binary of release 0.2.9"]
+async fn nodes_of_the_release_before_forward_to_new_ones_and_back() {
+    let older = std::env::var("ORAMA_OLDER").expect("ORAMA_OLDER names the binary");
+    let options = Options {
+        program: Some(older.into()),
+        ..options(&["--max-running", "2"])
+    };
+    let mut cluster = Cluster::start(3, options).await;
+    let shop = cluster.node(0).tenant("shop").await;
+    shop.deploy(work()).await;
+    for upgraded in 0..3 {
+        cluster.stop(upgraded).await;
+        let node = cluster.node_mut(upgraded);
+        node.reconfigure(|builder| builder.binary(orama_binary()));
+        cluster.start_node(upgraded).await;
+        for entry in 0..3 {
+            let tenant = cluster.node(entry).tenant_of(&shop);
+            let (mut ran_on, began) = (BTreeSet::new(), Instant::now());
+            while ran_on.len() < 3 {
+                assert!(began.elapsed() < LIMIT, "n{} used {ran_on:?}", entry + 1);
+                for reply in burst(&tenant, "work", 6).await {
+                    ran_on.insert(reply.expect(200).header(RAN_ON).to_owned());
+                }
+            }
+        }
+        let limited = Deploy::new("mail", &guests::echo()).metadata("concurrency", json!(2));
+        let through = cluster.node(upgraded).tenant_of(&shop);
+        let reply = through.try_deploy(limited).await;
+        match upgraded {
+            2 => drop(reply.expect(201)),
+            _ => drop(reply.expect_error(ErrorCode::ServiceUnavailable, &["older"])),
+        }
+    }
+}
