@@ -139,6 +139,7 @@ impl Engine {
             input,
             memory: None,
             slow_lane: Arc::clone(&self.slow_lane),
+            activity: None,
         }
     }
 

@@ -4,7 +4,7 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, ensure};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
@@ -66,8 +66,10 @@ impl Request {
 /// One keep-alive connection.
 #[derive(Debug)]
 pub struct Connection {
+    to: SocketAddr,
     stream: TcpStream,
     buffer: Vec<u8>,
+    is_closed: bool,
 }
 
 impl Connection {
@@ -79,8 +81,10 @@ impl Connection {
         let stream = TcpStream::connect(to).await.context("connecting")?;
         stream.set_nodelay(true)?;
         Ok(Self {
+            to,
             stream,
             buffer: vec![0; 16 * 1024],
+            is_closed: false,
         })
     }
     /// Sends the request and reads the answer; its body must have been announced and the status 200.
@@ -88,6 +92,23 @@ impl Connection {
     /// # Errors
     /// Any other answer.
     pub async fn exchange(&mut self, request: &Request) -> anyhow::Result<()> {
+        let status = self.status_of(request).await?;
+        let response = || String::from_utf8_lossy(&self.buffer).replace('\0', "");
+        ensure!(status == 200, "not a 200: {}", response());
+        Ok(())
+    }
+    /// Whether the last response said `Connection: close`. The next request then connects again.
+    pub fn is_closed(&self) -> bool {
+        self.is_closed
+    }
+    /// Sends the request, reads the response and returns its status.
+    ///
+    /// # Errors
+    /// When the connection breaks, or the length of the body was not announced.
+    pub async fn status_of(&mut self, request: &Request) -> anyhow::Result<u16> {
+        if self.is_closed {
+            *self = Self::open(self.to).await?;
+        }
         self.stream.write_all(&request.bytes).await?;
         let mut filled = 0;
         loop {
@@ -102,29 +123,27 @@ impl Connection {
             let Some(end) = answer.windows(4).position(|w| w == b"\r\n\r\n") else {
                 continue;
             };
-            if !answer.starts_with(b"HTTP/1.1 200") {
-                bail!("not a 200: {}", String::from_utf8_lossy(answer));
-            }
             let length = content_length(&answer[..end]).context("no Content-Length")?;
             if filled >= end + 4 + length {
-                return Ok(());
+                self.is_closed = header(&answer[..end], b"connection:") == Some("close");
+                let status = answer.get(9..12).context("no status")?;
+                return Ok(std::str::from_utf8(status)?.parse()?);
             }
         }
     }
 }
 
 fn content_length(head: &[u8]) -> Option<usize> {
-    const NAME: &[u8] = b"content-length:";
+    header(head, b"content-length:")?.parse().ok()
+}
+
+fn header<'a>(head: &'a [u8], name: &[u8]) -> Option<&'a str> {
     head.split(|b| *b == b'\n').find_map(|line| {
-        let name = line.get(..NAME.len())?;
-        if !name.eq_ignore_ascii_case(NAME) {
+        let (found, value) = line.split_at_checked(name.len())?;
+        if !found.eq_ignore_ascii_case(name) {
             return None;
         }
-        std::str::from_utf8(&line[NAME.len()..])
-            .ok()?
-            .trim()
-            .parse()
-            .ok()
+        Some(std::str::from_utf8(value).ok()?.trim())
     })
 }
 

@@ -1,0 +1,124 @@
+//! A member and workers, each in a cgroup with a CPU quota, and functions with a known CPU time.
+
+use std::fs;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use anyhow::Context as _;
+use orama_benches::load::Request;
+use orama_tests::cluster::{Cluster, Options};
+use orama_tests::{Deploy, Node, Tenant, guests};
+
+/// The period that Kubernetes uses, in microseconds.
+const PERIOD: u64 = 100_000;
+
+/// Rounds of [`guests::computes`] in a microsecond on this machine.
+#[derive(Clone, Copy)]
+pub(crate) struct Speed(f64);
+
+pub(crate) async fn calibrate() -> Speed {
+    const ROUNDS: u32 = 50_000_000;
+    let node = Node::start().await;
+    let tenant = node.tenant("calibration").await;
+    let module = guests::computes(ROUNDS, 0);
+    tenant.deploy(Deploy::new("loop", &module)).await;
+    let mut fastest = Duration::MAX;
+    for _ in 0..5 {
+        let began = Instant::now();
+        tenant.invoke("loop", "").await.expect(200);
+        fastest = fastest.min(began.elapsed());
+    }
+    Speed(f64::from(ROUNDS) / fastest.as_micros() as f64)
+}
+
+/// A cgroup, which is removed when this is dropped.
+struct Cgroup(PathBuf);
+
+impl Cgroup {
+    fn new(name: &str, percent: u64) -> std::io::Result<Self> {
+        let (root, quota) = (Path::new("/sys/fs/cgroup"), PERIOD * percent / 100);
+        let is_version_2 = root.join("cgroup.controllers").exists();
+        let (parent, file, limit) = match is_version_2 {
+            true => (root.to_owned(), "cpu.max", format!("{quota} {PERIOD}")),
+            false => (root.join("cpu"), "cpu.cfs_quota_us", quota.to_string()),
+        };
+        let group = Self(parent.join(name));
+        fs::create_dir(&group.0)?;
+        fs::write(group.0.join(file), limit)?;
+        Ok(group)
+    }
+
+    /// A command that runs its arguments in the group.
+    fn wrapper(&self) -> Vec<String> {
+        let script = r#"echo $$ >"$0/cgroup.procs" && exec "$@""#;
+        let words = ["sh", "-c", script, &self.0.to_string_lossy()];
+        words.map(str::to_owned).into()
+    }
+}
+
+impl Drop for Cgroup {
+    fn drop(&mut self) {
+        if let Err(error) = fs::remove_dir(&self.0) {
+            eprintln!("{} is left behind: {error}", self.0.display());
+        }
+    }
+}
+
+pub(crate) struct LimitedCluster {
+    pub(crate) nodes: Cluster,
+    /// Calls the member.
+    pub(crate) tenant: Tenant,
+    // After the nodes: only an empty group can be removed.
+    _groups: Vec<Cgroup>,
+}
+
+impl LimitedCluster {
+    /// Starts a node for each quota, given in percent of a core. The first one is the member.
+    pub(crate) async fn start(quotas: &[u64], args: &[&str]) -> anyhow::Result<Self> {
+        let name = |node| format!("orama-bench-{}-{node}", std::process::id());
+        let groups = quotas.iter().enumerate();
+        let groups = groups.map(|(node, percent)| Cgroup::new(&name(node), *percent));
+        let groups: Result<Vec<_>, _> = groups.collect();
+        let groups = groups.context("cgroups cannot be created; this needs root")?;
+        let options = Options {
+            args: args.iter().map(|arg| (*arg).to_owned()).collect(),
+            env: vec![("ORAMA_LOG".into(), "warn".into())],
+            wrappers: groups.iter().map(Cgroup::wrapper).collect(),
+            ..Options::default()
+        };
+        let mut nodes = Cluster::founder(options).await;
+        for _ in 1..quotas.len() {
+            nodes.add_worker().await;
+        }
+        let tenant = nodes.node(0).tenant("shop").await;
+        Ok(Self {
+            nodes,
+            tenant,
+            _groups: groups,
+        })
+    }
+
+    pub(crate) fn addresses(&self) -> Vec<SocketAddr> {
+        let nodes = 0..self.nodes.len();
+        nodes.map(|node| self.nodes.node(node).addr()).collect()
+    }
+
+    /// Deploys a function that computes and then waits. Returns the request that invokes it.
+    pub(crate) async fn deploy(
+        &self,
+        name: &str,
+        speed: Speed,
+        micros: u64,
+        wait_ms: u64,
+    ) -> Request {
+        let module = guests::computes((speed.0 * micros as f64) as u32, wait_ms);
+        self.tenant.deploy(Deploy::new(name, &module)).await;
+        invocation(&self.tenant, name)
+    }
+}
+
+pub(crate) fn invocation(tenant: &Tenant, function: &str) -> Request {
+    let path = format!("/v1/functions/{function}/invoke");
+    Request::post(&path, &tenant.credential, b"{}")
+}

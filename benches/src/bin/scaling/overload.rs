@@ -1,0 +1,99 @@
+//! Three times as many requests as four nodes can handle, with and without load shedding.
+
+use std::fmt::Write as _;
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use anyhow::ensure;
+use orama_benches::figures::{Latencies, shown};
+use orama_benches::load::{Connection, Request};
+use tokio::task::JoinSet;
+
+use crate::length;
+use crate::limited_cluster::{LimitedCluster, Speed};
+use crate::throughput::closed_loop;
+
+const QUOTAS: [u64; 4] = [35; 4];
+
+pub(crate) async fn section(speed: Speed) -> anyhow::Result<String> {
+    let length = 3 * length();
+    let mut text = format!(
+        "## Three times the capacity\n\nFour nodes with 35 % of a core. Requests arrive at a fixed rate for {length:?}, whatever the \
+         responses. The peak is that of 32 spread connections. Goal: 0.9 of it.\n\n\
+         | function | `--shed-above` | entry nodes | peak /s | successful /s | of the peak | p99 of those | rejected /s |\n\
+         |---|---|---|---|---|---|---|---|\n"
+    );
+    for (millis, shed_above) in [(4, "off"), (4, "500ms"), (100, "off"), (100, "500ms")] {
+        let cluster = LimitedCluster::start(&QUOTAS, &["--shed-above", shed_above]).await?;
+        let request = cluster.deploy("work", speed, millis * 1_000, 0).await;
+        let nodes = cluster.addresses();
+        let peak = closed_loop(&nodes, &request, 32, length / 2)
+            .await?
+            .per_second;
+        for entries in [1, nodes.len()] {
+            let (done, rejected) =
+                open_loop(&nodes[..entries], &request, 3.0 * peak, length).await?;
+            let per_second = |count: usize| count as f64 / length.as_secs_f64();
+            let row = format!(
+                "| {millis} ms | {shed_above} | {entries} | {peak:.1} | {:.1} | {:.2} | {} | {:.1} |",
+                per_second(done.len()),
+                per_second(done.len()) / peak,
+                shown(done.percentile(0.99)),
+                per_second(rejected),
+            );
+            eprintln!("{row}");
+            writeln!(text, "{row}")?;
+            // The clients have left, which cancels what still waits.
+            for node in 0..nodes.len() {
+                while cluster
+                    .nodes
+                    .node(node)
+                    .metric("orama_invocations_running")
+                    .await
+                    > 0.0
+                {
+                    tokio::time::sleep(Duration::from_millis(250)).await;
+                }
+            }
+        }
+    }
+    Ok(text)
+}
+
+/// Returns the latencies of the successful responses and the number of rejections within `length`.
+async fn open_loop(
+    nodes: &[SocketAddr],
+    request: &Request,
+    per_second: f64,
+    length: Duration,
+) -> anyhow::Result<(Latencies, usize)> {
+    let mut idle: Vec<Vec<Connection>> = nodes.iter().map(|_| Vec::new()).collect();
+    let (mut nanos, mut rejected) = (Vec::new(), 0);
+    let mut requests = JoinSet::new();
+    let began = tokio::time::Instant::now();
+    for number in 0..(per_second * length.as_secs_f64()) as usize {
+        tokio::time::sleep_until(began + Duration::from_secs_f64(number as f64 / per_second)).await;
+        while let Some(ended) = requests.try_join_next() {
+            let (node, connection, status, took): (usize, _, _, Duration) = ended??;
+            ensure!([200, 429, 503].contains(&status), "status {status}");
+            match status {
+                200 => nanos.push(took.as_nanos() as u64),
+                _ => rejected += 1,
+            }
+            idle[node].push(connection);
+        }
+        let node = number % nodes.len();
+        let (address, connection, request) = (nodes[node], idle[node].pop(), request.clone());
+        requests.spawn(async move {
+            let sent = Instant::now();
+            let mut connection = match connection {
+                Some(connection) => connection,
+                None => Connection::open(address).await?,
+            };
+            let status = connection.status_of(&request).await?;
+            anyhow::Ok((node, connection, status, sent.elapsed()))
+        });
+    }
+    requests.shutdown().await;
+    Ok((Latencies::new(nanos), rejected))
+}
