@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread::ThreadId;
 use std::time::Duration;
 
@@ -45,14 +45,16 @@ struct Averages {
     mean: Cost,
     /// The mean logarithm of the CPU time in seconds, which rare long invocations hardly move.
     log_cpu: f64,
-    /// Set when an invocation that was not measured took long.
-    suspect: bool,
 }
 
 /// The recent cost of one function version, and its invocations that wait.
 #[derive(Default)]
 pub(crate) struct FunctionCost {
     averages: Mutex<Averages>,
+    /// Follows from the averages. It is kept apart so that a cheap invocation takes no lock.
+    is_cheap: AtomicBool,
+    /// Set when an invocation that was not measured took long.
+    wants_sample: AtomicBool,
     /// Measured invocations that wait for a host function or timer now.
     pub(super) waiting: AtomicUsize,
     queues: Mutex<HashMap<ThreadId, Arc<StartQueue>>>,
@@ -67,13 +69,17 @@ impl FunctionCost {
 
     /// Whether the function is known to cost less than [`CHEAP`].
     pub(crate) fn is_cheap(&self) -> bool {
-        let averages = self.averages.lock();
-        averages.samples > 0 && averages.mean.cpu < CHEAP && !averages.suspect
+        self.is_cheap.load(Ordering::Relaxed)
     }
 
     /// Has the next invocation measured, although the function is cheap.
     pub(crate) fn measure_next(&self) {
-        self.averages.lock().suspect = true;
+        self.wants_sample.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether the next invocation must be measured.
+    pub(crate) fn wants_sample(&self) -> bool {
+        !self.is_cheap() || self.wants_sample.load(Ordering::Relaxed)
     }
 
     /// How many invocations wait for a host function or timer on this node.
@@ -103,7 +109,9 @@ impl FunctionCost {
             output_bytes: mix(old.output_bytes, sample.output_bytes),
         };
         averages.log_cpu = mix(averages.log_cpu, sample.cpu.as_secs_f64().max(1e-6).ln());
-        averages.suspect = false;
+        self.is_cheap
+            .store(averages.mean.cpu < CHEAP, Ordering::Relaxed);
+        self.wants_sample.store(false, Ordering::Relaxed);
     }
 
     /// The function's start queue on the calling thread.
@@ -163,9 +171,9 @@ mod tests {
         (0..20).for_each(|_| cost.record(micros(20)));
         assert!(cost.is_cheap());
         cost.measure_next();
-        assert!(!cost.is_cheap());
+        assert!(cost.is_cheap() && cost.wants_sample());
         cost.record(micros(20));
-        assert!(cost.is_cheap());
+        assert!(!cost.wants_sample());
     }
 
     #[test]

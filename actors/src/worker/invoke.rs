@@ -236,7 +236,7 @@ impl Invoker {
                 slow_lane: Arc::clone(&worker.slow_lane),
                 activity: None,
             };
-            let mut outcome = if cost.is_cheap() && !worker.takes_sample() {
+            let mut outcome = if !cost.wants_sample() && !worker.takes_sample() {
                 let outcome = self.runtime.run_leaving(&module, call, &left).await;
                 if outcome.duration > SUSPICIOUS_DURATION {
                     cost.measure_next();
