@@ -1,6 +1,7 @@
 //! Records the result of an event's function: the event is deleted, tried again later, or becomes a dead
 //! letter.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -76,6 +77,8 @@ impl Inner {
         let mut ops = Vec::new();
         let mut done = Vec::new();
         let mut dead = Vec::new();
+        // A trigger shows only its last run.
+        let mut last_runs = BTreeMap::new();
         for HandledEvent {
             event,
             result,
@@ -86,7 +89,11 @@ impl Inner {
             let attempts = event.attempts + u32::from(*was_tried);
             let verdict = self.judge(&database, event, result.as_ref());
             self.metrics.ended(verdict.counted_as());
-            ops.extend(followed(event, result.as_ref(), &verdict, now));
+            match followed(event, result.as_ref(), &verdict, now) {
+                Some(op) if event.kind == Trigger::Function => ops.push(op),
+                Some(op) => drop(last_runs.insert(&event.source, op)),
+                None => {}
+            }
             match verdict {
                 NextStep::Done | NextStep::Dropped => done.push((event.id, event.event.as_str())),
                 NextStep::PutOff(pause) => {
@@ -105,6 +112,7 @@ impl Inner {
                 }
             }
         }
+        ops.extend(last_runs.into_values());
         if !done.is_empty() {
             ops.push(queue::delete_handled(&done));
         }

@@ -25,10 +25,10 @@ use crate::platform::Completed;
 /// Bytes of events that are handled at once in one namespace.
 const BYTES_UNDER_WAY: usize = 32 << 20;
 /// Results that are recorded in one transaction.
-const NOTED_AT_ONCE: usize = 20;
+const NOTED_AT_ONCE: usize = 100;
 /// While a backlog waits, results are collected for up to this long, because each transaction costs the leader CPU.
 /// Limits are checked as often, since they grow with the cluster.
-const BACKLOG_INTERVAL: Duration = Duration::from_millis(50);
+const BACKLOG_INTERVAL: Duration = Duration::from_millis(100);
 /// The pause after a read that failed.
 const READ_RETRY_DELAY: Duration = Duration::from_millis(500);
 

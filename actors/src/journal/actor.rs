@@ -18,6 +18,9 @@ use super::handle::{Shared, Sink};
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 /// How often it is written what was used last.
 const USES_INTERVAL: Duration = Duration::from_secs(60);
+/// How long a busy worker collects records. Each of its batches costs a member a commit, and many workers may send
+/// to one member.
+const BUSY_WORKER_GATHER: Duration = Duration::from_millis(250);
 /// The pause before an actor that panicked is replaced.
 const RESTART_DELAY: Duration = Duration::from_millis(100);
 
@@ -31,20 +34,29 @@ pub(super) struct Intake {
     waiters: Vec<oneshot::Sender<()>>,
     /// How often writing this batch was tried.
     tries: u32,
+    /// Whether the last batch had several records.
+    is_busy: bool,
 }
 
 impl Intake {
     /// Waits for a batch. Returns false when the queue is closed and everything is taken.
-    async fn gather(&mut self, shared: &Shared) -> bool {
+    async fn gather(&mut self, shared: &Shared, is_worker: bool) -> bool {
         if !self.batch.is_empty() || !self.waiters.is_empty() {
             return true;
         }
         if !shared.queue.ready().await {
             return false;
         }
-        let until = tokio::time::Instant::now() + shared.options.gather;
-        shared.queue.company(until).await;
+        let wait = match is_worker && self.is_busy {
+            true => BUSY_WORKER_GATHER,
+            false => shared.options.gather,
+        };
+        shared
+            .queue
+            .company(tokio::time::Instant::now() + wait)
+            .await;
         let (batch, waiters) = shared.queue.take(std::mem::take(&mut self.spare));
+        self.is_busy = batch.len() > 1;
         (self.batch, self.waiters) = (Arc::new(batch), waiters);
         true
     }
@@ -176,7 +188,7 @@ async fn run(shared: Arc<Shared>, sink: Arc<dyn Sink>, intake: Arc<Mutex<Intake>
     // Held for as long as this actor lives: there is one reader of the queue.
     let mut intake = intake.lock().await;
     let options = &shared.options;
-    while intake.gather(&shared).await {
+    while intake.gather(&shared, !sink.keeps()).await {
         // Counted before it is tried: whatever brings this actor down must not do so for ever.
         intake.tries += 1;
         intake.stamp();

@@ -17,7 +17,7 @@ const BYTES_PER_ROUND_TRIP: f64 = 65_536.0;
 /// An invocation that may be forwarded.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Job {
-    pub(crate) cost: Cost,
+    cpu: Duration,
     /// The round trips between nodes that forwarding adds.
     trips: f64,
     /// The CPU time that forwarding adds.
@@ -40,7 +40,7 @@ impl Job {
         let bytes = input_bytes as f64 + cost.output_bytes;
         let overhead = CHEAP.mul_f64(trips + bytes / BYTES_PER_ROUND_TRIP);
         (overhead < cost.cpu).then_some(Self {
-            cost,
+            cpu: cost.cpu,
             trips,
             overhead,
         })
@@ -48,7 +48,7 @@ impl Job {
 
     /// Seconds until the job would be done on a node. One invocation uses at most one core.
     fn seconds_on(&self, load: CpuLoad) -> f64 {
-        let cpu = self.cost.cpu.as_secs_f64();
+        let cpu = self.cpu.as_secs_f64();
         (load.delay().as_secs_f64() + cpu / load.cores()).max(cpu)
     }
 

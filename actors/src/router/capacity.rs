@@ -41,6 +41,17 @@ impl Router {
         Job::new(cost, input_bytes, !peers.is_worker())
     }
 
+    /// Whether a peer would finish an invocation clearly sooner than this node.
+    pub(crate) fn has_faster_peer(
+        &self,
+        request: &Request,
+        cost: &FunctionCost,
+        input_bytes: usize,
+    ) -> bool {
+        let job = self.job(request, cost, input_bytes);
+        job.is_ok_and(|job| self.0.shared.faster_peer(&job, request, &[]).is_some())
+    }
+
     pub(crate) fn count_kept(&self, why: Kept) {
         self.0.shared.metrics.kept(why);
     }

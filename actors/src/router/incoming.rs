@@ -219,7 +219,7 @@ impl Shared {
             actix::spawn(async move {
                 let _held = (busy, share, counted);
                 drop(on_its_way);
-                let run = invoker.run_here(&request, &cost, input, Some(place));
+                let run = invoker.run_here(&request, &cost, input, Some(place), None);
                 let result = tokio::select! {
                     // Checked first, so that a function does not start when its caller has already gone.
                     biased;

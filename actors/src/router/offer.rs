@@ -159,26 +159,42 @@ impl Router {
 }
 
 impl Shared {
-    /// Chooses one of the peers with room, none of those in `asked`.
+    /// Chooses a peer for an offer, none of those in `asked`.
     fn choose(&self, offer: &Offer<'_>, asked: &[NodeId]) -> Option<Arc<PeerLoad>> {
-        let now = Instant::now();
-        let function = &offer.request.function;
+        let Reason::Cpu(job) = offer.reason else {
+            return self.peer_with_slot(offer.request, asked);
+        };
+        let faster = self.faster_peer(&job, offer.request, asked);
+        if faster.is_none() {
+            self.metrics.kept(Kept::NoFasterPeer);
+        }
+        faster
+    }
+
+    fn peer_with_slot(&self, request: &Request, asked: &[NodeId]) -> Option<Arc<PeerLoad>> {
+        let (now, function) = (Instant::now(), &request.function);
+        let what = Some((&function.wasm_cid, &function.namespace));
+        let members = self.board.members();
+        let peers = members.iter().filter(|peer| !asked.contains(&peer.id));
+        let eligible = peers.filter_map(|peer| Some((peer.eligible(what, now)?, peer)));
+        two_choices(eligible.collect(), random_below).map(Arc::clone)
+    }
+
+    pub(super) fn faster_peer(
+        &self,
+        job: &Job,
+        request: &Request,
+        asked: &[NodeId],
+    ) -> Option<Arc<PeerLoad>> {
+        let (now, function) = (Instant::now(), &request.function);
         let what = Some((&function.wasm_cid, &function.namespace));
         let members = self.board.members();
         // Begins anywhere, so that nodes do not all take the same one of several idle peers.
         let (before, after) = members.split_at(random_below(members.len()));
         let peers = after.iter().chain(before);
         let peers = peers.filter(|peer| !asked.contains(&peer.id));
-        let Reason::Cpu(job) = offer.reason else {
-            let eligible = peers.filter_map(|peer| Some((peer.eligible(what, now)?, peer)));
-            return two_choices(eligible.collect(), random_below).map(Arc::clone);
-        };
         let candidates = peers.filter_map(|peer| Some((peer.candidate(what, now)?, peer)));
-        let sooner = job.sooner(self.cpu.node.now(), candidates);
-        if sooner.is_none() {
-            self.metrics.kept(Kept::NoFasterPeer);
-        }
-        sooner.map(Arc::clone)
+        job.sooner(self.cpu.node.now(), candidates).map(Arc::clone)
     }
 
     async fn ask(&self, peer: &Arc<PeerLoad>, offer: &Offer<'_>, body: Bytes) -> PeerAnswer {

@@ -1,6 +1,7 @@
 //! The steps of an invocation behind the gateway: find the version, check permission, run it here or on another
 //! node, answer.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -20,7 +21,7 @@ use super::metrics::Metrics;
 use super::modules::Modules;
 use super::resolve::{self, Catalog};
 use super::thread::Workers;
-use crate::cpu::{Cpu, FunctionCost};
+use crate::cpu::{Cpu, FunctionCost, Meter};
 use crate::errors;
 use crate::journal::Journal;
 use crate::platform::{Completed, Invoke};
@@ -146,11 +147,23 @@ impl Invoker {
             // The invocation keeps its place, which limits how many wait for modules.
             Some(_) => Box::pin(self.offer_while_loading(&request, input, repeatable)).await,
         };
-        let result = match elsewhere.ended() {
-            Some(result) => result,
-            None => self.run_here(&request, &cost, invoke.input, place).await,
-        };
-        result.map_err(|error| failures::for_caller(error, &request))
+        let for_caller = |error| failures::for_caller(error, &request);
+        if let Some(result) = elsewhere.ended() {
+            return result.map_err(for_caller);
+        }
+        let mut turn = None;
+        if !cost.is_cheap()
+            && place.is_some()
+            && self.router.has_peers()
+            && self.has_module(&request)
+        {
+            match Box::pin(self.wait_or_forward(&request, &cost, input, repeatable)).await {
+                ControlFlow::Continue(meter) => turn = Some(meter),
+                ControlFlow::Break(result) => return result.map_err(for_caller),
+            }
+        }
+        let run = self.run_here(&request, &cost, invoke.input, place, turn);
+        run.await.map_err(for_caller)
     }
 
     /// Runs a function that a guest of its namespace calls, for the same caller. It runs in the guest's place,
@@ -189,21 +202,25 @@ impl Invoker {
         };
         match elsewhere.ended() {
             Some(result) => result,
-            None => self.run_here(&request, &cost, invoke.input, None).await,
+            None => {
+                self.run_here(&request, &cost, invoke.input, None, None)
+                    .await
+            }
         }
     }
 
-    /// Runs a function on the calling thread, with its retries. The first attempt uses `place` or waits for
-    /// one.
+    /// Runs a function on the calling thread, with its retries. The first attempt uses `place` and `turn`, or waits for
+    /// them.
     ///
     /// # Errors
     /// An error for the client.
-    pub(crate) async fn run_here(
-        &self,
+    pub(crate) async fn run_here<'a>(
+        &'a self,
         request: &Request,
-        cost: &FunctionCost,
+        cost: &'a FunctionCost,
         input: Bytes,
         place: Option<Place>,
+        mut turn: Option<Box<Meter<'a>>>,
     ) -> Result<Completed, ApiError> {
         let worker = self.workers.here();
         let left = PartialOutcome::default();
@@ -214,7 +231,7 @@ impl Invoker {
             left: &left,
             record: &|record| self.journal.record(record),
         };
-        let attempt = |memory| async {
+        let attempt = async |memory, turn| {
             let _busy = worker.busy();
             let function = &request.function;
             let module = self.modules.get(function.wasm_cid).await.map_err(|error| {
@@ -244,13 +261,16 @@ impl Invoker {
                 outcome
             } else {
                 // Boxed, so that the future of a cheap invocation stays small.
-                Box::pin(self.run_measured(request, cost, &module, call, &left)).await?
+                Box::pin(self.run_measured(request, (cost, turn), &module, call, &left)).await?
             };
             failures::answer_expected(&mut outcome, request);
             worker.took(outcome.duration);
             Ok(outcome)
         };
-        match attempts.run(place, attempt).await {
+        match attempts
+            .run(place, |memory| attempt(memory, turn.take()))
+            .await
+        {
             Ok(answer) => Ok(Completed {
                 output: answer.output,
                 http: answer.http,

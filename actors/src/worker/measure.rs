@@ -1,8 +1,10 @@
 //! Runs a guest within the node's CPU accounts, and sheds load.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use orama_proto::ApiError;
 use orama_proto::invocation::Trigger;
 
@@ -11,34 +13,78 @@ use super::invoke::Invoker;
 use super::refusal::Refusal;
 use super::retry;
 use crate::cpu::{FunctionCost, Meter, Work};
+use crate::platform::Completed;
 use crate::runtime::{Call, Outcome, PartialOutcome, PreparedModule};
 
 /// After an invocation that was not measured and took longer than this, the next one is measured.
 pub(super) const SUSPICIOUS_DURATION: Duration = Duration::from_millis(2);
+/// How often an invocation that waits for the CPU looks for a faster peer. Load reports come as often.
+const OFFER_INTERVAL: Duration = Duration::from_millis(250);
 
 impl Invoker {
-    /// Runs one attempt when it is its turn, and measures it.
+    /// Waits until a first attempt may start here. Meanwhile it is offered to peers again and again: the function's cost
+    /// may have become known, or a peer may have joined or loaded the module.
+    pub(super) async fn wait_or_forward<'a>(
+        &'a self,
+        request: &Request,
+        cost: &'a FunctionCost,
+        input: &Bytes,
+        repeatable: bool,
+    ) -> ControlFlow<Result<Completed, ApiError>, Box<Meter<'a>>> {
+        let deadline = self.cpu_deadline(request);
+        loop {
+            let mut meter = Box::new(Meter::new(&self.cpu.node, cost));
+            let faster_peer = async {
+                loop {
+                    tokio::time::sleep(OFFER_INTERVAL).await;
+                    if self.router.has_faster_peer(request, cost, input.len()) {
+                        return;
+                    }
+                }
+            };
+            tokio::select! {
+                biased;
+                () = meter.wait_for_turn() => return ControlFlow::Continue(meter),
+                () = tokio::time::sleep_until(deadline) => {
+                    return ControlFlow::Break(Err(self.reject(Refusal::CpuBusy, request)));
+                }
+                () = faster_peer => drop(meter),
+            }
+            let offered = self.offer_by_load(request, cost, input, repeatable);
+            if let Some(result) = offered.await.ended() {
+                return ControlFlow::Break(result);
+            }
+        }
+    }
+
+    /// Runs one attempt and measures it. Without a `turn`, it waits for one.
     ///
     /// # Errors
     /// 503 when the turn does not come in time.
-    pub(super) async fn run_measured(
-        &self,
+    pub(super) async fn run_measured<'a>(
+        &'a self,
         request: &Request,
-        cost: &FunctionCost,
+        (cost, turn): (&'a FunctionCost, Option<Box<Meter<'a>>>),
         module: &Arc<PreparedModule>,
         mut call: Call,
         left: &PartialOutcome,
     ) -> Result<Outcome, ApiError> {
-        let mut meter = Meter::new(&self.cpu.node, cost);
         // The caller of a nested invocation has had its turn, and its timeout is running.
-        if !request.in_callers_place && !cost.is_cheap() {
-            let limit = retry::cpu_wait(&request.function.spec, self.admission.limits().wait);
-            let turn = tokio::time::timeout(limit, meter.wait_for_turn()).await;
-            turn.map_err(|_| self.reject(Refusal::CpuBusy, request))?;
+        let waits = turn.is_none() && !request.in_callers_place && !cost.is_cheap();
+        let mut meter = turn.map_or_else(|| Meter::new(&self.cpu.node, cost), |meter| *meter);
+        if waits {
+            let turn = tokio::time::timeout_at(self.cpu_deadline(request), meter.wait_for_turn());
+            turn.await
+                .map_err(|_| self.reject(Refusal::CpuBusy, request))?;
         }
         call.activity = Some(meter.activity());
         let guest = self.runtime.run_leaving(module, call, left);
         Ok(meter.measure(guest).await)
+    }
+
+    fn cpu_deadline(&self, request: &Request) -> tokio::time::Instant {
+        let limit = retry::cpu_wait(&request.function.spec, self.admission.limits().wait);
+        tokio::time::Instant::now() + limit
     }
 
     /// Rejects an HTTP invocation when shedding is on and no node could start it soon. Events have a queue of their
