@@ -52,12 +52,12 @@ impl Shedder {
             state.above_since = None;
             return false;
         }
-        // A short burst may queue up to twice the limit.
+        // A short burst may queue up to one and a half times the limit.
         let stays_high = now - *state.above_since.get_or_insert(now) >= self.limit;
         let continues = state
             .overloaded_at
             .is_some_and(|at| now - at < OVERLOAD_MEMORY);
-        if !(stays_high || continues || delay > 2 * self.limit) {
+        if !(stays_high || continues || delay > self.limit * 3 / 2) {
             return false;
         }
         state.overloaded_at = Some(now);

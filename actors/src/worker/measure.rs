@@ -18,8 +18,10 @@ use crate::runtime::{Call, Outcome, PartialOutcome, PreparedModule};
 
 /// After an invocation that was not measured and took longer than this, the next one is measured.
 pub(super) const SUSPICIOUS_DURATION: Duration = Duration::from_millis(2);
-/// How often an invocation that waits for the CPU looks for a faster peer. Load reports come as often.
-const OFFER_INTERVAL: Duration = Duration::from_millis(250);
+/// The pauses after which an invocation that waits for the CPU looks for a faster peer. They double, because under
+/// overload a thousand invocations wait.
+const FIRST_OFFER_PAUSE: Duration = Duration::from_millis(250);
+const LONGEST_OFFER_PAUSE: Duration = Duration::from_secs(4);
 
 impl Invoker {
     /// Waits until a first attempt may start here. Meanwhile it is offered to peers again and again: the function's cost
@@ -31,12 +33,13 @@ impl Invoker {
         input: &Bytes,
         repeatable: bool,
     ) -> ControlFlow<Result<Completed, ApiError>, Box<Meter<'a>>> {
-        let deadline = self.cpu_deadline(request);
+        let (deadline, mut pause) = (self.cpu_deadline(request), FIRST_OFFER_PAUSE);
         loop {
             let mut meter = Box::new(Meter::new(&self.cpu.node, cost));
             let faster_peer = async {
                 loop {
-                    tokio::time::sleep(OFFER_INTERVAL).await;
+                    tokio::time::sleep(pause).await;
+                    pause = (pause * 2).min(LONGEST_OFFER_PAUSE);
                     if self.router.has_faster_peer(request, cost, input.len()) {
                         return;
                     }

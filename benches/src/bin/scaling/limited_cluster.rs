@@ -32,21 +32,27 @@ pub(crate) async fn calibrate() -> Speed {
     Speed(f64::from(ROUNDS) / fastest.as_micros() as f64)
 }
 
-/// A cgroup, which is removed when this is dropped.
-struct Cgroup(PathBuf);
+/// A cgroup with its quota in percent of a core. It is removed when this is dropped.
+struct Cgroup(PathBuf, u64);
 
 impl Cgroup {
     fn new(name: &str, percent: u64) -> std::io::Result<Self> {
-        let (root, quota) = (Path::new("/sys/fs/cgroup"), PERIOD * percent / 100);
-        let is_version_2 = root.join("cgroup.controllers").exists();
-        let (parent, file, limit) = match is_version_2 {
-            true => (root.to_owned(), "cpu.max", format!("{quota} {PERIOD}")),
-            false => (root.join("cpu"), "cpu.cfs_quota_us", quota.to_string()),
+        let root = Path::new("/sys/fs/cgroup");
+        let group = match root.join("cgroup.controllers").exists() {
+            true => Self(root.join(name), percent),
+            false => Self(root.join("cpu").join(name), percent),
         };
-        let group = Self(parent.join(name));
         fs::create_dir(&group.0)?;
-        fs::write(group.0.join(file), limit)?;
+        group.limit(percent)?;
         Ok(group)
+    }
+
+    fn limit(&self, percent: u64) -> std::io::Result<()> {
+        let (version_2, quota) = (self.0.join("cpu.max"), PERIOD * percent / 100);
+        match version_2.exists() {
+            true => fs::write(version_2, format!("{quota} {PERIOD}")),
+            false => fs::write(self.0.join("cpu.cfs_quota_us"), quota.to_string()),
+        }
     }
 
     /// A command that runs its arguments in the group.
@@ -70,7 +76,7 @@ pub(crate) struct LimitedCluster {
     /// Calls the member.
     pub(crate) tenant: Tenant,
     // After the nodes: only an empty group can be removed.
-    _groups: Vec<Cgroup>,
+    groups: Vec<Cgroup>,
 }
 
 impl LimitedCluster {
@@ -95,8 +101,19 @@ impl LimitedCluster {
         Ok(Self {
             nodes,
             tenant,
-            _groups: groups,
+            groups,
         })
+    }
+
+    /// Does some preparation while the member has a whole core.
+    pub(crate) async fn with_fast_member(
+        &self,
+        work: impl Future<Output = ()>,
+    ) -> std::io::Result<()> {
+        let member = &self.groups[0];
+        member.limit(100)?;
+        work.await;
+        member.limit(member.1)
     }
 
     pub(crate) fn addresses(&self) -> Vec<SocketAddr> {

@@ -19,32 +19,24 @@ pub(crate) async fn section(speed: Speed) -> anyhow::Result<String> {
     let length = 3 * length();
     let mut text = format!(
         "## Three times the capacity\n\nFour nodes with 35 % of a core. Requests arrive at a fixed rate for {length:?}, whatever the \
-         responses. The peak is that of 32 spread connections. Goal: 0.9 of it.\n\n\
+         responses. The peak is the mean of runs before and after, with 32 connections to the same nodes (8 for the slow function). Goal: 0.9 of it.\n\n\
          | function | `--shed-above` | entry nodes | peak /s | successful /s | of the peak | p99 of those | rejected /s |\n\
          |---|---|---|---|---|---|---|---|\n"
     );
-    for (millis, shed_above) in [(4, "off"), (4, "500ms"), (100, "off"), (100, "500ms")] {
+    for (millis, shed_above) in [(4, "off"), (4, "500ms"), (100, "off"), (100, "1s")] {
         let cluster = LimitedCluster::start(&QUOTAS, &["--shed-above", shed_above]).await?;
         let request = cluster.deploy("work", speed, millis * 1_000, 0).await;
         let nodes = cluster.addresses();
-        let peak = closed_loop(&nodes, &request, 32, length / 2)
-            .await?
-            .per_second;
+        // Until the workers have the module, so that measuring the peak sheds nothing.
+        closed_loop(&nodes, &request, nodes.len(), Duration::ZERO).await?;
+        let connections = if millis > 10 { 8 } else { 32 };
         for entries in [1, nodes.len()] {
-            let (done, rejected) =
-                open_loop(&nodes[..entries], &request, 3.0 * peak, length).await?;
-            let per_second = |count: usize| count as f64 / length.as_secs_f64();
-            let row = format!(
-                "| {millis} ms | {shed_above} | {entries} | {peak:.1} | {:.1} | {:.2} | {} | {:.1} |",
-                per_second(done.len()),
-                per_second(done.len()) / peak,
-                shown(done.percentile(0.99)),
-                per_second(rejected),
-            );
-            eprintln!("{row}");
-            writeln!(text, "{row}")?;
+            let nodes = &nodes[..entries];
+            let peak = async || closed_loop(nodes, &request, connections, length / 3).await;
+            let before = peak().await?.per_second;
+            let (done, rejected) = open_loop(nodes, &request, 3.0 * before, length).await?;
             // The clients have left, which cancels what still waits.
-            for node in 0..nodes.len() {
+            for node in 0..QUOTAS.len() {
                 while cluster
                     .nodes
                     .node(node)
@@ -55,6 +47,18 @@ pub(crate) async fn section(speed: Speed) -> anyhow::Result<String> {
                     tokio::time::sleep(Duration::from_millis(250)).await;
                 }
             }
+            // The speed of a shared machine drifts.
+            let peak = (before + peak().await?.per_second) / 2.0;
+            let per_second = |count: usize| count as f64 / length.as_secs_f64();
+            let row = format!(
+                "| {millis} ms | {shed_above} | {entries} | {peak:.1} | {:.1} | {:.2} | {} | {:.1} |",
+                per_second(done.len()),
+                per_second(done.len()) / peak,
+                shown(done.percentile(0.99)),
+                per_second(rejected),
+            );
+            eprintln!("{row}");
+            writeln!(text, "{row}")?;
         }
     }
     Ok(text)

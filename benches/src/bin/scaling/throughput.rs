@@ -142,10 +142,13 @@ async fn backlog(
     let handled = async || member.metric("orama_events_total").await;
     let last = handled().await + count as f64;
     let message = json!({"topic": function, "data_base64": "e30="});
-    for batch in vec![message; count].chunks(100) {
-        let (path, body) = ("/v1/pubsub/publish-batch", json!({ "messages": batch }));
-        tenant.json(Method::POST, path, &body).await.expect(200);
-    }
+    let publish = async {
+        for batch in vec![message; count].chunks(100) {
+            let (path, body) = ("/v1/pubsub/publish-batch", json!({ "messages": batch }));
+            tenant.json(Method::POST, path, &body).await.expect(200);
+        }
+    };
+    cluster.with_fast_member(publish).await?;
     let first = (Instant::now(), handled().await);
     ensure!(last - first.1 > count as f64 / 3.0, "no backlog built up");
     let (mut connection, echo) = (
