@@ -180,7 +180,8 @@ impl Attempts<'_> {
             let error = match ended {
                 Err(unavailable) => {
                     open.unavailable(&unavailable);
-                    return Err(Failure::NotStarted(unavailable));
+                    // After a failed attempt, "did not start" would be untrue.
+                    return Err(failed.map_or(Failure::NotStarted(unavailable), Failure::Guest));
                 }
                 Ok(mut outcome) => {
                     let (http, took) = (outcome.http.take(), outcome.duration);

@@ -12,7 +12,8 @@ use super::attempt::Request;
 use super::invoke::Invoker;
 use super::refusal::Refusal;
 use super::retry;
-use crate::cpu::{FunctionCost, Meter, Work};
+use crate::cpu::{FunctionCost, Meter, Shedder, Work};
+use crate::log_limiter::LogLimiter;
 use crate::platform::Completed;
 use crate::runtime::{Call, Outcome, PartialOutcome, PreparedModule};
 
@@ -33,7 +34,8 @@ impl Invoker {
         input: &Bytes,
         repeatable: bool,
     ) -> ControlFlow<Result<Completed, ApiError>, Box<Meter<'a>>> {
-        let (deadline, mut pause) = (self.cpu_deadline(request), FIRST_OFFER_PAUSE);
+        let (deadline, late) = self.cpu_deadline(request);
+        let mut pause = FIRST_OFFER_PAUSE;
         loop {
             let mut meter = Box::new(Meter::new(&self.cpu.node, cost));
             let faster_peer = async {
@@ -49,7 +51,7 @@ impl Invoker {
                 biased;
                 () = meter.wait_for_turn() => return ControlFlow::Continue(meter),
                 () = tokio::time::sleep_until(deadline) => {
-                    return ControlFlow::Break(Err(self.reject(Refusal::CpuBusy, request)));
+                    return ControlFlow::Break(Err(self.reject(late, request)));
                 }
                 () = faster_peer => drop(meter),
             }
@@ -76,22 +78,34 @@ impl Invoker {
         let waits = turn.is_none() && !request.in_callers_place && !cost.is_cheap();
         let mut meter = turn.map_or_else(|| Meter::new(&self.cpu.node, cost), |meter| *meter);
         if waits {
-            let turn = tokio::time::timeout_at(self.cpu_deadline(request), meter.wait_for_turn());
-            turn.await
-                .map_err(|_| self.reject(Refusal::CpuBusy, request))?;
+            let (deadline, late) = self.cpu_deadline(request);
+            let turn = tokio::time::timeout_at(deadline, meter.wait_for_turn());
+            turn.await.map_err(|_| self.reject(late, request))?;
         }
         call.activity = Some(meter.activity());
         let guest = self.runtime.run_leaving(module, call, left);
         Ok(meter.measure(guest).await)
     }
 
-    fn cpu_deadline(&self, request: &Request) -> tokio::time::Instant {
+    /// Until when an invocation may wait for the CPU, and why it is rejected then.
+    fn cpu_deadline(&self, request: &Request) -> (tokio::time::Instant, Refusal) {
         let limit = retry::cpu_wait(&request.function.spec, self.admission.limits().wait);
-        tokio::time::Instant::now() + limit
+        // The estimate on arrival is too low when the function's cost is unknown or the capacity falls.
+        let (limit, late) = match self.shedder_for(request) {
+            Some(shedder) => (limit.min(2 * shedder.limit), Refusal::Overloaded),
+            None => (limit, Refusal::CpuBusy),
+        };
+        (tokio::time::Instant::now() + limit, late)
     }
 
-    /// Rejects an HTTP invocation when shedding is on and no node could start it soon. Events have a queue of their
-    /// own, and a nested invocation belongs to work that is already half done.
+    /// Only HTTP invocations are shed. Events have a queue of their own, and a nested invocation belongs to work that
+    /// is already half done.
+    fn shedder_for(&self, request: &Request) -> Option<&Shedder> {
+        let is_http = request.trigger == Trigger::Http && request.lineage.attempt == 0;
+        self.cpu.shedder.as_ref().filter(|_| is_http)
+    }
+
+    /// Rejects an invocation when shedding is on and no node could start it soon.
     ///
     /// # Errors
     /// 503 with `Retry-After`.
@@ -101,8 +115,7 @@ impl Invoker {
         cost: &FunctionCost,
         input_bytes: usize,
     ) -> Result<(), ApiError> {
-        let is_http = request.trigger == Trigger::Http && request.lineage.attempt == 0;
-        let Some(shedder) = self.cpu.shedder.as_ref().filter(|_| is_http) else {
+        let Some(shedder) = self.shedder_for(request) else {
             return Ok(());
         };
         let mut delay = self.cpu.node.now().delay();
@@ -131,6 +144,13 @@ impl Invoker {
 
     fn reject(&self, refusal: Refusal, request: &Request) -> ApiError {
         self.metrics.refused(refusal);
+        static LIMITER: LogLimiter = LogLimiter::new();
+        if LIMITER.due() {
+            tracing::warn!(
+                namespace = %request.function.namespace, function = %request.function.name, reason = refusal.reason(),
+                "invocations are rejected for lack of CPU"
+            );
+        }
         refusal.error(&request.function.namespace, self.admission.limits())
     }
 }

@@ -130,7 +130,7 @@ setting_args! {
         /// How long an invocation may wait for a place [env: ORAMA_MAX_QUEUE_WAIT] [default: 10s]
         #[arg(long, value_name = "TIME")]
         max_queue_wait,
-        /// Shed load: return 503 to the heaviest namespaces while HTTP invocations would wait longer than this for a CPU on every node [env: ORAMA_SHED_ABOVE] [default: off]
+        /// Shed load: return 503 to the heaviest namespaces while HTTP invocations would wait longer than this for a CPU on every node; 100ms to 60s [env: ORAMA_SHED_ABOVE] [default: off]
         #[arg(long, value_name = "TIME")]
         shed_above,
         /// Close some HTTP keep-alive connections while this node is much busier than a peer, so that the load balancer moves them [env: ORAMA_REBALANCE_CONNECTIONS] [default: true]

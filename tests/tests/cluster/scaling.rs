@@ -215,6 +215,19 @@ async fn shedding_rejects_the_heaviest_namespace_and_never_events() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn shedding_bounds_the_wait_of_a_function_whose_cost_is_unknown() {
+    let builder = Node::builder().env("ORAMA_WORKERS", "1");
+    let node = builder.env("ORAMA_SHED_ABOVE", "100ms").start().await;
+    let tenant = node.tenant("shop").await;
+    let slow = Deploy::new("slow", &guests::computes(300_000_000, 0)).timeout(120);
+    tenant.deploy(slow).await;
+    // All arrive before the first has finished, and together they are estimated at 30 ms.
+    let replies = burst(&tenant, "slow", 30).await;
+    let count = |status| replies.iter().filter(|r| r.status == status).count();
+    assert!(count(200) > 0 && count(503) > 15, "{replies:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_stays_busier_closes_connections_and_no_request_fails() {
     let (cluster, tenant) = member_and_worker(&["--workers", "1"]).await;
     tenant.deploy(work().metadata("stream", json!(true))).await;
