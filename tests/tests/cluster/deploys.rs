@@ -77,7 +77,7 @@ fn everywhere(reply: &Reply, replaces: Option<u64>) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn callers_of_all_nodes_get_each_version_at_once() {
-    let (_cluster, tenants) = three().await;
+    let (cluster, tenants) = three().await;
     let version = |number: u64| {
         let module = guests::slow_to_compile(&number.to_string());
         // On a busy machine it may seem to start slowly, and its snapshot takes much longer than its compilation.
@@ -112,15 +112,20 @@ async fn callers_of_all_nodes_get_each_version_at_once() {
     stop.store(true, Ordering::Relaxed);
 
     let (mut calls, mut longest) = (0, Duration::ZERO);
-    for (caller, node) in callers.into_iter().zip(["n1", "n2", "n3"]) {
+    for (node, caller) in callers.into_iter().enumerate() {
+        let seen = caller.await.unwrap();
+        // A node that had to compile first would have forwarded for that reason. A busy CPU may cause it too.
+        let name = cluster.name(node);
+        let elsewhere = seen.iter().filter(|s| s.answer.header(RAN_ON) != name);
+        let for_cpu = r#"orama_forwarded_total{reason="cpu"}"#;
+        let for_cpu = cluster.node(node).metric(for_cpu).await;
+        assert_eq!(elsewhere.count() as f64, for_cpu);
         for Seen {
             began,
             took,
             answer,
-        } in caller.await.unwrap()
+        } in seen
         {
-            // A node that had to compile first would have sent the call to another one.
-            assert_eq!(answer.header(RAN_ON), node);
             let output = String::from_utf8(answer.expect(200).body).unwrap();
             let now = answered.iter().rposition(|(at, _)| *at <= began).unwrap();
             // The next one may be there already; its deploy is answered a little later.
