@@ -219,6 +219,40 @@ async fn a_socket_ends_with_its_function_and_its_namespace() {
     }
 }
 
+#[tokio::test]
+async fn a_listener_is_closed_when_it_may_no_longer_invoke_the_function() {
+    let node = Node::start().await;
+    let tenant = node.tenant("shop").await;
+    let (url, module) = (node.url(), guests::c("room"));
+    let mut listeners = Vec::new();
+    for (name, persistent) in [("disabled", true), ("deleted", false), ("private", false)] {
+        let deploy = Deploy::new(name, &module).metadata("ws_persistent", json!(persistent));
+        tenant.deploy(deploy.public()).await;
+        let path = format!("/v1/functions/{name}/ws?namespace=shop");
+        let mut socket = Socket::at(&url, &path).await.unwrap();
+        let bridged = socket.ask("bridge news").await;
+        assert!(bridged == "1" || bridged.contains(r#""output":1"#));
+        listeners.push(socket);
+    }
+    let mut owner = Socket::open(&tenant, "private").await;
+    owner.ask("bridge news").await;
+
+    for (method, path) in [
+        (Method::POST, "/v1/functions/disabled/disable"),
+        (Method::DELETE, "/v1/functions/deleted"),
+    ] {
+        tenant.call(method, path, "").await.expect(200);
+    }
+    tenant.deploy(Deploy::new("private", &module)).await;
+    for mut socket in listeners {
+        assert_eq!(socket.next().await, Err(Some(1008)));
+    }
+    let message = json!({ "topic": "news", "data_base64": "aGk=" });
+    let published = tenant.json(Method::POST, "/v1/pubsub/publish", &message);
+    published.await.expect(200);
+    assert_eq!(owner.next().await.unwrap(), "hi");
+}
+
 /// A client that hears what is said of a topic.
 async fn listener(tenant: &Tenant, topic: &str) -> Socket {
     let mut socket = Socket::open(tenant, "room").await;

@@ -40,6 +40,8 @@ const REPLACEMENT_SPREAD: Duration = Duration::from_secs(10);
 /// The pause between two looks at the function while the metadata changes.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
+const UNAVAILABLE: &str = "the function is no longer available to this client";
+
 /// A frame of the client.
 struct Sent {
     data: Bytes,
@@ -120,13 +122,19 @@ impl Api {
         actix_web::rt::spawn(async move {
             let (queue, frames) = mpsc::channel(options.queue());
             let (platform, namespace) = (session.platform.clone(), session.namespace.clone());
+            let asked = session.asked.clone();
             let handled = actix_web::rt::spawn(async move {
                 let _instance = instance;
                 session.handle_frames(frames, || health.is_draining()).await;
             });
             let outgoing = stream::unfold((), |()| async { Some((client.next().await, ())) });
             let outgoing = pin!(outgoing.map(|outgoing| to_frame(outgoing, stamped)));
-            let ends = pin!(credential.ends());
+            let ends = pin!(async {
+                tokio::select! {
+                    reason = credential.ends() => reason,
+                    reason = access_ends(&platform, &namespace, &asked, &credential) => reason,
+                }
+            });
             let (bodies, credential) = (platform.bodies().of(&namespace), &credential);
             // The closure owns the queue. When it is dropped, the function gets the remaining frames and then
             // the end.
@@ -154,6 +162,33 @@ impl Api {
             ended.close(parting).await;
         });
         Ok(response)
+    }
+}
+
+/// Waits until the client may no longer invoke the function. A client that only listens to its bridged topics sends no
+/// frame at which this would be noticed.
+async fn access_ends(
+    platform: &Platform,
+    namespace: &Namespace,
+    FunctionRef { name, version }: &FunctionRef,
+    credential: &SocketCredential,
+) -> CloseReason {
+    let mut changes = platform.meta().changes();
+    loop {
+        let principal = credential.principal();
+        let invocable = platform
+            .invoker()
+            .target(&principal, namespace, name, *version);
+        // This node has known the function, so even an unconfirmed absence is newer than that.
+        if invocable.await.is_err() {
+            // A deleted namespace takes its functions with it, and has a close code of its own.
+            let revoked = Box::pin(credential.ends()).now_or_never();
+            return revoked.unwrap_or_else(|| close_reason(REFUSED.into(), UNAVAILABLE));
+        }
+        sleep(CHECK_INTERVAL).await;
+        if changes.changed().await.is_err() {
+            return std::future::pending().await;
+        }
     }
 }
 
@@ -378,13 +413,9 @@ impl Session {
             ErrorCode::FunctionExecutionFailed => self.client.close(FAILED, "the function failed"),
             ErrorCode::Timeout => self.client.close(FAILED, "the function ran out of time"),
             ErrorCode::NotFound
+            | ErrorCode::Unauthorized
             | ErrorCode::Forbidden
-            | ErrorCode::FunctionNotDirectlyInvocable => {
-                self.client.close(
-                    REFUSED,
-                    "the function is no longer available to this client",
-                );
-            }
+            | ErrorCode::FunctionNotDirectlyInvocable => self.client.close(REFUSED, UNAVAILABLE),
             _ => self.client.close(
                 TRY_AGAIN_LATER,
                 "no capacity for the function now; try again",
