@@ -66,9 +66,14 @@ pub(super) async fn run(events: Weak<Inner>) {
 
 impl Inner {
     /// The databases that may have events, of the groups that this node leads.
-    pub(super) fn with_events(&self) -> HashSet<DatabaseId> {
+    pub(super) fn flagged(&self) -> Vec<DatabaseId> {
         let flagged = NamespaceFlag::EVENTS.databases(&self.meta, &self.data, &self.led.read());
-        let flagged = flagged.into_iter();
+        flagged.into_iter().collect()
+    }
+
+    /// The same without paused namespaces.
+    fn with_events(&self) -> HashSet<DatabaseId> {
+        let flagged = self.flagged().into_iter();
         flagged
             .filter(|database| self.is_active(&database.namespace))
             .collect()
@@ -76,11 +81,15 @@ impl Inner {
 
     /// Whether this node serves a database.
     pub(super) fn serves(&self, database: &DatabaseId) -> bool {
+        self.leads(database) && self.is_active(&database.namespace)
+    }
+
+    /// Whether this node is running and leads a database that still exists.
+    pub(super) fn leads(&self, database: &DatabaseId) -> bool {
         let group = self.data.group_of(&database.namespace);
         !self.stopped.load(Ordering::Relaxed)
             && self.led.read().contains(&group)
             && self.exists(database)
-            && self.is_active(&database.namespace)
     }
 
     /// Whether a namespace's events may start functions: those of one that is paused wait.

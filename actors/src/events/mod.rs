@@ -106,7 +106,7 @@ impl Events {
                 events.changed(database);
             }
         });
-        let sweep = results::sweep(Weak::clone(&events));
+        let sweep = self.sweep_results(results::SWEEP_INTERVAL);
         tokio::spawn(futures::future::join(dispatch::run(events), sweep)).abort_handle()
     }
 }

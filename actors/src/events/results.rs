@@ -2,9 +2,10 @@
 //!
 //! Results are promised for a day, so none is evicted early. A full quota rejects new invocations instead.
 
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use orama_proto::api::NamespaceState;
 use orama_proto::limits::{ANONYMOUS_CALLS_SHARE, ASYNC_CALL_KEPT_HOURS};
 use orama_proto::sql::{DatabaseId, SqlError, SqlOp, SqlValue};
 use orama_proto::topology::Release;
@@ -18,7 +19,7 @@ use super::{AsyncCall, Events, Inner};
 use crate::database::{self, platform_op};
 
 /// How often the leader of a database deletes its expired results.
-const SWEEP_INTERVAL: Duration = Duration::from_secs(300);
+pub(super) const SWEEP_INTERVAL: Duration = Duration::from_secs(300);
 /// Bytes of outputs that one transaction deletes, unless it is a single one.
 const DELETED_AT_ONCE: u64 = 4 << 20;
 /// SQLite's error when [`RECORD_WITHIN_QUOTA`] finds the quota used up.
@@ -54,27 +55,23 @@ pub(super) fn kept_since(now: Timestamp) -> Timestamp {
     Timestamp(now.0.saturating_sub(kept))
 }
 
-/// Deletes expired results in the databases that this node leads, for as long as the events exist.
-pub(super) async fn sweep(events: Weak<Inner>) {
-    loop {
-        tokio::time::sleep(SWEEP_INTERVAL).await;
-        let Some(databases) = events.upgrade().map(|events| events.with_events()) else {
-            return;
-        };
-        delete_expired_in(Weak::clone(&events), Vec::from_iter(databases)).await;
-    }
-}
-
 /// Deletes the expired results of one database after the other.
 pub(super) async fn delete_expired_in(events: Weak<Inner>, databases: Vec<DatabaseId>) {
     for database in databases {
-        if let Some(events) = events.upgrade().filter(|events| events.serves(&database)) {
+        if let Some(events) = events.upgrade().filter(|events| events.sweeps(&database)) {
             events.delete_expired(&database).await;
         }
     }
 }
 
 impl Inner {
+    /// Whether this node deletes the expired results of a database. They expire in a paused namespace too, but nothing
+    /// is deleted while a restore writes its rows.
+    fn sweeps(&self, database: &DatabaseId) -> bool {
+        self.leads(database)
+            && self.meta.namespace_state(&database.namespace) != NamespaceState::Restoring
+    }
+
     /// The quotas of anonymous callers and of all others in bytes, once every member counts the usage.
     fn result_quotas(&self) -> Option<(u64, u64)> {
         let anonymous = self.queue.sql.max_bytes() / ANONYMOUS_CALLS_SHARE;
@@ -186,6 +183,20 @@ impl Inner {
 }
 
 impl Events {
+    /// Deletes expired results in the databases that this node leads, at an interval, for as long as the events exist.
+    pub fn sweep_results(&self, interval: Duration) -> impl Future<Output = ()> + use<> {
+        let events = Arc::downgrade(&self.0);
+        async move {
+            loop {
+                tokio::time::sleep(interval).await;
+                let Some(databases) = events.upgrade().map(|events| events.flagged()) else {
+                    return;
+                };
+                delete_expired_in(Weak::clone(&events), databases).await;
+            }
+        }
+    }
+
     /// Deletes the result of one invocation. A pending invocation still runs.
     ///
     /// # Errors

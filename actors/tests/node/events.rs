@@ -444,6 +444,20 @@ fn results_expire_without_further_invocations() {
         while change_own(&node, "UPDATE _orama_calls SET version = 0").await > 1 {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
+
+        // The periodic sweep also covers a paused namespace.
+        node.platform.admin().pause(&ns("tenant")).await.unwrap();
+        let events = node.platform.events();
+        let sweep = tokio::spawn(events.sweep_results(Duration::from_millis(20)));
+        for _ in 0..2 {
+            assert_eq!(change_own(&node, old).await, 1500);
+            let deadline = Instant::now() + Duration::from_secs(60);
+            while change_own(&node, "UPDATE _orama_calls SET version = 0").await > 1 {
+                assert!(Instant::now() < deadline, "expired results stay");
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+        }
+        sweep.abort();
         assert!(
             node.platform
                 .events()
