@@ -4,6 +4,7 @@
 //! Earlier transactions stay committed, and the error says where to resume. Nothing is sent twice.
 
 mod batch;
+mod replace;
 mod source;
 
 use std::path::Path;
@@ -55,12 +56,12 @@ pub(super) async fn run(
         }
         (Some(_), Ok(Kind::Database))
             if args.separator.is_some()
-                || args.chunked
+                || (args.chunked && !args.replace)
                 || args.null.is_some()
                 || !args.types.is_empty() =>
         {
             return Err(CliError::Usage(
-                "--separator, --chunked, --null and --types are only for CSV files".into(),
+                "--separator, --null, --types and --chunked without --replace are only for CSV files".into(),
             ));
         }
         (None, Err(error)) => {
@@ -97,6 +98,12 @@ pub(super) async fn run(
     }
     if args.dry_run {
         return report(app, found, 0, 0, true);
+    }
+    // Only a chunked import leaves something to resume.
+    if args.replace && !args.chunked && args.from <= 1 {
+        let transactions = replace::run(app, client, source, found.statements, interrupt).await?;
+        look_at_keys(app, client).await;
+        return report(app, found, found.statements, transactions, false);
     }
     let mut import = Import::new(client, &TRANSACTION, found);
     import.from = args.from;

@@ -91,12 +91,76 @@ async fn one_table_comes_back_from_a_copy_that_stays_offline() {
     assert!(refused.expect_code(1).stderr.contains("no table \"names\""));
     let import = ["db", "import", &file, "--table", "Users"];
     live.run(&import).await.expect_code(1);
-    live.ok(&[&import[..], &["--replace"]].concat()).await;
-    let rows = "SELECT group_concat(name) || (SELECT count(*) FROM orders) FROM names";
-    assert_eq!(database.value(rows, Vec::new()).await, "Ada,Bob3");
-    assert_eq!(database.value(schema, Vec::new()).await, expected);
+    for flags in [&["--replace"][..], &["--replace", "--chunked"]] {
+        live.ok(&[&import[..], flags].concat()).await;
+        let rows = "SELECT group_concat(name) || (SELECT count(*) FROM orders) FROM names";
+        assert_eq!(database.value(rows, Vec::new()).await, "Ada,Bob3");
+        assert_eq!(database.value(schema, Vec::new()).await, expected);
+        let forget = database.exec("UPDATE users SET name = NULL", Vec::new());
+        forget.await.done();
+    }
 
     orama.ok(&["namespace", "resume", "copy"]).await;
     assert_eq!(anonymous_statuses(&node).await, [200, 200, 200, 200, 101]);
     user.invoke("site", "").await.expect(200);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_table_is_replaced_completely_or_not_at_all() {
+    let node = Node::builder()
+        .arg("--database-max-bytes=8MiB")
+        .start()
+        .await;
+    let shop = node.tenant("shop").await;
+    let (database, orama) = (Database::of(&shop), Orama::of(&shop));
+    let exec = async |sql: &str| database.exec(sql, Vec::new()).await.done();
+    let value = async |sql: &str| database.value(sql, Vec::new()).await;
+    let path = node.scratch().join("old.db");
+    let file = rusqlite::Connection::open(&path).unwrap();
+    // Rows for several transactions, with gaps in their rowids, and a value that is sent in pieces.
+    file.execute_batch(
+        r#"CREATE TABLE "a)""b"("(x" UNIQUE, twice AS ("(x" * 2), data);
+        CREATE INDEX taken ON "a)""b"(twice);
+        WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 250)
+            INSERT INTO "a)""b"(rowid, "(x", data) SELECT 3 * i, i, '007' FROM n;
+        UPDATE "a)""b" SET data = zeroblob(400000) WHERE rowid = 6;
+        CREATE TABLE counted(id INTEGER PRIMARY KEY AUTOINCREMENT);
+        INSERT INTO counted VALUES(41);
+        DELETE FROM counted;
+        CREATE TABLE large AS SELECT zeroblob(900000) FROM json_each('[0,1,2,3,4,5,6,7,8,9]');"#,
+    )
+    .unwrap();
+    let path = path.display().to_string();
+    let replace = async |table: &str| {
+        let import = ["db", "import", &path, "--table", table, "--replace"];
+        orama.run(&import).await
+    };
+    for sql in [
+        r#"CREATE TABLE "a)""b" AS SELECT 'live' AS data"#,
+        "CREATE TABLE large AS SELECT 'live' AS data",
+        "CREATE INDEX taken ON large(data)",
+    ] {
+        exec(sql).await;
+    }
+    let state = r#"SELECT group_concat(sql) || (SELECT a.data || large.data FROM "a)""b" a, large)
+        FROM sqlite_schema"#;
+    let before = value(state).await;
+
+    // One fails in the last transaction, the other while its rows are loaded.
+    for (table, why) in [("a)\"b", "taken already exists"), ("large", "--chunked")] {
+        let said = replace(table).await.stderr;
+        assert!(said.contains(why) && said.contains("unchanged"), "{said}");
+        assert_eq!(value(state).await, before);
+    }
+
+    exec("DROP INDEX taken").await;
+    replace("a)\"b").await.expect_code(0);
+    let rows = r#"SELECT concat_ws(' ', sum(rowid), sum(twice), sum(data = '007'), max(length(data))) FROM "a)""b""#;
+    let expected: String = file.query_row(rows, [], |row| row.get(0)).unwrap();
+    assert_eq!(value(rows).await, expected);
+    replace("counted").await.expect_code(0);
+    exec("INSERT INTO counted DEFAULT VALUES").await;
+    assert_eq!(value("SELECT id FROM counted").await, 42);
+    let staged = "SELECT count(*) FROM sqlite_schema WHERE name GLOB 'orama_import*'";
+    assert_eq!(value(staged).await, 0);
 }

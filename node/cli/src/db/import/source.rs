@@ -87,7 +87,7 @@ pub(super) struct FileSummary {
 }
 
 /// The next part of a file.
-enum FilePart {
+pub(super) enum FilePart {
     Statement(StatementPosition, SqlOp),
     Keys(KeyPragma),
 }
@@ -263,7 +263,7 @@ impl Source {
     }
 
     /// Passes on all statements in order. Returns how many were left out.
-    fn each(
+    pub(super) fn each(
         &self,
         mut take: impl FnMut(FilePart) -> Result<(), ReadError>,
     ) -> Result<usize, ReadError> {

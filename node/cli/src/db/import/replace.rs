@@ -1,0 +1,213 @@
+//! `orama db import --table NAME --replace`: loads the rows into a staging table, and then replaces the live table in
+//! one transaction.
+//!
+//! That transaction copies the rows. Renaming the staging table would be faster, but SQLite rejects that while a view
+//! or trigger uses the dropped table, and it cannot rename indexes.
+
+use orama_proto::sql::{OpKind, SqlOp};
+use orama_sql::KeyPragma;
+use tokio::sync::mpsc;
+
+use super::source::{FilePart, ReadError, Source};
+use super::{AHEAD, Batch, Keys, StatementPosition, TRANSACTION, encoded};
+use crate::App;
+use crate::client::Client;
+use crate::db::progress::Progress;
+use crate::db::{STATEMENT_TIMEOUT, Statement, exec};
+use crate::error::CliError;
+use crate::interrupt::Interrupt;
+
+/// The table through which a dump passes long values. Its name may have a suffix.
+const PIECES: &str = "orama_import_pieces";
+/// The error codes of a table that is too large for a second copy, or for one transaction.
+const TOO_LARGE: [&str; 3] = [
+    "DEADLINE_EXCEEDED",
+    "PAYLOAD_TOO_LARGE",
+    "STORAGE_QUOTA_EXCEEDED",
+];
+const TOO_LARGE_ADVICE: &str =
+    "--chunked replaces a table of any size, but drops the existing table first";
+
+/// Replaces the table, or leaves it as it was. Returns the number of transactions.
+pub(super) async fn run(
+    app: &mut App,
+    client: &Client,
+    source: Source,
+    statements: usize,
+    interrupt: &mut Interrupt,
+) -> Result<usize, CliError> {
+    let random = getrandom::u32()
+        .map_err(|e| CliError::Failed(format!("the system has no random numbers: {e}")))?;
+    let stage = format!("orama_import_{random:08x}");
+    let loaded = load(app, client, source, &stage, statements, interrupt).await;
+    let transactions = loaded.as_ref().map_or(0, |(_, sent)| sent + 1);
+    let (mut error, may_be_replaced) = match loaded {
+        Ok((swap, _)) => match send(client, swap).await {
+            Ok(()) => return Ok(transactions),
+            Err(error) => {
+                let known = matches!(&error, CliError::Api(failure) if failure.changed_nothing());
+                (error, !known)
+            }
+        },
+        Err(error) => (error, false),
+    };
+    if let CliError::Api(failure) = &mut error
+        && TOO_LARGE.contains(&failure.code.as_str())
+    {
+        failure.advice = Some(TOO_LARGE_ADVICE.to_owned());
+    }
+    let run = async |sql: String| exec(client, &Statement::plain(&sql)).await;
+    // The last transaction drops the staging table too, so only one of the two can succeed.
+    let dropped = run(format!("DROP TABLE {stage}")).await;
+    let was_gone = matches!(&dropped, Err(CliError::Api(failure)) if failure.message.contains("no such table"));
+    if may_be_replaced && was_gone {
+        return Ok(transactions);
+    }
+    let pieces = format!("DROP TABLE IF EXISTS {stage}_pieces");
+    if !(dropped.is_ok() || was_gone) || run(pieces).await.is_err() {
+        app.out.warn(format_args!(
+            "staging tables may be left: drop the tables whose names begin with {stage}"
+        ));
+    }
+    Err(error.and(match may_be_replaced && dropped.is_err() {
+        true => "the table is either unchanged or completely replaced",
+        false => "the existing table is unchanged",
+    }))
+}
+
+/// Fills the staging table. Returns the transaction that replaces the live table, and how many were sent.
+async fn load(
+    app: &mut App,
+    client: &Client,
+    source: Source,
+    stage: &str,
+    statements: usize,
+    interrupt: &mut Interrupt,
+) -> Result<(Batch, usize), CliError> {
+    let (to, mut batches) = mpsc::channel(AHEAD);
+    let stage = stage.to_owned();
+    let reading = tokio::task::spawn_blocking(move || split(&source, &stage, &to));
+    let mut progress = Progress::begin(app, "statements", statements);
+    let mut transactions = 0;
+    loop {
+        let batch = tokio::select! {
+            biased;
+            () = interrupt.next() => return Err(CliError::Interrupted("interrupted".into())),
+            batch = batches.recv() => batch,
+        };
+        let Some(batch) = batch else { break };
+        let reached = batch.places.last().map_or(0, |last| last.number);
+        send(client, batch).await?;
+        transactions += 1;
+        progress.reached(app, reached);
+    }
+    let failed =
+        |e: &dyn std::fmt::Display| CliError::Failed(format!("reading the file failed: {e}"));
+    let swap = reading.await.map_err(|e| failed(&e))?;
+    Ok((swap.map_err(|e| failed(&e))?, transactions))
+}
+
+async fn send(client: &Client, batch: Batch) -> Result<(), CliError> {
+    let sent = client.bytes(&TRANSACTION, &[], batch.into_body(), STATEMENT_TIMEOUT);
+    sent.await.map(drop)
+}
+
+/// Sends the rows of a dump to the staging table. Returns all its other statements as one transaction, with a copy of
+/// the staged rows in the place of the rows.
+fn split(source: &Source, stage: &str, to: &mpsc::Sender<Batch>) -> Result<Batch, ReadError> {
+    let mut keys = Keys::default();
+    // Otherwise dropping the live table would cascade to other tables.
+    keys.apply_pragma(KeyPragma::Enforce(false));
+    let mut swap = Batch::only(keys);
+    let mut add_to_swap = |op: &SqlOp| {
+        let (json, bytes) = encoded(op);
+        swap.push(&json, bytes, StatementPosition::default());
+    };
+    let mut batch = Batch::new(Keys::default());
+    let mut add_to_stage = |op: &SqlOp, place: StatementPosition| -> Result<(), ReadError> {
+        let (json, bytes) = encoded(op);
+        if !batch.takes(&json, bytes) {
+            let full = std::mem::replace(&mut batch, Batch::new(Keys::default()));
+            to.blocking_send(full).map_err(|_| ReadError::Closed)?;
+        }
+        batch.push(&json, bytes, place);
+        Ok(())
+    };
+    let own_pieces = format!("{stage}_pieces");
+    let (mut pieces, mut has_rows) = (None::<String>, false);
+    source.each(|part| {
+        let FilePart::Statement(place, mut op) = part else {
+            return Ok(());
+        };
+        // The first two statements drop and create the table itself, whatever its name is.
+        if let Some(name) = pieces_table(&op.sql).filter(|_| place.number > 2) {
+            let name = pieces.insert(name.to_owned());
+            op.sql = op.sql.replacen(name.as_str(), &own_pieces, 1);
+            return add_to_stage(&op, place);
+        }
+        let Some((table, columns, values)) = row_parts(&op.sql) else {
+            add_to_swap(&op);
+            return Ok(());
+        };
+        if !has_rows {
+            has_rows = true;
+            // Columns without a type store every value unchanged.
+            add_to_stage(&plain(format!("CREATE TABLE {stage}{columns}")), place)?;
+            add_to_swap(&plain(format!(
+                "INSERT INTO {table}{columns} SELECT * FROM {stage}"
+            )));
+        }
+        // The values are arguments, so no text of a user is in this part.
+        let values = match &pieces {
+            Some(name) => values.replace(name.as_str(), &own_pieces),
+            None => values.to_owned(),
+        };
+        op.sql = format!("INSERT INTO {stage}{values}");
+        add_to_stage(&op, place)
+    })?;
+    if !has_rows {
+        let create = plain(format!("CREATE TABLE {stage}(unused)"));
+        add_to_stage(&create, StatementPosition::default())?;
+    }
+    add_to_swap(&plain(format!("DROP TABLE {stage}")));
+    to.blocking_send(batch).map_err(|_| ReadError::Closed)?;
+    Ok(swap)
+}
+
+fn plain(sql: String) -> SqlOp {
+    let (kind, args) = (OpKind::Exec, Vec::new());
+    SqlOp { kind, sql, args }
+}
+
+/// The name of the table of pieces, if a statement of a dump is about that table.
+fn pieces_table(sql: &str) -> Option<&str> {
+    let verbs = [
+        "CREATE TABLE ",
+        "INSERT INTO ",
+        "DELETE FROM ",
+        "DROP TABLE ",
+    ];
+    let rest = verbs.iter().find_map(|verb| sql.strip_prefix(verb))?;
+    let name = rest.split('(').next()?;
+    name.starts_with(PIECES).then_some(name)
+}
+
+/// Splits a row of a dump, `INSERT INTO "table"("columns") VALUES(…)`, before and after its column list.
+fn row_parts(sql: &str) -> Option<(&str, &str, &str)> {
+    let rest = sql.strip_prefix("INSERT INTO ")?;
+    // The dump's own tables have no quotes.
+    if !rest.starts_with('"') {
+        return None;
+    }
+    let mut in_quotes = false;
+    let mut parentheses = rest.char_indices().filter(|(_, letter)| {
+        in_quotes ^= *letter == '"';
+        !in_quotes && matches!(letter, '(' | ')')
+    });
+    let (open, close) = (parentheses.next()?.0, parentheses.next()?.0);
+    Some((
+        rest.get(..open)?,
+        rest.get(open..=close)?,
+        rest.get(close + 1..)?,
+    ))
+}
