@@ -72,7 +72,8 @@ async function rehearse() {
     new URL(request.url).searchParams.get("a"),
     request.headers.get("content-type"),
   ]);
-  return [response instanceof Response, isUnfinished(response), headersAsJson(response), await response.text()];
+  const headers = headersAsJson(response, request);
+  return [response instanceof Response, isUnfinished(response), headers, await response.text()];
 }
 
 export function load() {
@@ -144,25 +145,27 @@ function accepted(answer) {
   if (!answer) throw new Error("the Response cannot be sent; the log has the reason");
 }
 
-const respond = (response, body) => accepted(host.set_http_response(response.status, headersAsJson(response), body));
+const respond = (request, response, body) =>
+  accepted(host.set_http_response(response.status, headersAsJson(response, request), body));
 
 /** Streams a response: sends the status and headers immediately, then each chunk as it is written. */
-function stream(response) {
+function stream(request, response) {
   const send = (chunk) => accepted(host.stream_http_response(chunk));
-  respond(response, "");
+  respond(request, response, "");
   send("");
   return eachChunk(takeContent(response), send);
 }
 
 function serve(input) {
   const head = host.get_http_request();
-  const response = runUntil(handlers.fetch.call(script, incomingRequest(head, input), environment, context));
+  const request = incomingRequest(head, input);
+  const response = runUntil(handlers.fetch.call(script, request, environment, context));
   if (!(response instanceof Response))
     throw new TypeError(`the handler \`fetch\` must answer a Response, not ${inspect(response)}`);
   // Timers are dropped only after this, because they may still write to the body.
-  const body = settle(head && isUnfinished(response) ? stream(response) : consume(response));
+  const body = settle(head && isUnfinished(response) ? stream(request, response) : consume(response));
   if (head) {
-    if (body !== undefined) respond(response, body);
+    if (body !== undefined) respond(request, response, body);
   } else if (response.status >= 400) {
     // Invoked by another function or asynchronously: there is no HTTP response, only output or failure.
     throw new Error(

@@ -19,6 +19,12 @@ function checkedMethod(method) {
 export let incomingRequest;
 /** Returns the request's abort signal, if it has one. */
 export let signalOf;
+/**
+ * Returns the `Location` that a client needs. Below `/v1/invoke/NAMESPACE/NAME`, the URL of an incoming request lacks
+ * that prefix, and so do the URLs that a handler derives from it. Paths of the platform's API stay as they are.
+ * @type {(request: Request, location: string) => string}
+ */
+export let withPrefix;
 
 export class Request extends Body {
   /** Method, URL and headers. For an incoming request, unparsed bytes until first use. */
@@ -35,6 +41,14 @@ export class Request extends Body {
       return request;
     };
     signalOf = (request) => request.#signal;
+    withPrefix = (request, location) => {
+      const { url, prefix } = request.#parsed;
+      if (!prefix) return location;
+      const own = URL.canParse(url) ? new URL(url).origin : "";
+      const origin = location.startsWith(`${own}/`) ? own : "";
+      const path = location.slice(origin.length);
+      return /^\/(?!\/|v1\/)/.test(path) ? origin + prefix + path : location;
+    };
   }
 
   constructor(input, init) {
@@ -56,11 +70,12 @@ export class Request extends Body {
 
   get #parsed() {
     if (this.#head instanceof Uint8Array) {
-      const { method, host, path, query, headers, client } = JSON.parse(decode(this.#head));
+      const { method, host, path, prefix, query, headers, client } = JSON.parse(decode(this.#head));
       const scheme = headers["X-Forwarded-Proto"]?.[0] === "https" ? "https" : "http";
       this.#head = {
         method,
         url: `${scheme}://${host || "function"}${path}${query ? `?${query}` : ""}`,
+        prefix,
         headers,
         client,
       };

@@ -2,6 +2,7 @@
 import { Body, copyContent, extract, setContent } from "./body.js";
 import { tag } from "./bytes.js";
 import { Headers, headersFrom, listsOf } from "./headers.js";
+import { withPrefix } from "./request.js";
 import { URL } from "./url.js";
 
 const WITHOUT_BODY = [204, 205, 304];
@@ -9,7 +10,7 @@ const REDIRECTS = [301, 302, 303, 307, 308];
 
 /** The response to a `fetch`. */
 export let fetchedResponse;
-/** The headers of a response as JSON, for the host. */
+/** The headers of the response to an incoming request as JSON, for the host. */
 export let headersAsJson;
 
 export class Response extends Body {
@@ -31,8 +32,12 @@ export class Response extends Body {
       setContent(response, WITHOUT_BODY.includes(status) ? null : content);
       return response;
     };
-    headersAsJson = (response) => {
-      if (response.#headers) return JSON.stringify(listsOf(response.#headers));
+    headersAsJson = (response, request) => {
+      if (response.#headers) {
+        const lists = listsOf(response.#headers);
+        const location = lists.location?.map((target) => withPrefix(request, target));
+        return JSON.stringify(location ? { ...lists, location } : lists);
+      }
       return response.#contentType ? `{"content-type":${JSON.stringify(response.#contentType)}}` : "";
     };
   }

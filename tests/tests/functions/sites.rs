@@ -27,6 +27,13 @@ func init() {
 }
 "#;
 
+/// A Rust function that redirects to its query string.
+const REDIRECT: &str = r#"fn main() {
+    let target = orama_fn::incoming().unwrap().query;
+    orama_fn::set_response(302, &[("location", &target)], "").unwrap();
+}
+"#;
+
 /// The page's blocks in a language.
 fn blocks(language: &str) -> Vec<&'static str> {
     let fence = format!("```{language}\n");
@@ -170,15 +177,22 @@ async fn a_program_for_net_http_is_a_site() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_function_in_rust_reads_its_request() {
-    let node = Node::start().await;
-    let tenant = node.tenant("hooks").await;
+    let node = super::static_assets::node().await;
+    let tenant = node.tenant("shop").await;
     let orama = Orama::of(&tenant).with_rust();
     deploy(&orama, "hook", "rust", "src/main.rs", "").await;
-    let path = "/v1/invoke/hooks/hook/github?q=a+b";
+    let path = "/v1/invoke/shop/hook/github?q=a+b";
     let request = tenant.request(Method::POST, path);
     let told = answer(request.header("x-signature", "s").body("{ }")).await;
     let expected = "POST /github from 127.0.0.1: 3 bytes, signed \"s\"\n";
     assert_eq!((told.status, &*told.body), (202, expected));
     let unsigned = tenant.call(Method::POST, path, "").await;
     unsigned.expect_error(ErrorCode::Unauthorized, &["the signature is missing"]);
+
+    let dir = orama.home().join("hook");
+    std::fs::write(dir.join("src/main.rs"), REDIRECT).unwrap();
+    let yaml = "name: hook\npublic: true\nsite: true\n";
+    std::fs::write(dir.join("function.yaml"), yaml).unwrap();
+    orama.ok_in(&dir, &["function", "deploy"]).await;
+    super::response_headers::redirects_keep_the_prefix(&node, "hook").await;
 }

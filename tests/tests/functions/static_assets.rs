@@ -8,19 +8,25 @@ use orama_tests::{Deploy, Node, Orama, Reply, guests, raw};
 use reqwest::Method;
 use serde_json::json;
 
-const OWN: &str = "ns-shop.example.com";
+pub(super) const OWN: &str = "ns-shop.example.com";
 
-async fn node() -> Node {
+pub(super) async fn node() -> Node {
     let node = Node::builder().args(vec!["--base-domain".into(), "example.com".into()]);
     node.start().await
 }
 
 /// What somebody without a credential gets. The path is sent as it is, and the answer is not unpacked.
-async fn get(node: &Node, host: &str, path: &str, headers: &str) -> Reply {
+pub(super) async fn get(node: &Node, host: &str, path: &str, headers: &str) -> Reply {
     send(node, "GET", host, path, headers).await
 }
 
-async fn send(node: &Node, method: &str, host: &str, path: &str, headers: &str) -> Reply {
+pub(super) async fn send(
+    node: &Node,
+    method: &str,
+    host: &str,
+    path: &str,
+    headers: &str,
+) -> Reply {
     let request =
         format!("{method} {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n{headers}\r\n");
     raw::exchange(node.addr(), request.as_bytes())
@@ -28,7 +34,7 @@ async fn send(node: &Node, method: &str, host: &str, path: &str, headers: &str) 
         .unwrap()
 }
 
-fn write(dir: &Path, file: &str, content: impl AsRef<[u8]>) {
+pub(super) fn write(dir: &Path, file: &str, content: impl AsRef<[u8]>) {
     let path = dir.join(file);
     std::fs::create_dir_all(path.parent().unwrap()).unwrap();
     std::fs::write(path, content).unwrap();
@@ -53,7 +59,9 @@ async fn pages_are_served_and_belong_to_their_version() {
     ] {
         write(&dir, file, content);
     }
-    orama.ok_in(&dir, &["function", "deploy"]).await;
+    let printed = orama.ok_in(&dir, &["function", "deploy"]).await;
+    let url = format!("URL:     {}/v1/invoke/shop/site/\n", node.url());
+    assert!(printed.ends_with(&url), "{printed}");
     let own = async |path: &str, headers: &str| get(&node, OWN, path, headers).await;
     for (path, content, kind) in [
         ("/", "one", "text/html"),
@@ -310,7 +318,7 @@ async fn a_file_has_an_address_that_everybody_can_read() {
 }
 
 /// All values of a header, separated by `|`.
-fn values(reply: &Reply, name: &str) -> String {
+pub(super) fn values(reply: &Reply, name: &str) -> String {
     let values = reply.headers.get_all(name).into_iter();
     let values: Vec<_> = values.map(|value| value.to_str().unwrap()).collect();
     values.join("|")
@@ -427,101 +435,5 @@ async fn a_site_has_a_fallback_headers_and_redirects() {
         tenant.json(Method::POST, "/v1/deployments", &atomic).await,
     ] {
         reply.expect_error(ErrorCode::ValidationFailed, &["_redirects, line 2"]);
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_function_sets_its_own_headers_within_the_operators_limits() {
-    // Responds without a body, and with each request header `X-Set-NAME` as `NAME`.
-    let mirror = guests::script(
-        "export default { fetch(request) {
-            const headers = [...request.headers].filter(([name]) => name.startsWith('x-set-'));
-            return new Response(null, { headers: headers.map(([name, value]) => [name.slice(6), value]) });
-        } };",
-    );
-    let mut node = node().await;
-    let tenant = node.tenant("shop").await;
-    let deploy = |name| Deploy::new(name, &mirror).public();
-    tenant
-        .deploy(deploy("site").metadata("site", json!(true)))
-        .await;
-    tenant
-        .deploy(deploy("stream").metadata("stream", json!(true)))
-        .await;
-
-    let asked = "baggage,hx-request,last-event-id,x-requested-with";
-    let preflight = format!("Access-Control-Request-Headers: {asked}\r\n");
-    let preflight = send(&node, "OPTIONS", OWN, "/", &preflight)
-        .await
-        .expect(204);
-    assert_eq!(preflight.header("access-control-allow-headers"), asked);
-    let plain = get(&node, OWN, "/", "").await;
-    assert!(
-        plain
-            .header("access-control-expose-headers")
-            .ends_with(", *")
-    );
-
-    for path in ["/", "/v1/invoke/shop/stream"] {
-        for (method, declared, length) in [
-            ("HEAD", "1234", "1234"),
-            ("HEAD", "many", ""),
-            ("GET", "1234", "0"),
-        ] {
-            let declared = format!("X-Set-Content-Length: {declared}\r\n");
-            let reply = send(&node, method, OWN, path, &declared).await.expect(200);
-            assert_eq!(
-                (&*values(&reply, "content-length"), reply.text()),
-                (length, ""),
-                "{method} {path}"
-            );
-        }
-    }
-
-    let set = async |node: &Node, host: &str, name: &str, value: &str| {
-        let reply = get(node, host, "/", &format!("X-Set-{name}: {value}\r\n")).await;
-        values(&reply.expect(200), name)
-    };
-    let shared = "a=1; Domain=example.com";
-    assert_eq!(set(&node, OWN, "set-cookie", shared).await, shared);
-    node.tenant("other").await;
-    for (domain, namespace) in [
-        ("shop.example", "shop"),
-        ("www.shop.example", "shop"),
-        ("example.com", "shop"),
-        ("other.example", "other"),
-        ("shop.other.example", "shop"),
-    ] {
-        let body = json!({"domain": domain, "namespace": namespace});
-        let added = node
-            .admin(Method::POST, "/v1/admin/domains", Some(body))
-            .await;
-        assert!([200, 201].contains(&added.status), "{added:?}");
-    }
-    node.stop().await;
-    node.reconfigure(|builder| builder.env("ORAMA_ISOLATE_COOKIES", "true"));
-    node.start_again().await;
-    for (host, cookie, expected) in [
-        (OWN, shared, "a=1"),
-        (
-            OWN,
-            "domain=1;dOmAiN = .Example.COM.; Path=/; Domain=com",
-            "domain=1; Path=/",
-        ),
-        ("example.com", shared, "a=1"),
-        ("shop.other.example", "a=1; Domain=other.example", "a=1"),
-        (
-            "www.shop.example",
-            "a=1; Domain=.Shop.example",
-            "a=1; Domain=.Shop.example",
-        ),
-    ] {
-        assert_eq!(set(&node, host, "set-cookie", cookie).await, expected);
-    }
-    for (kinds, expected) in [
-        (r#""cookies""#, ""),
-        (r#""*", "cookies""#, r#""cache", "storage""#),
-    ] {
-        assert_eq!(set(&node, OWN, "clear-site-data", kinds).await, expected);
     }
 }

@@ -95,6 +95,25 @@ fn lists(headers: &[(&str, &str)]) -> String {
     Json::Object(fields).to_string()
 }
 
+/// Like [`lists`]. A redirect to a path of the function gets the prefix that the request's path does not show.
+fn response_lists(headers: &[(&str, &str)]) -> String {
+    let redirect = headers.iter().position(|(name, value)| {
+        name.eq_ignore_ascii_case("location")
+            && value.starts_with('/')
+            && !value.starts_with("//")
+            && !value.starts_with("/v1/")
+    });
+    let Some(at) = redirect else {
+        return lists(headers);
+    };
+    let request = Json::parse(&taken(call!(get_http_request()))).ok();
+    let prefix = request.as_ref().and_then(|head| head["prefix"].as_str());
+    let location = [prefix.unwrap_or_default(), headers[at].1].concat();
+    let mut headers = headers.to_vec();
+    headers[at].1 = &location;
+    lists(&headers)
+}
+
 /// Decodes the result of `http_fetch`.
 fn answered(answer: &[u8]) -> Result<Response> {
     let wrong = |problem: String| Error::new("fetch", problem);
@@ -131,8 +150,10 @@ fn answered(answer: &[u8]) -> Result<Response> {
 
 /// Sets the status, headers and body of the HTTP response, which replaces the function's output. Requires
 /// `raw_http_response: true` in function.yaml.
+///
+/// Below `/v1/invoke/NAMESPACE/NAME`, a `Location` such as `/login` gets that prefix, unless it starts with `/v1/`.
 pub fn set_response(status: u16, headers: &[(&str, &str)], body: impl AsRef<[u8]>) -> Result<()> {
-    let (headers, body) = (lists(headers), body.as_ref());
+    let (headers, body) = (response_lists(headers), body.as_ref());
     // SAFETY: the platform reads each argument before it returns, and nothing else.
     let set = unsafe {
         host::set_http_response(

@@ -1,0 +1,152 @@
+//! The headers of a function's responses: CORS, HEAD, cookies and redirects.
+
+use orama_tests::{Deploy, Node, guests};
+use reqwest::Method;
+use serde_json::json;
+
+use super::static_assets::{OWN, get, node, send, values};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_function_sets_its_own_headers_within_the_operators_limits() {
+    // Responds without a body, and with each request header `X-Set-NAME` as `NAME`.
+    let mirror = guests::script(
+        "export default { fetch(request) {
+            const headers = [...request.headers].filter(([name]) => name.startsWith('x-set-'));
+            return new Response(null, { headers: headers.map(([name, value]) => [name.slice(6), value]) });
+        } };",
+    );
+    let mut node = node().await;
+    let tenant = node.tenant("shop").await;
+    let deploy = |name| Deploy::new(name, &mirror).public();
+    tenant
+        .deploy(deploy("site").metadata("site", json!(true)))
+        .await;
+    tenant
+        .deploy(deploy("stream").metadata("stream", json!(true)))
+        .await;
+
+    let asked = "baggage,hx-request,last-event-id,x-requested-with";
+    let preflight = format!("Access-Control-Request-Headers: {asked}\r\n");
+    let preflight = send(&node, "OPTIONS", OWN, "/", &preflight)
+        .await
+        .expect(204);
+    assert_eq!(preflight.header("access-control-allow-headers"), asked);
+    let plain = get(&node, OWN, "/", "").await;
+    assert!(
+        plain
+            .header("access-control-expose-headers")
+            .ends_with(", *")
+    );
+
+    for path in ["/", "/v1/invoke/shop/stream"] {
+        for (method, declared, length) in [
+            ("HEAD", "1234", "1234"),
+            ("HEAD", "many", ""),
+            ("GET", "1234", "0"),
+        ] {
+            let declared = format!("X-Set-Content-Length: {declared}\r\n");
+            let reply = send(&node, method, OWN, path, &declared).await.expect(200);
+            assert_eq!(
+                (&*values(&reply, "content-length"), reply.text()),
+                (length, ""),
+                "{method} {path}"
+            );
+        }
+    }
+
+    let set = async |node: &Node, host: &str, name: &str, value: &str| {
+        let reply = get(node, host, "/", &format!("X-Set-{name}: {value}\r\n")).await;
+        values(&reply.expect(200), name)
+    };
+    let shared = "a=1; Domain=example.com";
+    assert_eq!(set(&node, OWN, "set-cookie", shared).await, shared);
+    node.tenant("other").await;
+    for (domain, namespace) in [
+        ("shop.example", "shop"),
+        ("www.shop.example", "shop"),
+        ("example.com", "shop"),
+        ("other.example", "other"),
+        ("shop.other.example", "shop"),
+    ] {
+        let body = json!({"domain": domain, "namespace": namespace});
+        let added = node
+            .admin(Method::POST, "/v1/admin/domains", Some(body))
+            .await;
+        assert!([200, 201].contains(&added.status), "{added:?}");
+    }
+    node.stop().await;
+    node.reconfigure(|builder| builder.env("ORAMA_ISOLATE_COOKIES", "true"));
+    node.start_again().await;
+    for (host, cookie, expected) in [
+        (OWN, shared, "a=1"),
+        (
+            OWN,
+            "domain=1;dOmAiN = .Example.COM.; Path=/; Domain=com",
+            "domain=1; Path=/",
+        ),
+        ("example.com", shared, "a=1"),
+        ("shop.other.example", "a=1; Domain=other.example", "a=1"),
+        (
+            "www.shop.example",
+            "a=1; Domain=.Shop.example",
+            "a=1; Domain=.Shop.example",
+        ),
+    ] {
+        assert_eq!(set(&node, host, "set-cookie", cookie).await, expected);
+    }
+    for (kinds, expected) in [
+        (r#""cookies""#, ""),
+        (r#""*", "cookies""#, r#""cache", "storage""#),
+    ] {
+        assert_eq!(set(&node, OWN, "clear-site-data", kinds).await, expected);
+    }
+}
+
+/// Checks a function `shop/NAME` that redirects to its query string. It must be the site of its namespace.
+pub(super) async fn redirects_keep_the_prefix(node: &Node, name: &str) {
+    let prefix = format!("/v1/invoke/shop/{name}");
+    let own = format!("{prefix}/login?next=/a");
+    for (target, expected) in [
+        ("/login?next=/a", own.as_str()),
+        ("/", &format!("{prefix}/")),
+        (&own, &own),
+        ("/v1/files/shop/cid", "/v1/files/shop/cid"),
+        ("/v1/functions/other/invoke", "/v1/functions/other/invoke"),
+        ("login", "login"),
+        ("//example.com/login", "//example.com/login"),
+        ("http://example.com.test/a", "http://example.com.test/a"),
+    ] {
+        let below = get(node, "example.com", &format!("{prefix}/a?{target}"), "").await;
+        assert_eq!(below.expect(302).header("location"), expected);
+        let site = get(node, OWN, &format!("/a?{target}"), "").await;
+        assert_eq!(site.expect(302).header("location"), target);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn redirects_of_a_script_keep_the_prefix() {
+    let script = guests::script(
+        "export default { fetch(request) {
+            const { pathname, search } = new URL(request.url);
+            if (pathname === '/resolved') return Response.redirect(new URL(search.slice(1), request.url));
+            return new Response(null, { status: 302, headers: { Location: search.slice(1) } });
+        } };",
+    );
+    let node = node().await;
+    let tenant = node.tenant("shop").await;
+    let site = Deploy::new("site", &script).public();
+    tenant.deploy(site.metadata("site", json!(true))).await;
+    redirects_keep_the_prefix(&node, "site").await;
+    for (target, expected) in [
+        ("/login", "/v1/invoke/shop/site/login"),
+        ("login", "/v1/invoke/shop/site/login"),
+        ("/v1/invoke/shop/other", "/v1/invoke/shop/other"),
+    ] {
+        let path = format!("/v1/invoke/shop/site/resolved?{target}");
+        let reply = get(&node, "Example.com:80", &path, "").await.expect(302);
+        assert_eq!(
+            reply.header("location"),
+            format!("http://example.com{expected}")
+        );
+    }
+}
