@@ -67,7 +67,8 @@ pub async fn run(
                     "The settings of stage {stage} are deployed in namespace {namespace}"
                 ));
             }
-            print_deployed(app, &client.url(), &made.function)?;
+            let is_static = static_assets::is_static_only(&project);
+            print_deployed(app, &client.url(), &made.function, is_static)?;
             report_rollout(app, &made)?;
             made
         }
@@ -104,7 +105,12 @@ pub(super) fn warn_of_late_nodes(app: &mut App, nodes: &[LateNode]) {
     }
 }
 
-fn print_deployed(app: &mut App, gateway: &str, function: &FunctionInfo) -> Result<(), CliError> {
+fn print_deployed(
+    app: &mut App,
+    gateway: &str,
+    function: &FunctionInfo,
+    is_static: bool,
+) -> Result<(), CliError> {
     let FunctionInfo {
         name, namespace, ..
     } = function;
@@ -114,10 +120,12 @@ fn print_deployed(app: &mut App, gateway: &str, function: &FunctionInfo) -> Resu
         function.version, function.wasm_bytes
     ))?;
     app.out.line(format!("  CID:     {}", function.wasm_cid))?;
+    let assets = format!("{gateway}/v1/invoke/{namespace}/{name}/");
+    if is_static {
+        return app.out.line(format!("  URL:     {assets}"));
+    }
     if function.pages_cid.is_some() {
-        app.out.line(format!(
-            "  Assets:  {gateway}/v1/invoke/{namespace}/{name}/"
-        ))?;
+        app.out.line(format!("  Assets:  {assets}"))?;
     }
     if function.options.ws_persistent {
         app.out.line(format!(
