@@ -5,7 +5,7 @@ use std::time::Duration;
 use orama_proto::ErrorCode;
 use orama_tests::cluster::{Cluster, Options};
 use orama_tests::sql::Database;
-use orama_tests::{Deploy, NodeBuilder, Orama, Tenant, guests, orama_binary};
+use orama_tests::{Deploy, Node, NodeBuilder, Orama, Tenant, guests, orama_binary};
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -139,6 +139,20 @@ async fn a_trigger_learns_which_end_user_published() {
     );
 }
 
+/// An older member would serve a copy that must stay offline.
+async fn a_restored_copy_is_rejected(node: &Node) {
+    let key = "BwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwc=";
+    let operator = Orama::new()
+        .env("ORAMA_API_URL", node.url())
+        .env("ORAMA_ADMIN_TOKEN", node.admin_token())
+        .env("ORAMA_BACKUP_KEY", key);
+    operator.ok(&["backup", "backup"]).await;
+    let restore = ["restore", "backup", "-n", "shop", "--as", "copy"];
+    let said = operator.run(&restore).await.stderr;
+    assert!(said.contains("503") && said.contains("older"), "{said}");
+    assert!(!operator.ok(&["namespace", "list"]).await.contains("copy"));
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs release 0.2.9; `./check --full` runs it"]
 async fn quotas_begin_when_the_last_member_is_upgraded() {
@@ -169,6 +183,9 @@ async fn quotas_begin_when_the_last_member_is_upgraded() {
                 .env("ORAMA_DATABASE_MAX_BYTES", "8MiB")
         });
         cluster.start_node(upgraded).await;
+        if upgraded == 0 {
+            a_restored_copy_is_rejected(cluster.node(0)).await;
+        }
     }
     let tenant = cluster.node(0).tenant_of(&tenant);
     for accepted in &accepted {
