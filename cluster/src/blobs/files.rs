@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};
+use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,6 +14,7 @@ use parking_lot::{Mutex, MutexGuard};
 use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::Errno;
 
+use super::layout::{Header, Split, Stored};
 use super::metrics::Metrics;
 use super::{BLOB_MAX_BYTES, BlobError, CORRUPT_KEPT};
 use crate::disk::leaves;
@@ -29,6 +30,9 @@ pub(super) struct Files {
     /// Whoever writes, sets aside or removes a blob's file holds its lock, so
     /// that each sees the file as the one before left it.
     stripes: Vec<Mutex<()>>,
+    /// Counts the puts of split blobs. Whoever writes, sets aside or removes a shared part holds this lock, which
+    /// is taken after a blob's.
+    split_puts: Mutex<u64>,
     /// Bytes that must stay free on the disk.
     reserve: u64,
     /// Held while room is looked for and taken, so that writers that come
@@ -45,12 +49,14 @@ impl Files {
             dir: dir.to_owned(),
             reserve,
             room: Mutex::new(()),
+            split_puts: Mutex::new(0),
             stripes: (0..STRIPES).map(|_| Mutex::new(())).collect(),
             next_temp: AtomicU64::new(0),
             metrics,
         };
         make_dir(&files.temp_dir())?;
         make_dir(&files.corrupt_dir())?;
+        make_dir(&files.shared_dir())?;
         // The data directory's lock says that nobody is writing these now.
         for entry in fs::read_dir(files.temp_dir())? {
             fs::remove_file(entry?.path())?;
@@ -65,6 +71,12 @@ impl Files {
     fn corrupt_dir(&self) -> PathBuf {
         self.dir.join("corrupt")
     }
+    fn shared_dir(&self) -> PathBuf {
+        self.dir.join("shared")
+    }
+    fn shared_path(&self, id: ContentId) -> PathBuf {
+        self.shared_dir().join(id.to_string())
+    }
     pub(super) fn path(&self, cid: ContentId) -> PathBuf {
         let name = cid.to_string();
         // The end of the text is hash, its start is the same for all.
@@ -76,7 +88,12 @@ impl Files {
     }
 
     /// Stores the bytes durably. Answers whether they had to be written.
-    pub(super) fn put(&self, cid: ContentId, bytes: &[u8]) -> Result<bool, BlobError> {
+    pub(super) fn put(
+        &self,
+        cid: ContentId,
+        bytes: &[u8],
+        may_split: bool,
+    ) -> Result<bool, BlobError> {
         let failed = |source| failure(cid, source);
         if bytes.len() > BLOB_MAX_BYTES {
             return Err(failed(io::Error::new(
@@ -85,37 +102,71 @@ impl Files {
             )));
         }
         let path = self.path(cid);
-        let shard = path.parent().unwrap_or(&self.dir);
         let _held = self.lock(cid);
-        match read_file(&path) {
+        let set_aside = |what: &str| self.set_aside_blob(cid, &path, what);
+        if self.confirm(cid, &path, bytes, set_aside).map_err(failed)? {
+            return Ok(false);
+        }
+        let written = match may_split.then(|| Split::of(cid, bytes)).flatten() {
+            Some(split) => self.write_split(&path, &split),
+            None => self.write(&path, bytes),
+        };
+        written.map(|()| true).map_err(failed)
+    }
+
+    /// Whether these bytes are stored already. If so they are made durable and young; other bytes are set aside.
+    fn confirm(
+        &self,
+        cid: ContentId,
+        path: &Path,
+        bytes: &[u8],
+        set_aside: impl FnOnce(&str) -> io::Result<()>,
+    ) -> io::Result<bool> {
+        match self.read(cid, path) {
             // Compared in full: a deploy must not be answered on the word of a rotten file.
             Ok(there) if there == bytes => {
-                refresh(&path).map_err(failed)?;
-                sync_dir(shard).map_err(failed)?;
-                return Ok(false);
+                refresh(path)?;
+                sync_dir(path.parent().unwrap_or(&self.dir))?;
+                return Ok(true);
             }
             Err(e) if e.kind() == ErrorKind::NotFound => {}
-            Ok(there) => self
-                .set_aside(cid, &path, &format!("hashes to {}", ContentId::of(&there)))
-                .map_err(failed)?,
-            Err(e) if is_damage(&e) => self
-                .set_aside(cid, &path, &format!("cannot be read: {e}"))
-                .map_err(failed)?,
+            Ok(there) => set_aside(&format!("hashes to {}", ContentId::of(&there)))?,
+            Err(e) if is_damage(&e) => set_aside(&format!("cannot be read: {e}"))?,
             // Out of descriptors or memory, not permitted: the blob may be whole.
-            Err(e) => return Err(failed(e)),
+            Err(e) => return Err(e),
         }
+        Ok(false)
+    }
+
+    /// The shared part is durable before a file refers to it.
+    fn write_split(&self, path: &Path, split: &Split) -> io::Result<()> {
+        let mut puts = self.split_puts.lock();
+        *puts += 1;
+        let (id, shared) = (split.shared_id, self.shared_path(split.shared_id));
+        let set_aside = |what: &str| self.set_aside(id, &shared, what);
+        if !self.confirm(id, &shared, &split.shared, set_aside)? {
+            self.write(&shared, &split.shared)?;
+        }
+        self.write(path, &split.own)
+    }
+
+    fn write(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
         let number = self.next_temp.fetch_add(1, Ordering::Relaxed);
         let temp = self.temp_dir().join(number.to_string());
         let written = self
             .begin(&temp, bytes.len() as u64)
             .and_then(|file| write_synced(file, bytes))
-            .and_then(|()| self.publish(&temp, &path, shard));
-        if let Err(e) = written {
+            .and_then(|()| self.publish(&temp, path, path.parent().unwrap_or(&self.dir)));
+        if written.is_err() {
             // Fails when the rename was done already; then the blob is whole and merely unwanted.
             let _ = fs::remove_file(&temp);
-            return Err(failed(e));
         }
-        Ok(true)
+        written
+    }
+
+    /// At most one byte more than a blob may have: such a file is corrupt whatever follows.
+    fn read(&self, cid: ContentId, path: &Path) -> io::Result<Vec<u8>> {
+        Stored::open(cid, path, &self.shared_dir())?.read(0, BLOB_MAX_BYTES + 1)
     }
 
     /// Makes a temporary file with room for `bytes`, if the reserve stays.
@@ -155,32 +206,32 @@ impl Files {
             ErrorKind::NotFound => BlobError::Missing(cid),
             _ => failure(cid, e),
         };
-        let bytes = read_file(&path).map_err(failed)?;
+        let bytes = self.read(cid, &path).map_err(failed)?;
         if ContentId::of(&bytes) == cid {
             return Ok(bytes.into());
         }
         // A put may be replacing the file at this moment: judge it again under the lock.
         let _held = self.lock(cid);
-        let bytes = read_file(&path).map_err(failed)?;
+        let bytes = self.read(cid, &path).map_err(failed)?;
         let found = ContentId::of(&bytes);
         if found == cid {
             return Ok(bytes.into());
         }
-        self.set_aside(cid, &path, &format!("hashes to {found}"))
+        self.set_aside_blob(cid, &path, &format!("hashes to {found}"))
             .map_err(failed)?;
         Err(BlobError::Corrupt { cid, found })
     }
 
     pub(super) fn size(&self, cid: ContentId) -> Result<Option<u64>, BlobError> {
-        match fs::metadata(self.path(cid)) {
-            Ok(facts) if facts.is_file() => Ok(Some(facts.len())),
-            Ok(_) => Ok(None),
+        match Stored::open(cid, &self.path(cid), &self.shared_dir()) {
+            Ok(stored) => Ok(Some(stored.size())),
+            Err(e) if e.kind() == ErrorKind::IsADirectory => Ok(None),
             Err(e) if e.kind() == ErrorKind::NotFound => Ok(None),
             Err(e) => Err(failure(cid, e)),
         }
     }
 
-    /// A piece of the file, unverified, and the file's size.
+    /// A piece of the blob, unverified, and the blob's size.
     pub(super) fn read_at(
         &self,
         cid: ContentId,
@@ -191,15 +242,8 @@ impl Files {
             ErrorKind::NotFound => BlobError::Missing(cid),
             _ => failure(cid, e),
         };
-        let mut file = File::open(self.path(cid)).map_err(failed)?;
-        let total = file.metadata().map_err(failed)?.len();
-        let left = usize::try_from(total.saturating_sub(offset)).unwrap_or(len);
-        let mut bytes = Vec::with_capacity(left.min(len));
-        file.seek(SeekFrom::Start(offset)).map_err(failed)?;
-        file.take(len as u64)
-            .read_to_end(&mut bytes)
-            .map_err(failed)?;
-        Ok((bytes, total))
+        let stored = Stored::open(cid, &self.path(cid), &self.shared_dir()).map_err(failed)?;
+        Ok((stored.read(offset, len).map_err(failed)?, stored.size()))
     }
 
     /// Verifies the file, makes it durable and young.
@@ -211,19 +255,39 @@ impl Files {
             _ => failure(cid, e),
         };
         let _held = self.lock(cid);
-        let found = ContentId::of(&read_file(&path).map_err(failed)?);
+        let found = ContentId::of(&self.read(cid, &path).map_err(failed)?);
         if found == cid {
             return refresh(&path)
                 .and_then(|()| sync_dir(shard))
                 .map_err(failed);
         }
-        self.set_aside(cid, &path, &format!("hashes to {found}"))
+        self.set_aside_blob(cid, &path, &format!("hashes to {found}"))
             .map_err(failed)?;
         Err(BlobError::Corrupt { cid, found })
     }
 
     pub(super) fn has_room(&self, bytes: u64) -> bool {
         leaves(&self.dir, bytes, self.reserve)
+    }
+
+    /// Sets aside the shared part of a damaged blob if that is at fault, and otherwise the blob's own file. Intact
+    /// own files stay, so that restoring the shared part repairs all of their blobs.
+    fn set_aside_blob(&self, cid: ContentId, path: &Path, what: &str) -> io::Result<()> {
+        let Ok(Some(id)) = shared_part(cid, path) else {
+            return self.set_aside(cid, path, what);
+        };
+        let (_held, shared) = (self.split_puts.lock(), self.shared_path(id));
+        match self.read(id, &shared).map(|bytes| ContentId::of(&bytes)) {
+            Ok(found) if found != id => self.set_aside(id, &shared, &format!("hashes to {found}")),
+            Ok(_) => match self.read(cid, path) {
+                // Another blob's put has repaired the shared part meanwhile.
+                Ok(bytes) if ContentId::of(&bytes) == cid => Ok(()),
+                _ => self.set_aside(cid, path, what),
+            },
+            Err(e) if e.kind() == ErrorKind::NotFound => Ok(()),
+            Err(e) if is_damage(&e) => self.set_aside(id, &shared, what),
+            Err(e) => Err(e),
+        }
     }
 
     /// Moves a damaged file aside for inspection, so that it is no longer read as a blob.
@@ -260,25 +324,38 @@ impl Files {
     }
 
     pub(super) fn sweep(&self, keep: &HashSet<ContentId>, min_age: Duration) -> io::Result<u64> {
+        let split_puts = *self.split_puts.lock();
+        let mut unused_parts = list(&self.shared_dir())?;
         let mut removed = 0;
         for shard in fs::read_dir(&self.dir)? {
             let shard = shard?;
-            // Shards have two letters; `tmp` and `corrupt` have more.
+            // Shards have two letters; the other directories have more.
             if shard.file_name().len() != 2 || !shard.file_type()?.is_dir() {
                 continue;
             }
-            for entry in fs::read_dir(shard.path())? {
-                let entry = entry?;
-                let name = entry.file_name();
-                let Some(cid) = name.to_str().and_then(|t| ContentId::parse(t).ok()) else {
-                    continue;
-                };
-                if !keep.contains(&cid) && self.remove_if_old(cid, &entry.path(), min_age)? {
+            for (cid, path) in list(&shard.path())? {
+                if !keep.contains(&cid) && self.remove_if_old(cid, &path, min_age)? {
                     removed += 1;
+                } else if !unused_parts.is_empty() {
+                    match shared_part(cid, &path) {
+                        Ok(used) => unused_parts.retain(|(id, _)| Some(*id) != used),
+                        // It might need any of them.
+                        Err(_) => unused_parts.clear(),
+                    }
                 }
             }
         }
         self.metrics.swept.inc_by(removed);
+        // The listing may have missed a blob that was put meanwhile. Then the next sweep removes the parts.
+        let puts_now = self.split_puts.lock();
+        if *puts_now == split_puts {
+            for (_, path) in unused_parts {
+                match fs::remove_file(path) {
+                    Err(e) if e.kind() != ErrorKind::NotFound => return Err(e),
+                    _ => {}
+                }
+            }
+        }
         Ok(removed)
     }
 
@@ -309,14 +386,23 @@ fn failure(cid: ContentId, source: io::Error) -> BlobError {
     }
 }
 
-/// At most one byte more than a blob may have: such a file is corrupt whatever follows.
-fn read_file(path: &Path) -> io::Result<Vec<u8>> {
-    let file = File::open(path)?;
-    let limit = BLOB_MAX_BYTES as u64 + 1;
-    let len = file.metadata()?.len().min(limit);
-    let mut bytes = Vec::with_capacity(usize::try_from(len).unwrap_or(0));
-    file.take(limit).read_to_end(&mut bytes)?;
-    Ok(bytes)
+/// The shared part that a blob's file refers to.
+fn shared_part(cid: ContentId, path: &Path) -> io::Result<Option<ContentId>> {
+    let header = Header::read(cid, &File::open(path)?)?;
+    Ok(header.map(|header| header.shared_id))
+}
+
+/// The files of a directory that are named by a content id.
+fn list(dir: &Path) -> io::Result<Vec<(ContentId, PathBuf)>> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(dir)? {
+        let entry = entry?;
+        let name = entry.file_name();
+        if let Some(cid) = name.to_str().and_then(|t| ContentId::parse(t).ok()) {
+            files.push((cid, entry.path()));
+        }
+    }
+    Ok(files)
 }
 
 /// Whether a failed read says something about the file: a sector that cannot

@@ -3,22 +3,26 @@
 //! See `OVERVIEW.md` beside this file for the write path and its failures.
 
 mod files;
+mod layout;
 mod metrics;
 mod net;
 #[cfg(test)]
 pub(crate) mod small_disk;
+#[cfg(test)]
+mod split_tests;
 #[cfg(test)]
 mod tests;
 
 use std::collections::HashSet;
 use std::io;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use orama_proto::ContentId;
 use orama_proto::blob::BLOB_CHUNK_BYTES;
+use orama_proto::topology::Release;
 use tokio::sync::Semaphore;
 
 pub use self::net::{BlobNet, TooFewCopies};
@@ -26,6 +30,7 @@ pub use self::net::{BlobNet, TooFewCopies};
 use self::files::Files;
 use self::metrics::Metrics;
 use crate::disk::BULK_RESERVED_BYTES;
+use crate::membership::Cluster;
 
 /// Largest blob: twice the largest module.
 pub const BLOB_MAX_BYTES: usize = 64 * 1024 * 1024;
@@ -60,6 +65,8 @@ pub enum BlobError {
 /// The blobs of this node. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct BlobStore {
+    /// Set by [`BlobNet::start`].
+    cluster: Arc<OnceLock<Weak<Cluster>>>,
     files: Arc<Files>,
     permits: Arc<Semaphore>,
     metrics: Metrics,
@@ -78,6 +85,7 @@ impl BlobStore {
     ) -> Result<Self, std::io::Error> {
         let metrics = Metrics::register(registry).map_err(io::Error::other)?;
         Ok(Self {
+            cluster: Arc::default(),
             files: Arc::new(Files::open(dir, reserve, metrics.clone())?),
             permits: Arc::new(Semaphore::new(BLOB_CONCURRENCY)),
             metrics,
@@ -91,12 +99,12 @@ impl BlobStore {
     /// # Errors
     /// [`BlobError::Full`] or [`BlobError::Io`]; nothing is left behind.
     pub async fn put(&self, bytes: Bytes) -> Result<ContentId, BlobError> {
-        let metrics = self.metrics.clone();
+        let (metrics, may_split) = (self.metrics.clone(), self.may_split());
         let outcome = self
             .blocking(move |files| {
                 let since = Instant::now();
                 let cid = ContentId::of(&bytes);
-                let result = files.put(cid, &bytes);
+                let result = files.put(cid, &bytes, may_split);
                 metrics.put(since, bytes.len(), &result);
                 result.map(|_| cid)
             })
@@ -107,6 +115,15 @@ impl BlobStore {
                 cid: ContentId::of(&[]),
                 source,
             })
+        })
+    }
+
+    /// Whether this node can no longer be downgraded to a release that reads only whole blobs.
+    fn may_split(&self) -> bool {
+        let cluster = self.cluster.get().and_then(Weak::upgrade);
+        cluster.is_some_and(|cluster| {
+            let topology = cluster.topology();
+            !topology.nodes.is_empty() && topology.all_know(Release::SHARED_ENGINES)
         })
     }
 
@@ -123,14 +140,12 @@ impl BlobStore {
         .unwrap_or_else(|source| Err(BlobError::Io { cid, source }))
     }
 
-    /// Whether the blob's file is here; does not verify it.
+    /// Whether the blob's files are here; does not verify them.
     pub async fn contains(&self, cid: ContentId) -> bool {
-        self.blocking(move |files| files.path(cid).is_file())
-            .await
-            .unwrap_or(false)
+        matches!(self.size(cid).await, Ok(Some(_)))
     }
 
-    /// Size of the blob's file, if there is one; does not verify it.
+    /// Size of the blob, if it is here; does not verify it.
     pub(crate) async fn size(&self, cid: ContentId) -> Result<Option<u64>, BlobError> {
         self.blocking(move |files| files.size(cid))
             .await

@@ -59,7 +59,9 @@ impl BlobNet {
         registry: &prometheus::Registry,
     ) -> Result<Self, prometheus::Error> {
         let mesh = cluster.mesh().cloned();
-        let net = Self::with_peers(store, Arc::new(cluster), registry)?;
+        let cluster = Arc::new(cluster);
+        store.cluster.get_or_init(|| Arc::downgrade(&cluster));
+        let net = Self::with_peers(store, cluster, registry)?;
         if let Some(mesh) = mesh {
             mesh.serve(Service::Blobs, Arc::new(net.handler()));
         }

@@ -1,5 +1,6 @@
 //! Functions in JavaScript and TypeScript.
 
+mod disk;
 mod endings;
 mod example;
 mod like_node;

@@ -1,0 +1,153 @@
+//! Scripts that share their engine, on real files.
+
+use std::fs;
+use std::path::PathBuf;
+
+use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
+
+use super::layout::Split;
+use super::*;
+
+/// A module with a data section of this byte, and a script section.
+fn script(engine: u8, source: &[u8]) -> (ContentId, Vec<u8>) {
+    let files = [b"\x0corama.script runtime orama:source-map.js\0", source].concat();
+    let mut module = b"\0asm\x01\0\0\0".to_vec();
+    for (id, content) in [(11, &[engine; 1000][..]), (0, &files)] {
+        let size = u16::try_from(content.len()).unwrap();
+        module.extend([
+            id,
+            size.to_le_bytes()[0] | 0x80,
+            (size << 1).to_le_bytes()[1],
+        ]);
+        module.extend(content);
+    }
+    (ContentId::of(&module), module)
+}
+
+fn open() -> (tempfile::TempDir, Arc<Files>) {
+    let dir = tempfile::tempdir().unwrap();
+    let store = BlobStore::open(dir.path(), &prometheus::Registry::new()).unwrap();
+    (dir, store.files)
+}
+
+fn shared_parts(dir: &tempfile::TempDir) -> Vec<PathBuf> {
+    let entries = fs::read_dir(dir.path().join("shared")).unwrap();
+    entries.map(|entry| entry.unwrap().path()).collect()
+}
+
+#[test]
+fn a_shared_part_stays_as_long_as_a_blob_needs_it() {
+    let (dir, files) = open();
+    let scripts = [script(1, b"a"), script(1, b"longer"), script(2, b"a")];
+    for (cid, bytes) in &scripts {
+        assert!(files.put(*cid, bytes, true).unwrap());
+        assert!(!files.put(*cid, bytes, false).unwrap());
+        assert!(fs::metadata(files.path(*cid)).unwrap().len() < 200);
+    }
+    let (kept, bytes) = &scripts[1];
+    files
+        .sweep(&HashSet::new(), Duration::from_secs(3600))
+        .unwrap();
+    assert_eq!(shared_parts(&dir).len(), 2);
+    assert_eq!(files.sweep(&[*kept].into(), Duration::ZERO).unwrap(), 2);
+    assert_eq!(shared_parts(&dir).len(), 1);
+    assert_eq!(files.get(*kept).unwrap(), bytes);
+    files.sweep(&HashSet::new(), Duration::ZERO).unwrap();
+    assert!(shared_parts(&dir).is_empty());
+}
+
+#[test]
+fn a_concurrent_sweep_keeps_the_shared_part_of_a_put() {
+    let (_dir, files) = open();
+    let scripts: Vec<_> = (0..30).map(|engine| script(engine, b"a")).collect();
+    let keep = scripts.iter().map(|(cid, _)| *cid).collect();
+    std::thread::scope(|scope| {
+        let puts = scope.spawn(|| {
+            for (cid, bytes) in &scripts {
+                files.put(*cid, bytes, true).unwrap();
+            }
+        });
+        while !puts.is_finished() {
+            files.sweep(&keep, Duration::ZERO).unwrap();
+        }
+    });
+    for (cid, bytes) in &scripts {
+        assert_eq!(files.get(*cid).unwrap(), bytes);
+    }
+}
+
+#[test]
+fn one_put_repairs_the_shared_part_for_all_blobs() {
+    let (dir, files) = open();
+    let ((a, a_bytes), (b, b_bytes)) = (script(1, b"a"), script(1, b"b"));
+    files.put(a, &a_bytes, true).unwrap();
+    files.put(b, &b_bytes, true).unwrap();
+    let shared = shared_parts(&dir).remove(0);
+
+    fs::write(&shared, "damaged").unwrap();
+    assert!(matches!(files.get(a), Err(BlobError::Corrupt { .. })));
+    assert!(matches!(files.hold(b), Err(BlobError::Missing(_))));
+    assert_eq!(files.size(b).unwrap(), None);
+    files.put(b, &b_bytes, true).unwrap();
+    assert_eq!(files.get(a).unwrap(), a_bytes);
+
+    // A new script is the first to meet the damage.
+    fs::write(&shared, "damaged").unwrap();
+    let (c, c_bytes) = script(1, b"c");
+    files.put(c, &c_bytes, true).unwrap();
+    assert_eq!(files.get(a).unwrap(), a_bytes);
+}
+
+#[test]
+fn a_blob_that_looks_like_a_split_file_is_read_as_it_is() {
+    let (_dir, files) = open();
+    let (cid, bytes) = script(1, b"a");
+    files.put(cid, &bytes, true).unwrap();
+    let lookalike = fs::read(files.path(cid)).unwrap();
+    let cid = ContentId::of(&lookalike);
+    files.put(cid, &lookalike, true).unwrap();
+    assert_eq!(files.get(cid).unwrap(), lookalike);
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 32, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+    #[test]
+    fn any_range_is_read_back_and_any_damage_stays_with_its_blob(
+        source in prop::collection::vec(any::<u8>(), 0..200),
+        offset in 900..1300_usize,
+        len in 0..400_usize,
+        damaged in any::<prop::sample::Index>(),
+    ) {
+        let (dir, files) = open();
+        let (cid, bytes) = script(1, &source);
+        files.put(cid, &bytes, true).unwrap();
+        let expected: Vec<u8> = bytes.iter().copied().skip(offset).take(len).collect();
+        prop_assert_eq!(files.read_at(cid, offset as u64, len).unwrap(), (expected, bytes.len() as u64));
+
+        let mut own = fs::read(files.path(cid)).unwrap();
+        *damaged.get_mut(&mut own) ^= 1;
+        fs::write(files.path(cid), own).unwrap();
+        let is_noticed = matches!(files.get(cid), Err(BlobError::Corrupt { .. } | BlobError::Missing(_)));
+        prop_assert!(is_noticed);
+        prop_assert_eq!(shared_parts(&dir).len(), 1);
+        files.put(cid, &bytes, true).unwrap();
+        prop_assert_eq!(files.get(cid).unwrap(), bytes);
+    }
+
+    #[test]
+    fn malformed_modules_are_split_without_loss_or_not_at_all(
+        changes in prop::collection::vec((prop_oneof![8..11_usize, 1011..1016_usize], any::<u8>()), 0..3),
+        cut in 0..60_usize,
+    ) {
+        let (_, mut bytes) = script(1, &[7; 30]);
+        for (at, byte) in changes {
+            bytes[at] = byte;
+        }
+        bytes.truncate(bytes.len() - cut);
+        if let Some(split) = Split::of(ContentId::of(&bytes), &bytes) {
+            prop_assert_eq!(split.shared.len() + split.own.len(), bytes.len() + 126);
+        }
+    }
+}

@@ -1,0 +1,123 @@
+//! Scripts share their engine on disk.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use orama_proto::error::ErrorCode;
+use orama_tests::cluster::{Cluster, Options};
+use orama_tests::{Deploy, Node, expect_success, guests, older_release, orama_binary};
+
+fn entries(dir: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(dir).unwrap();
+    entries.map(|entry| entry.unwrap().path()).collect()
+}
+
+fn allocated_bytes(path: &Path) -> u64 {
+    let own = fs::metadata(path).unwrap().blocks() * 512;
+    if !path.is_dir() {
+        return own;
+    }
+    let below = entries(path);
+    own + below.iter().map(|path| allocated_bytes(path)).sum::<u64>()
+}
+
+fn script(number: u32) -> Vec<u8> {
+    guests::script(&format!("export default () => {number}"))
+}
+
+/// Makes a stopped node read the blobs of scripts again.
+fn remove_states(node: &Node) {
+    for dir in entries(&node.data_dir().join("compiled")) {
+        for file in entries(&dir) {
+            if !file.to_string_lossy().contains("-engine.") {
+                fs::remove_file(file).unwrap();
+            }
+        }
+    }
+}
+
+async fn restart_from_blobs(node: &mut Node) {
+    node.kill();
+    remove_states(node);
+    node.start_again().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_engine_is_stored_once_and_one_deploy_repairs_it() {
+    let builder = Node::builder().allow_error("corrupt");
+    let builder = builder.allow_error("a module is not available");
+    let mut node = builder.start().await;
+    let shop = node.tenant("shop").await;
+    let blobs = node.data_dir().join("blobs");
+    // The sizes of their script sections differ.
+    shop.deploy(Deploy::new("f1", &script(1))).await;
+    let first = allocated_bytes(&blobs);
+    shop.deploy(Deploy::new("f22", &script(22))).await;
+    shop.deploy(Deploy::new("f333", &script(333))).await;
+    let per_script = (allocated_bytes(&blobs) - first) / 2;
+    assert!(per_script <= 32 << 10, "{per_script} bytes, first {first}");
+
+    restart_from_blobs(&mut node).await;
+    let shop = node.tenant_of(&shop);
+    assert_eq!(shop.invoke("f22", "").await.output(), b"22");
+
+    let [shared] = &entries(&blobs.join("shared"))[..] else {
+        panic!("the scripts have one shared part");
+    };
+    let mut bytes = fs::read(shared).unwrap();
+    bytes[1000] ^= 1;
+    fs::write(shared, bytes).unwrap();
+    restart_from_blobs(&mut node).await;
+    let shop = node.tenant_of(&shop);
+    let reply = shop.invoke("f22", "").await;
+    reply.expect_error(ErrorCode::FunctionUnavailable, &[]);
+    assert_eq!(entries(&blobs.join("corrupt")).len(), 1);
+
+    shop.deploy(Deploy::new("f4", &script(4))).await;
+    assert_eq!(shop.invoke("f22", "").await.output(), b"22");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs release 0.2.9; `./check --full` runs it"]
+async fn the_engine_is_shared_after_the_upgrade_and_fetched_when_it_is_lost() {
+    let options = Options {
+        program: Some(older_release("0.2.9")),
+        ..Options::default()
+    };
+    let mut cluster = Cluster::start(2, options).await;
+    let shared_parts = |node: &Node| entries(&node.data_dir().join("blobs/shared"));
+    let upgrade = async |cluster: &mut Cluster, i: usize| {
+        cluster.stop(i).await;
+        let node = cluster.node_mut(i);
+        node.reconfigure(|builder| builder.binary(orama_binary()));
+        cluster.start_node(i).await;
+    };
+    upgrade(&mut cluster, 0).await;
+    let shop = cluster.node(0).tenant("shop").await;
+    shop.deploy(Deploy::new("whole", &script(1))).await;
+    assert!(shared_parts(cluster.node(0)).is_empty());
+
+    upgrade(&mut cluster, 1).await;
+    // After this write both nodes know of the upgrade.
+    cluster.node(1).tenant("other").await;
+    shop.deploy(Deploy::new("split", &script(2))).await;
+    assert_eq!(shared_parts(cluster.node(0)).len(), 1);
+
+    cluster.stop(1).await;
+    let shared = shared_parts(cluster.node(1)).remove(0);
+    fs::remove_file(&shared).unwrap();
+    remove_states(cluster.node(1));
+    cluster.start_node(1).await;
+    let shop = cluster.node(1).tenant_of(&shop);
+    for (name, output) in [("whole", b"1"), ("split", b"2")] {
+        assert_eq!(expect_success(&shop, name, "").await.0.output(), output);
+    }
+    // The other node may have run the invocation.
+    let began = Instant::now();
+    while !shared.exists() {
+        assert!(began.elapsed() < Duration::from_secs(60), "not fetched");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
