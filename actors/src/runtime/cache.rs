@@ -3,6 +3,7 @@
 //!
 //! `compiled/<fingerprint>/<cid>.cwasm` holds the machine code, and `<cid>.check` its length and checksum,
 //! which is written after it. The files of a snapshot begin with `<cid>-` and a hash of the function's name.
+//! An empty `<cid>.script` marks the state of a script.
 //! The fingerprint stands for everything that machine code depends on (wasmtime's version, the engine's
 //! settings, the CPU's features), so that files of another engine are never read. A file that does not
 //! match its record is deleted and the module compiled again: this cache may be lost at any time, unlike the
@@ -30,6 +31,7 @@ const FORMAT: u32 = 3;
 const CHECK_VERSION: u8 = 3;
 const CODE: &str = "cwasm";
 const CHECK: &str = "check";
+const SCRIPT: &str = "script";
 const TEMPORARY: &str = "tmp";
 /// Separates a module's content id from the name of its snapshot.
 const SNAPSHOT: char = '-';
@@ -218,10 +220,15 @@ impl Cache {
         written
     }
 
+    /// Marks a module as the state of a script, which is cheap to create again.
+    pub(crate) fn mark_as_script(&self, name: &CodeName) -> io::Result<()> {
+        File::create(self.path(name, SCRIPT)).map(drop)
+    }
+
     /// Removes a module.
     pub(crate) fn remove(&self, name: &CodeName) -> io::Result<()> {
-        // The record is deleted first, because code without a record is never loaded.
-        for extension in [CHECK, CODE] {
+        // The record is deleted before the code, because code without a record is never loaded.
+        for extension in [SCRIPT, CHECK, CODE] {
             match fs::remove_file(self.path(name, extension)) {
                 Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(e),
                 _ => {}
@@ -230,8 +237,13 @@ impl Cache {
         Ok(())
     }
 
-    /// Deletes modules that are not in `keep`. Returns how many.
-    pub(crate) fn sweep(&self, keep: &HashSet<ContentId>, keep_engines: bool) -> io::Result<u64> {
+    /// Deletes modules that are not in `keep`, and the engines and states of scripts that are not `in_memory`, if
+    /// that is known. Returns how many.
+    pub(crate) fn sweep(
+        &self,
+        keep: &HashSet<ContentId>,
+        in_memory: Option<&HashSet<ContentId>>,
+    ) -> io::Result<u64> {
         let mut removed = 0;
         for entry in fs::read_dir(&self.dir)? {
             let path = entry?.path();
@@ -244,8 +256,12 @@ impl Cache {
             let Ok(cid) = ContentId::parse(module) else {
                 continue;
             };
-            let is_kept = keep.contains(&cid) || (keep_engines && stem.ends_with(ENGINE));
             let name = CodeName(stem.into_owned());
+            let is_idle = in_memory.is_some_and(|ids| !ids.contains(&cid));
+            let is_kept = match name.0.ends_with(ENGINE) {
+                true => !is_idle,
+                false => keep.contains(&cid) && !(is_idle && self.path(&name, SCRIPT).exists()),
+            };
             if name == CodeName::functions(&cid) {
                 // No snapshot has taken them since the module was compiled.
                 self.remove(&name)?;

@@ -315,7 +315,7 @@ impl Runtime {
         session.tell(word, call).await
     }
 
-    /// Deletes compiled files of modules not in `keep`. Returns how many.
+    /// Deletes compiled files of modules not in `keep`, and of scripts not in memory. Returns how many.
     pub async fn sweep(&self, keep: HashSet<ContentId>) -> u64 {
         self.inner.modules.sweep(keep).await
     }

@@ -203,14 +203,16 @@ impl Modules {
         blocking(move || self.keep(&cid, &code, facts, now)).await
     }
 
-    /// Deletes compiled files that are not in `keep`. Modules in memory stay until they are evicted.
-    pub(crate) async fn sweep(self: &Arc<Self>, mut keep: HashSet<ContentId>) -> u64 {
-        keep.extend(self.engines.in_use());
-        // At the node's start no script is loaded yet, so nothing shows which engines are needed.
-        let is_first = !self.was_swept.swap(true, Ordering::Relaxed);
+    /// Deletes compiled files that are not in `keep`, and those of scripts that are not in memory.
+    pub(crate) async fn sweep(self: &Arc<Self>, keep: HashSet<ContentId>) -> u64 {
+        let mut in_memory: HashSet<_> = self.loaded.read().keys().copied().collect();
+        in_memory.extend(self.engines.in_use());
+        // At the node's start no script is loaded yet, so nothing shows which are needed.
+        let was_swept = self.was_swept.swap(true, Ordering::Relaxed);
         let modules = self.clone();
         let swept = blocking(move || {
-            let removed = modules.cache.sweep(&keep, is_first).map_err(unavailable)?;
+            let removed = modules.cache.sweep(&keep, was_swept.then_some(&in_memory));
+            let removed = removed.map_err(unavailable)?;
             let mut loaded = modules.loaded.write();
             loaded.retain(|cid, _| keep.contains(cid));
             modules.metrics.modules_loaded.set(count(loaded.len()));
@@ -406,6 +408,11 @@ impl Modules {
     }
 
     fn insert(&self, cid: ContentId, module: PreparedModule, now: u64) -> Arc<PreparedModule> {
+        if module.script.is_some()
+            && let Err(error) = self.cache.mark_as_script(&CodeName::module(&cid))
+        {
+            tracing::debug!(%cid, %error, "the state of a script will stay on disk while it is idle");
+        }
         let module = Arc::new(module);
         let entry = Entry {
             module: module.clone(),

@@ -153,6 +153,36 @@ async fn memory_is_bounded_and_sweeping_keeps_what_is_wanted() {
 }
 
 #[tokio::test]
+async fn only_scripts_in_memory_keep_their_states_on_disk() {
+    let script = |source: &str| {
+        format!(
+            r#"(module (import "env" "memory" (memory 1))
+                (func (export "orama_alloc") (param i32) (result i32) (i32.const 8))
+                (func (export "orama_load") (param i32 i32) (result i32) (i32.const 0))
+                (func (export "_start"))
+                (@custom "orama.script" "{source}"))"#
+        )
+    };
+    let sources = [sleeper(1), script("idle"), script("recent")];
+    let cids = sources
+        .each_ref()
+        .map(|wat| ContentId::of(&wat::parse_str(wat).unwrap()));
+    let node = Node::with(Arc::new(tempfile::tempdir().unwrap()), 16, 1);
+    for wat in &sources {
+        node.prepare(wat).await;
+    }
+    assert_eq!(node.runtime.sweep(cids.into()).await, 0, "at startup");
+    assert_eq!(node.runtime.sweep(cids.into()).await, 1);
+    assert_eq!(files(&node, "script").len(), 1);
+
+    let node = node.restart();
+    let on_disk = cids.map(|cid| node.runtime.is_compiled(&cid));
+    assert_eq!(on_disk, [true, false, true]);
+    assert!(node.run(&sources[1], b"").await.result.is_ok());
+    assert_eq!(node.counter(COMPILED), 0, "the engine was kept");
+}
+
+#[tokio::test]
 async fn a_refused_module_leaves_nothing() {
     let node = Node::new();
     let bad_body = wat::parse_str(
