@@ -113,6 +113,14 @@ impl Release {
     pub const MESSAGE_SENDERS: Self = Self(0, 2, 11);
     /// Restricts which functions may invoke a function.
     pub const INVOCABLE_BY: Self = Self(0, 2, 11);
+    /// Enforces the limits of namespaces, and suspends namespaces.
+    pub const NAMESPACE_LIMITS: Self = Self(0, 2, 12);
+    /// Enforces `rate_limit` in `function.yaml`.
+    pub const RATE_LIMITS: Self = Self(0, 2, 12);
+    /// Introduced the platform's own database, with usage and the audit log.
+    pub const PLATFORM_DATABASE: Self = Self(0, 2, 12);
+    /// Reads scripts whose engine is stored once, apart from their blobs.
+    pub const SHARED_ENGINES: Self = Self(0, 2, 12);
 
     /// The release of a version. An unknown version counts as the first release.
     pub fn of(version: &str) -> Self {

@@ -147,7 +147,7 @@ pub struct ImportArgs {
     /// file
     #[arg(long, value_name = "NAME")]
     pub table: Option<String>,
-    /// Drop the existing table before importing it from an SQLite file; other tables keep all their rows
+    /// Atomically replace the existing table with that of an SQLite file; other tables keep all their rows
     #[arg(long, requires = "table")]
     pub replace: bool,
     /// Resume an import at statement N, or with --table at line N
@@ -163,7 +163,7 @@ pub struct ImportArgs {
     #[arg(long, value_name = "CHARACTER", value_parser = separator, requires = "table")]
     pub separator: Option<char>,
     /// Commit rows to an existing table in short transactions, so that other writers wait less; the import is then not
-    /// atomic. Always on for more than 500,000 rows
+    /// atomic. Always on for more than 500,000 CSV rows. With --replace, the table is dropped first
     #[arg(long, alias = "in-parts", requires = "table")]
     pub chunked: bool,
     /// The unquoted CSV value that means NULL, such as NA
