@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::command::ApiKeyRecord;
 use crate::function::{FunctionOptions, FunctionVersion};
+use crate::record::{self, RecordError};
 use crate::sealed::{SealedValue, WrappedKey};
 use crate::sql::SqlValue;
 use crate::trigger::TriggerRecord;
@@ -17,6 +18,9 @@ use crate::{ContentId, GroupId, Namespace, SecretName, Timestamp};
 
 /// Version of the records in a backup.
 pub const BACKUP_VERSION: u8 = 1;
+/// Version of a [`Manifest`] that is followed by the pieces of the platform's database. Releases before 0.2.12 cannot
+/// read it, which also keeps them from pruning these pieces.
+const MANIFEST_WITH_PLATFORM_VERSION: u8 = 2;
 
 /// The group and key of the register in which `orama backup` records when the last complete backup of the whole cluster
 /// began, in microseconds since 1970. Every cluster has this group.
@@ -118,6 +122,31 @@ pub struct Manifest {
     pub cluster_keys: Option<WrappedKey>,
     /// The namespaces by name, each with the pieces of its [`NamespaceBackup`].
     pub namespaces: Vec<(Namespace, Vec<PieceId>)>,
+    /// The pieces of the platform's database, an SQLite file. Only a backup of the whole cluster has any.
+    #[serde(skip)]
+    pub platform_database: Vec<PieceId>,
+}
+
+impl Manifest {
+    /// Encodes the manifest in the oldest version that can hold it.
+    pub fn encode(&self) -> Result<Vec<u8>, RecordError> {
+        match self.platform_database.as_slice() {
+            [] => record::encode(BACKUP_VERSION, self),
+            pieces => record::encode(MANIFEST_WITH_PLATFORM_VERSION, &(self, pieces)),
+        }
+    }
+
+    /// Decodes a manifest of any version.
+    pub fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
+        if bytes.first() == Some(&BACKUP_VERSION) {
+            return record::decode(BACKUP_VERSION, bytes);
+        }
+        let (manifest, platform_database) = record::decode(MANIFEST_WITH_PLATFORM_VERSION, bytes)?;
+        Ok(Self {
+            platform_database,
+            ..manifest
+        })
+    }
 }
 
 /// The backup of one namespace.

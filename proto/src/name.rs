@@ -113,6 +113,13 @@ name!(
     Topic, "topic", check_topic
 );
 
+impl Namespace {
+    /// The name in [`crate::sql::DatabaseId::platform`]. It selects the data group, so it must never change.
+    pub(crate) fn of_platform_database() -> Self {
+        Self(Arc::from("orama-platform-database"))
+    }
+}
+
 impl FunctionName {
     /// The first release that accepts the name. An older release cannot read a command that contains it.
     pub fn since(&self) -> Release {

@@ -20,6 +20,22 @@ pub struct DatabaseId {
     pub born: Timestamp,
 }
 
+impl DatabaseId {
+    /// The platform's own database, which holds usage and the audit log. A namespace of the same name has another
+    /// database, because none was created at time 0.
+    pub fn platform() -> Self {
+        Self {
+            namespace: Namespace::of_platform_database(),
+            born: Timestamp(0),
+        }
+    }
+
+    /// Whether this is [`Self::platform`].
+    pub fn is_platform(&self) -> bool {
+        self.born == Timestamp(0) && *self == Self::platform()
+    }
+}
+
 impl fmt::Display for DatabaseId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}@{}", self.namespace, self.born.0)

@@ -39,7 +39,9 @@ impl Admin {
     ) -> Result<Vec<u8>, ApiError> {
         self.meta.catch_up().await?;
         let record = self.meta.namespace_record(namespace);
-        let record = record.ok_or_else(|| errors::not_found("namespace", namespace.as_str()))?;
+        let mut record =
+            record.ok_or_else(|| errors::not_found("namespace", namespace.as_str()))?;
+        self.back_up_defaults(&mut record)?;
         encode(&NamespaceRecord {
             data_key: self.wrapped_for(backup, namespace, &record.data_key)?,
             key_issuer: self.key_issuer(),
@@ -51,6 +53,20 @@ impl Admin {
     pub async fn backup_database(&self, caller: SqlCaller<'_>) -> Result<Export, ApiError> {
         self.meta.require(Release::BACKUPS)?;
         let export = self.sql.export_whole(caller).await;
+        export.map_err(|error| database::api_error(&error))
+    }
+
+    /// The platform's database, with usage and the audit log.
+    ///
+    /// # Errors
+    /// `NOT_FOUND` while an older member exists, as from a node of an older release.
+    pub async fn backup_platform_database(&self) -> Result<Export, ApiError> {
+        if !self.platform_db.is_available() {
+            return Err(ApiError::not_found(
+                "the platform's database does not exist until all members are upgraded",
+            ));
+        }
+        let export = self.platform_db.export().await;
         export.map_err(|error| database::api_error(&error))
     }
 

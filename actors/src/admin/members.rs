@@ -77,10 +77,12 @@ impl Admin {
         done.await.map_err(errors::operation)
     }
 
-    /// The databases of a data group, on every replica that responds.
+    /// The namespaces' databases in a data group, on every replica that responds.
     pub async fn databases(&self, group: GroupId) -> Result<Vec<DatabaseStatus>, ApiError> {
         let found = self.cluster.data().databases(group, STATUS_TIMEOUT).await;
-        found.map_err(errors::data)
+        let mut found = found.map_err(errors::data)?;
+        found.retain(|one| !one.database.is_platform());
+        Ok(found)
     }
 
     /// What the statements of a namespace's database took on all members, those that took most first.

@@ -2,6 +2,7 @@
 
 mod backup;
 mod domains;
+mod limits;
 pub(crate) mod master_keys;
 mod members;
 pub(crate) mod namespaces;
@@ -19,8 +20,11 @@ use crate::database::Sql;
 use crate::invoke::router::Router;
 use crate::journal::{Gather, Journal};
 use crate::metadata::Metadata;
+use crate::platform_db::PlatformDb;
+use crate::quotas::Quotas;
 use crate::secrets::vault::Vaults;
 use crate::storage::Storage;
+pub(crate) use usage::Stored;
 
 pub struct Admin {
     pub(crate) cluster: Cluster,
@@ -29,8 +33,10 @@ pub struct Admin {
     pub(crate) blobs: BlobNet,
     pub(crate) vaults: Vaults,
     pub(crate) sql: Sql,
+    pub(crate) platform_db: PlatformDb,
     pub(crate) storage: Storage,
     pub(crate) router: Router,
+    pub(crate) quotas: Quotas,
     pub(crate) journal: Journal,
     pub(crate) journal_store: JournalStore,
     pub(crate) gather: Arc<Gather>,

@@ -12,7 +12,7 @@ use orama_proto::backup::{FunctionRecord, NamespaceRecord, OwnRows};
 use orama_proto::command::MetaCommand;
 use orama_proto::domain::Domain;
 use orama_proto::sealed::{SealedValue, WrappedKey};
-use orama_proto::sql::SqlOutcome;
+use orama_proto::sql::{SqlOp, SqlOutcome};
 use orama_proto::topology::Release;
 use orama_proto::trigger::TriggerRecord;
 use orama_proto::{ApiError, ContentId, ErrorCode, KeyLimits, Namespace, RequestId, SecretName};
@@ -70,6 +70,13 @@ impl Admin {
         Ok(true)
     }
 
+    /// Merges statements from the dump of a backup into the platform's database.
+    pub async fn restore_platform_database(&self, dump: Vec<SqlOp>) -> Result<(), ApiError> {
+        self.meta.require(Release::PLATFORM_DATABASE)?;
+        let merged = self.platform_db.merge(dump).await;
+        merged.map_err(|error| database::api_error(&error))
+    }
+
     /// Stores the module of a function that is about to be restored.
     pub async fn restore_module(&self, module: Bytes) -> Result<ContentId, ApiError> {
         let blobs = &self.blobs;
@@ -90,7 +97,7 @@ impl Admin {
         request_id: &RequestId,
         namespace: &Namespace,
         backup: &MasterKeys,
-        record: NamespaceRecord,
+        mut record: NamespaceRecord,
     ) -> Result<Option<Zeroizing<String>>, ApiError> {
         self.meta.require(Release::BACKUPS)?;
         let key = unwrap_key(backup, Purpose::DataKey(&record.name), &record.data_key);
@@ -100,12 +107,24 @@ impl Admin {
             self.meta.require(Release::OFFLINE_COPIES)?;
         }
         self.have_modules(&record.functions).await?;
+        self.restore_defaults(request_id, &mut record).await?;
         self.make_namespace(request_id, namespace).await?;
         self.set_flag(NamespaceFlag::RESTORING, namespace).await?;
         if is_copy {
             self.set_flag(NamespaceFlag::OFFLINE, namespace).await?;
         }
         let entry = self.meta.existing_namespace(namespace)?;
+        if !is_copy && self.platform_db.is_available() {
+            let (born, original) = (entry.created_at, record.created_at);
+            // Its data matters more than its history.
+            if let Err(error) = self
+                .platform_db
+                .link_restored(namespace, born, original)
+                .await
+            {
+                tracing::warn!(%namespace, %error, "a restored namespace will not see its earlier usage and audit log");
+            }
+        }
         let sealed = Sealed {
             admin: self,
             key,

@@ -13,7 +13,7 @@ const NOTHING: &str = "nothing was changed";
 const NOT_KNOWN: &str = "whether it was written is not known";
 
 /// A write was not acknowledged.
-pub(super) fn write_failed(error: DataError) -> SqlError {
+pub(crate) fn write_failed(error: DataError) -> SqlError {
     let unavailable = |why: &str| SqlError::new(SqlCode::Unavailable, format!("{why}; {NOTHING}"));
     match error {
         DataError::Unavailable(_) => {
@@ -56,7 +56,7 @@ pub(crate) fn told_to_guests(error: &SqlError) -> String {
 }
 
 /// A read failed.
-pub(super) fn read_failed(error: DataError) -> SqlError {
+pub(crate) fn read_failed(error: DataError) -> SqlError {
     let unavailable = |why: &str| SqlError::new(SqlCode::Unavailable, why);
     match error {
         DataError::Unavailable(_) => {

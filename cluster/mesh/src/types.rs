@@ -112,10 +112,16 @@ pub enum Service {
     Clients = 14,
     /// Modules that a deploy is about to publish.
     Prepare = 15,
+    /// Counters of the rate limits of functions.
+    RateLimit = 16,
+    /// Asks a node to write the usage that it has counted.
+    Usage = 17,
+    /// What namespaces have used of their limits.
+    Quotas = 18,
 }
 
 impl Service {
-    pub(super) const ALL: [Self; 15] = [
+    pub(super) const ALL: [Self; 18] = [
         Self::Hello,
         Self::Raft,
         Self::Group,
@@ -131,6 +137,9 @@ impl Service {
         Self::Files,
         Self::Clients,
         Self::Prepare,
+        Self::RateLimit,
+        Self::Usage,
+        Self::Quotas,
     ];
     /// The service with this number on the wire.
     pub(super) fn from_wire(number: u8) -> Option<Self> {
@@ -154,6 +163,9 @@ impl Service {
             Self::Files => "files",
             Self::Clients => "clients",
             Self::Prepare => "prepare",
+            Self::Quotas => "quotas",
+            Self::RateLimit => "rate_limit",
+            Self::Usage => "usage",
         }
     }
 }

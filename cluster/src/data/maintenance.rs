@@ -147,7 +147,7 @@ impl DataGroups {
 
     fn is_orphan(&self, id: &DatabaseId) -> bool {
         let entry = self.0.meta.namespace(&id.namespace);
-        entry.is_none_or(|entry| entry.created_at != id.born)
+        !id.is_platform() && entry.is_none_or(|entry| entry.created_at != id.born)
     }
 
     /// Drops the databases of deleted namespaces on all replicas. The leader's task, for ever: an

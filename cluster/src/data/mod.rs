@@ -54,7 +54,7 @@ use orama_raft::{
 use orama_sql::DatabasesOptions;
 use scheduler::QueueBudget;
 use state_machine::{
-    DataStateMachine, NodeShared, OwnWrites, PUT_OFF_LEAVES_BYTES, StateMachineOptions,
+    DataStateMachine, NodeShared, OwnWrites, PUT_OFF_LEAVES_BYTES, SqlTime, StateMachineOptions,
 };
 use threads::Threads;
 use transfers::Transfers;
@@ -212,6 +212,7 @@ struct Inner {
     /// Notified when a database was fenced.
     fenced: Arc<Notify>,
     own_writes: OwnWrites,
+    sql_time: SqlTime,
 }
 
 /// A replica on this node.
@@ -252,6 +253,7 @@ impl DataGroups {
             transfers: Transfers::new(metrics.clone()),
             fenced: Arc::default(),
             own_writes: OwnWrites::default(),
+            sql_time: SqlTime::default(),
             metrics,
             options,
         });
@@ -279,7 +281,7 @@ impl DataGroups {
         // Only what is certain: a node may know a namespace before or after another one does.
         let outlived = move |id: &DatabaseId| {
             let entry = meta.namespace(&id.namespace);
-            entry.is_some_and(|entry| entry.created_at > id.born)
+            !id.is_platform() && entry.is_some_and(|entry| entry.created_at > id.born)
         };
         let meta = self.0.meta.clone();
         let rules = Arc::new(move || meta.topology().sql_rules());
@@ -294,6 +296,7 @@ impl DataGroups {
                 waiting: Arc::clone(&self.0.waiting),
                 rules,
                 own_writes: Arc::clone(&self.0.own_writes),
+                sql_time: Arc::clone(&self.0.sql_time),
             },
             Box::new(outlived),
         ));

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use orama_proto::command::{MetaCommand, MetaRefusal};
 use orama_proto::sql::SqlRules;
-use orama_proto::topology::{ClusterId, Member, NodeState, Topology};
+use orama_proto::topology::{ClusterId, Member, NodeState, Release, Topology};
 use orama_proto::{GroupId, NodeId, Timestamp};
 
 use super::ClusterError;
@@ -101,6 +101,17 @@ async fn check_and_admit(core: &Core, from: NodeId, member: Member, pristine: bo
     if SqlRules::known_by(&member.version) < topology.sql_rules() && !topology.groups.is_empty() {
         return Response::Refused(format!(
             "all members use newer SQL rules than version {} supports: install version {}",
+            member.version, core.options.version
+        ));
+    }
+    // As a leader, it would drop the platform's database like that of a deleted namespace. It could not
+    // decode audited commands either.
+    if Release::of(&member.version) < Release::PLATFORM_DATABASE
+        && topology.all_know(Release::PLATFORM_DATABASE)
+        && !topology.groups.is_empty()
+    {
+        return Response::Refused(format!(
+            "the cluster has data that version {} cannot keep: install version {}",
             member.version, core.options.version
         ));
     }

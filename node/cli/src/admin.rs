@@ -2,7 +2,7 @@
 
 use orama_proto::api::{
     CreateKeyRequest, CreateKeyResponse, CreateNamespaceRequest, CreateNamespaceResponse, KeyList,
-    MasterKeyStatus, Message, NamespaceList, UsageList,
+    MasterKeyStatus, Message, NamespaceList,
 };
 use orama_proto::name::Namespace;
 use orama_proto::{Scope, Timestamp};
@@ -86,7 +86,10 @@ pub async fn namespace(app: &mut App, command: NamespaceCommand) -> Result<(), C
             for one in &list.namespaces {
                 table.row([
                     one.name.clone(),
-                    one.state.as_str().to_owned(),
+                    match one.suspended {
+                        true => "suspended".to_owned(),
+                        false => one.state.as_str().to_owned(),
+                    },
                     one.functions.to_string(),
                     one.secrets.to_string(),
                     one.api_keys.to_string(),
@@ -95,33 +98,10 @@ pub async fn namespace(app: &mut App, command: NamespaceCommand) -> Result<(), C
             }
             app.out.table(&table, "No namespaces.")
         }
-        NamespaceCommand::Usage => {
-            let (_, client) = operator(app)?;
-            let answer = client.get(&["admin", "usage"], &[]).await?;
-            if app.out.json() {
-                return app.out.raw(&answer.body);
-            }
-            let list: UsageList = answer.parse()?;
-            let head = ["NAME", "TOTAL", "DATABASE", "FILES", "MODULES", "RECORDS"];
-            let mut table = Table::new(&head);
-            for one in &list.namespaces {
-                table.row([
-                    one.name.clone(),
-                    mebibytes(one.total()),
-                    mebibytes(one.database_bytes),
-                    mebibytes(one.file_bytes),
-                    mebibytes(one.module_bytes),
-                    mebibytes(one.record_bytes),
-                ]);
-            }
-            if !list.silent.is_empty() {
-                let silent = list.silent.join(", ");
-                app.out.warn(format_args!(
-                    "the totals omit the invocation logs on {silent}, which did not respond"
-                ));
-            }
-            app.out.table(&table, "No namespaces.")
-        }
+        NamespaceCommand::Usage(args) => super::usage::run(app, args).await,
+        NamespaceCommand::Limits(args) => super::quotas::run(app, *args).await,
+        NamespaceCommand::Suspend { name } => change_state(app, &name, "suspend").await,
+        NamespaceCommand::Unsuspend { name } => change_state(app, &name, "unsuspend").await,
         NamespaceCommand::Pause { name } => change_state(app, &name, "pause").await,
         NamespaceCommand::Resume { name } => change_state(app, &name, "resume").await,
         NamespaceCommand::Delete { name, force } => {
@@ -152,11 +132,7 @@ pub(super) fn scope_names(scopes: &[Scope]) -> String {
     names.join(",")
 }
 
-fn mebibytes(bytes: u64) -> String {
-    format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20))
-}
-
-/// Pauses or resumes a namespace.
+/// Pauses, resumes, suspends or unsuspends a namespace.
 async fn change_state(app: &mut App, name: &str, what: &str) -> Result<(), CliError> {
     let name = checked(name)?;
     let (_, client) = operator(app)?;
@@ -164,7 +140,7 @@ async fn change_state(app: &mut App, name: &str, what: &str) -> Result<(), CliEr
     let answer = client
         .json(Method::POST, &path, &serde_json::json!({}))
         .await?;
-    done(app, &answer, format!("Namespace {name:?}: {what}d."))
+    done(app, &answer, format!("Namespace {name:?}: {what} done."))
 }
 
 pub async fn key(app: &mut App, command: KeyCommand) -> Result<(), CliError> {

@@ -64,6 +64,7 @@ fn golden_records_of_backups() {
         release: "0.2.5".into(),
         cluster_keys: Some(wrapped("b1")),
         namespaces: vec![(namespace(), vec![PieceId([3; 32])])],
+        platform_database: Vec::new(),
     };
     let files = vec![StoredFile {
         cid: "bafk".into(),
@@ -86,7 +87,15 @@ fn golden_records_of_backups() {
     holds(&mut golden, "cluster-keys", BACKUP_VERSION, &wrapped("b1"));
     holds(&mut golden, "namespace-record", BACKUP_VERSION, &record);
     holds(&mut golden, "namespace", BACKUP_VERSION, &backup);
-    holds(&mut golden, "manifest", BACKUP_VERSION, &manifest);
+    let with_platform = Manifest {
+        platform_database: vec![PieceId([4; 32])],
+        ..manifest.clone()
+    };
+    for (sample, manifest) in [("manifest", manifest), ("manifest-2", with_platform)] {
+        golden.holds(sample, &manifest.encode().unwrap(), |bytes| {
+            Manifest::decode(bytes).unwrap().encode().unwrap()
+        });
+    }
     holds(&mut golden, "files", BACKUP_VERSION, &files);
     holds(&mut golden, "own-rows", BACKUP_VERSION, &rows);
 }

@@ -268,6 +268,7 @@ async fn a_flipped_bit_is_found_and_named() {
     orama.ok(&["backup", dir]).await;
     let files = pieces(&backup);
     assert!(files.len() >= 3, "{files:?}");
+    let mut of_platform = 0;
     for file in &files {
         let sound = std::fs::read(file).unwrap();
         let mut bad = sound.clone();
@@ -276,12 +277,14 @@ async fn a_flipped_bit_is_found_and_named() {
         std::fs::write(file, bad).unwrap();
         let said = orama.run(&["backup", "verify", dir]).await.expect_code(1);
         let name = file.file_name().unwrap().to_str().unwrap();
-        assert!(
-            said.stderr.contains(name) && said.stderr.contains("shop"),
-            "{said:?}"
-        );
+        assert!(said.stderr.contains(name), "{said:?}");
+        if !said.stderr.contains("shop") {
+            assert!(said.stderr.contains("usage and the audit log"), "{said:?}");
+            of_platform += 1;
+        }
         std::fs::write(file, sound).unwrap();
     }
+    assert_eq!(of_platform, 1);
     orama.ok(&["backup", "verify", dir]).await;
 
     // A piece that is lost is taken again.

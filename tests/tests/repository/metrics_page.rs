@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::path::Path;
+use std::time::{Duration, Instant};
 
 use orama_tests::{Deploy, Node, guests};
 
@@ -78,6 +79,18 @@ async fn the_page_has_every_metric() {
         .await;
     let reply = tenant.invoke("one", "").await.expect(200);
     orama_tests::await_record(&tenant, "one", &reply.request_id()).await;
+    // Nor has one about limits before a namespace has any.
+    let limits = Some(serde_json::json!({"limits": {"requests": "1/s"}}));
+    let limited = node.admin(reqwest::Method::PATCH, "/v1/admin/limits", limits);
+    limited.await.expect(200);
+    let suspended = node.admin(reqwest::Method::POST, "/v1/admin/namespaces/shop/suspend", None);
+    suspended.await.expect(200);
+    // Storage is sampled in the background.
+    let (began, storage) = (Instant::now(), "orama_namespace_storage_bytes{");
+    while !node.metrics_text().await.contains(storage) {
+        assert!(began.elapsed() < Duration::from_secs(60), "no {storage}");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
     let text = node.metrics_text().await;
     let families = families(&text);
 

@@ -81,13 +81,15 @@ async fn a_cluster_uses_the_rules_of_its_oldest_member() {
     equal(&nodes[0], group, 3).await;
 
     // There is no way back: what the log has now, an older program could not apply.
-    let late = Site::new("d");
-    let mut options = late.options(&[&sites[0]], 0);
-    options.version = OLD.into();
-    match late.start(options).await {
-        Err(ClusterError::Refused(why)) => assert!(why.contains("newer SQL rules"), "{why}"),
-        Err(other) => panic!("{other}"),
-        Ok(_) => panic!("an old node was let in"),
+    for (version, reason) in [(OLD, "newer SQL rules"), ("0.2.11", "cannot keep")] {
+        let late = Site::new("d");
+        let mut options = late.options(&[&sites[0]], 0);
+        options.version = version.into();
+        match late.start(options).await {
+            Err(ClusterError::Refused(why)) => assert!(why.contains(reason), "{why}"),
+            Err(other) => panic!("{other}"),
+            Ok(_) => panic!("an old node was let in"),
+        }
     }
     stop(nodes).await;
 }

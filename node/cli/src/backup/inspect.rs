@@ -7,7 +7,7 @@ use orama_proto::backup::{Manifest, NamespaceBackup, PieceId, StoredFile};
 use super::pieces::{Content, modules};
 use super::retention::{Origin, expired};
 use super::store::Store;
-use super::{brief, contains};
+use super::{PLATFORM_DATABASE, brief, contains};
 use crate::App;
 use crate::error::CliError;
 use crate::output::short_time;
@@ -68,6 +68,7 @@ pub fn verify(app: &mut App, store: &Store) -> Result<(), CliError> {
             }
         };
         if let Some(only) = &app.global.namespace {
+            manifest.platform_database.clear();
             manifest
                 .namespaces
                 .retain(|(name, _)| name.as_str() == only);
@@ -200,6 +201,9 @@ type PieceOrError<'a> = Result<(PieceId, &'a str), CliError>;
 
 /// Calls `show` for every piece of a backup. An error in one namespace does not hide the pieces of others.
 fn each_piece(store: &Store, manifest: &Manifest, show: &mut impl FnMut(PieceOrError<'_>)) {
+    for id in &manifest.platform_database {
+        show(Ok((*id, PLATFORM_DATABASE)));
+    }
     for (name, pieces) in &manifest.namespaces {
         let of = format!("namespace {name}");
         pieces.iter().for_each(|id| show(Ok((*id, &of))));

@@ -31,6 +31,9 @@ const KEY_HEADER: &str = "orama-backup-key";
 /// The timeout of a request with a database, a file or all metadata of a namespace.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5 * 3600);
 
+/// Names the platform's database in messages.
+const PLATFORM_DATABASE: &str = "the database of usage and the audit log";
+
 /// `orama backup …`
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true, arg_required_else_help = true)]

@@ -5,6 +5,7 @@
 //! again.
 
 mod choice;
+mod database_file;
 mod namespace;
 
 use std::collections::BTreeMap;
@@ -15,7 +16,9 @@ use orama_proto::api::{NamespaceList, NamespaceState, RestoredKeys};
 use orama_proto::backup::{Manifest, PieceId};
 
 use self::choice::choose;
+use self::database_file::restore_platform_database;
 use self::namespace::Target;
+use super::PLATFORM_DATABASE;
 use super::store::Store;
 use crate::App;
 use crate::admin::operator;
@@ -60,6 +63,7 @@ pub async fn run(
         restored: Vec::new(),
         new_keys: BTreeMap::new(),
         failed: Vec::new(),
+        platform_failed: false,
     };
     let mut interrupt = Interrupt::new()?;
     // Dropping the future deletes the decrypted database.
@@ -83,6 +87,7 @@ struct Restore {
     /// New API keys of namespaces whose old ones are not valid here.
     new_keys: BTreeMap<Namespace, String>,
     failed: Vec<Namespace>,
+    platform_failed: bool,
 }
 
 impl Restore {
@@ -100,6 +105,17 @@ impl Restore {
             let path = ["admin", "restore", "keys"];
             let response = super::send(&self.client, &self.store, &path, keys).await?;
             response.parse::<RestoredKeys>()?;
+        }
+        // This comes first, because a backup that runs during the restore of the namespaces must include it.
+        if !self.is_single && !manifest.platform_database.is_empty() {
+            app.out.progress("Usage and audit log");
+            let pieces = &manifest.platform_database;
+            if let Err(error) = restore_platform_database(&self.client, &self.store, pieces).await {
+                app.out.warn(format_args!(
+                    "{PLATFORM_DATABASE} was not restored: {error}"
+                ));
+                self.platform_failed = true;
+            }
         }
         for (old_name, pieces) in &manifest.namespaces {
             let name = new_name.as_ref().unwrap_or(old_name);
@@ -202,6 +218,9 @@ impl Restore {
             }
         }
         match self.failed.len() {
+            0 if self.platform_failed => Err(CliError::Failed(format!(
+                "{PLATFORM_DATABASE} was not restored; run the command again to retry"
+            ))),
             0 => Ok(()),
             count => Err(CliError::Failed(format!(
                 "{count} namespace(s) were not restored; run the command again to retry, or choose an older backup \

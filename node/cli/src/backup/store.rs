@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use orama_proto::backup::{BACKUP_VERSION, Manifest, NamespaceBackup, PieceId};
-use orama_proto::record;
+use orama_proto::record::{self, RecordError};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -132,7 +132,7 @@ impl Store {
 
     /// Writes a record as pieces.
     pub fn put_record<T: Serialize>(&self, value: &T) -> Result<(Vec<PieceId>, u64), CliError> {
-        let bytes = encode(value)?;
+        let bytes = record::encode(BACKUP_VERSION, value).map_err(unwritable)?;
         let (mut ids, mut written) = (Vec::new(), 0);
         for part in bytes.chunks(PIECE_BYTES) {
             let (id, new) = self.put_data(part)?;
@@ -152,7 +152,7 @@ impl Store {
         for id in ids {
             bytes.extend_from_slice(&self.get(*id, owner)?);
         }
-        decode(&bytes, owner)
+        record::decode(BACKUP_VERSION, &bytes).map_err(|error| unreadable(owner, &error))
     }
 
     /// Writes the manifest, which completes a backup. Returns the backup's name.
@@ -165,7 +165,8 @@ impl Store {
         let last = taken.iter().rfind(|name| name.starts_with(&time));
         let name = names.find(|name| Some(name) > last).unwrap_or(time);
         let file = format!("{BACKUPS}/{name}");
-        let sealed = self.key.seal(&file, &encode(manifest)?)?;
+        let bytes = manifest.encode().map_err(unwritable)?;
+        let sealed = self.key.seal(&file, &bytes)?;
         self.backend.write(&file, sealed)?;
         Ok(name)
     }
@@ -193,7 +194,7 @@ impl Store {
         };
         let owner = format!("the backup {name}");
         match self.key.open(&file, &sealed) {
-            Some(bytes) => decode(&bytes, &owner),
+            Some(bytes) => Manifest::decode(&bytes).map_err(|error| unreadable(&owner, &error)),
             None => Err(CliError::Failed(format!(
                 "{} is damaged: {owner} cannot be read",
                 self.backend.show(&file)
@@ -235,14 +236,12 @@ impl Store {
     }
 }
 
-fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, CliError> {
-    record::encode(BACKUP_VERSION, value)
-        .map_err(|error| CliError::Failed(format!("the backup cannot be written: {error}")))
+fn unwritable(error: RecordError) -> CliError {
+    CliError::Failed(format!("the backup cannot be written: {error}"))
 }
 
-fn decode<T: DeserializeOwned>(bytes: &[u8], owner: &str) -> Result<T, CliError> {
-    record::decode(BACKUP_VERSION, bytes)
-        .map_err(|error| CliError::Failed(format!("this release cannot read {owner}: {error}")))
+fn unreadable(owner: &str, error: &RecordError) -> CliError {
+    CliError::Failed(format!("this release cannot read {owner}: {error}"))
 }
 
 /// The name of a piece's file.

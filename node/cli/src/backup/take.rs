@@ -20,7 +20,7 @@ use serde::de::DeserializeOwned;
 
 use super::pieces::{Content, PieceWriter, modules};
 use super::store::Store;
-use super::{KEY_HEADER, TRANSFER_TIMEOUT, brief};
+use super::{KEY_HEADER, PLATFORM_DATABASE, TRANSFER_TIMEOUT, brief};
 use crate::App;
 use crate::admin::operator;
 use crate::client::Client;
@@ -80,7 +80,10 @@ pub async fn run(app: &mut App, store: &Store, dir: &Path) -> Result<(), CliErro
             Err(error) => {
                 app.out
                     .warn(format_args!("{name} was not backed up: {error}"));
-                let last_copy = last_copy(store, &name)?;
+                let last_copy = last_copy(store, |manifest| {
+                    let mut namespaces = manifest.namespaces.into_iter();
+                    namespaces.find_map(|(known, pieces)| (known == name).then_some(pieces))
+                })?;
                 failed.push(name.clone());
                 namespaces.extend(last_copy.map(|pieces| (name, pieces)));
             }
@@ -92,15 +95,33 @@ pub async fn run(app: &mut App, store: &Store, dir: &Path) -> Result<(), CliErro
         ));
     }
     namespaces.sort_unstable();
+    let (mut platform_database, mut platform_error) = (Vec::new(), None);
+    if cluster_keys.is_some() {
+        match run.platform_database().await {
+            Ok(pieces) => platform_database = pieces,
+            Err(error @ (CliError::Unreachable { .. } | CliError::File { .. })) => {
+                return Err(error);
+            }
+            Err(error) => {
+                platform_error = Some(error);
+                platform_database = last_copy(store, |manifest| {
+                    Some(manifest.platform_database).filter(|pieces| !pieces.is_empty())
+                })?
+                .unwrap_or_default();
+            }
+        }
+    }
     let manifest = Manifest {
         begun_at,
         ended_at: Timestamp::now(),
         release: env!("CARGO_PKG_VERSION").to_owned(),
         cluster_keys,
         namespaces,
+        platform_database,
     };
     let name = store.publish(&manifest)?;
     if failed.is_empty()
+        && platform_error.is_none()
         && manifest.cluster_keys.is_some()
         && let Err(error) = note_in_cluster(&client, begun_at).await
     {
@@ -120,6 +141,11 @@ pub async fn run(app: &mut App, store: &Store, dir: &Path) -> Result<(), CliErro
             brief(read),
             brief(written)
         ))?;
+    }
+    if let Some(error) = platform_error {
+        return Err(CliError::Failed(format!(
+            "{PLATFORM_DATABASE} was not backed up ({error}); the backup holds its most recent earlier copy, if any"
+        )));
     }
     match failed.len() {
         0 => Ok(()),
@@ -164,12 +190,13 @@ fn not_yet_restored(
     Ok(Vec::new())
 }
 
-/// The newest copy of a namespace in earlier backups.
-fn last_copy(store: &Store, name: &Namespace) -> Result<Option<Vec<PieceId>>, CliError> {
+/// The pieces that `find` returns for the newest of the earlier backups that has any.
+fn last_copy(
+    store: &Store,
+    find: impl Fn(Manifest) -> Option<Vec<PieceId>>,
+) -> Result<Option<Vec<PieceId>>, CliError> {
     for backup in store.backups()?.iter().rev() {
-        let manifest = store.manifest(backup)?;
-        let mut namespaces = manifest.namespaces.into_iter();
-        if let Some((_, pieces)) = namespaces.find(|(known, _)| known == name) {
+        if let Some(pieces) = find(store.manifest(backup)?) {
             return Ok(Some(pieces));
         }
     }
@@ -233,6 +260,28 @@ impl BackupRun<'_> {
             }
         }
         self.namespace(name).await.map(Some)
+    }
+
+    /// Backs up the platform's database. Returns no pieces if the cluster is too old to have one.
+    async fn platform_database(&mut self) -> Result<Vec<PieceId>, CliError> {
+        let mut attempt = 1;
+        loop {
+            let mut pieces = PieceWriter::new(self.store);
+            match self
+                .download(&["admin", "backup", "platform"], &mut pieces)
+                .await
+            {
+                Ok(_) => {
+                    let (pieces, new) = pieces.end()?;
+                    self.written += new;
+                    return Ok(pieces);
+                }
+                Err(error) if is_gone(&error) => return Ok(Vec::new()),
+                Err(error) if is_temporary(&error) && attempt < ATTEMPTS => attempt += 1,
+                Err(error) => return Err(error),
+            }
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
     }
 
     /// Returns the pieces with the namespace's description, and a human-readable summary.

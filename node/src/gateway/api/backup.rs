@@ -1,5 +1,6 @@
 //! `/v1/admin/backup` and `/v1/admin/restore`: what `orama backup` and `orama restore` ask for.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use actix_web::HttpResponse;
@@ -13,6 +14,7 @@ use orama_proto::backup::{BACKUP_VERSION, NamespaceRecord, OwnRows};
 use orama_proto::invocation::Principal;
 use orama_proto::limits::{BACKUP_RECORD_MAX_BYTES, SQL_BODY_MAX_BYTES, WASM_MAX_BYTES};
 use orama_proto::sealed::WrappedKey;
+use orama_proto::sql::DatabaseId;
 use orama_proto::{ApiError, ContentId, Namespace, record};
 use serde::de::DeserializeOwned;
 
@@ -63,6 +65,21 @@ impl Api {
         };
         let export = self.platform.admin().backup_database(caller).await?;
         Ok(database_file(export, &namespace))
+    }
+
+    pub(super) async fn backup_platform(&self) -> Result<HttpResponse, ApiError> {
+        self.platform.usage().flush_cluster().await;
+        let export = self.platform.admin().backup_platform_database().await?;
+        Ok(database_file(export, &DatabaseId::platform().namespace))
+    }
+
+    pub(super) async fn restore_platform(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+        let (body, _share) = self
+            .large_body(&mut call, SQL_BODY_MAX_BYTES, OPERATOR)
+            .await?;
+        let admin = self.platform.admin();
+        admin.restore_platform_database(decode(&body)?).await?;
+        message("Rows restored")
     }
 
     pub(super) async fn restore_keys(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
@@ -148,7 +165,10 @@ impl Api {
             .admin()
             .resume(&call.request_id, &namespace)
             .await?;
-        message("Namespace resumed")
+        message(match self.platform.meta().is_suspended(&namespace) {
+            true => "Namespace resumed, but it stays suspended until `orama namespace unsuspend`",
+            false => "Namespace resumed",
+        })
     }
 
     /// Rejects a request to an offline namespace, unless it has one of its API keys or the admin token.
@@ -157,15 +177,7 @@ impl Api {
         if *principal == Principal::Admin {
             return Ok(());
         }
-        let named = match call.endpoint {
-            Endpoint::InvokeIn | Endpoint::PublicFile => Some(call.capture(0).into()),
-            Endpoint::Invoke | Endpoint::FunctionSocket => {
-                path::query(call.request.query_string(), "namespace")
-                    .ok()
-                    .flatten()
-            }
-            _ => None,
-        };
+        let named = named_namespace(call);
         let own = principal.namespace().map(Namespace::as_str);
         let owned = own.filter(|_| principal.end_user().is_none());
         let host = call.host_namespace.as_ref().map(Namespace::as_str);
@@ -209,6 +221,17 @@ impl Api {
         body::refuse_encoding(call.request.headers())?;
         let of = Namespace::parse(of)?;
         call.read_counted(limit, self.uploads.of(&of)).await
+    }
+}
+
+/// The namespace that a request names in its path or query, where it may differ from its credential's.
+pub(super) fn named_namespace(call: &Call) -> Option<Cow<'_, str>> {
+    match call.endpoint {
+        Endpoint::InvokeIn | Endpoint::PublicFile => Some(call.capture(0).into()),
+        Endpoint::Invoke | Endpoint::FunctionSocket => {
+            path::query(call.request.query_string(), "namespace").ok()?
+        }
+        _ => None,
     }
 }
 

@@ -66,6 +66,7 @@ impl Api {
                 "say which logs to delete with function, since or before; all=1 deletes all of the namespace",
             ));
         }
+        super::audited::name_resource(text);
         let (deleted, silent) = self.platform.logs().delete(range).await?;
         respond::ok(&LogsDeleted { deleted, silent })
     }
@@ -110,7 +111,7 @@ impl Api {
 }
 
 /// Rejects parameters that would be ignored: a response that has more than was asked for looks like a result.
-fn only(query: &str, known: &[&str]) -> Result<(), ApiError> {
+pub(super) fn only(query: &str, known: &[&str]) -> Result<(), ApiError> {
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
         let name = path::decode(pair.split('=').next().unwrap_or_default(), true)?;
         if !known.contains(&&*name) {
@@ -178,7 +179,7 @@ fn search(query: &str, namespace: Namespace) -> Result<JournalQuery, ApiError> {
     })
 }
 
-fn number(query: &str, name: &str) -> Result<Option<u64>, ApiError> {
+pub(super) fn number(query: &str, name: &str) -> Result<Option<u64>, ApiError> {
     let wrong = |_| ApiError::validation(format!("{name} must be a whole number"));
     let text = path::query(query, name)?;
     text.map(|text| text.parse().map_err(wrong)).transpose()
@@ -202,23 +203,25 @@ fn moment(query: &str, name: &str) -> Result<Option<String>, ApiError> {
     if is_id && text.len() == 36 {
         return Ok(Some(text.to_lowercase()));
     }
+    Ok(Some(first_id_at(time(&text, name)?.0 / 1_000)))
+}
+
+/// Parses the parameter `name` as a time, a day or an age.
+pub(super) fn time(text: &str, name: &str) -> Result<Timestamp, ApiError> {
     let ago = |time: Duration| {
         let micros = u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
         Timestamp(Timestamp::now().0.saturating_sub(micros))
     };
     // A bare number might be meant as seconds since 1970.
-    let time = parse_duration(&text).filter(|_| text.ends_with(|c: char| c.is_alphabetic()));
+    let time = parse_duration(text).filter(|_| text.ends_with(|c: char| c.is_alphabetic()));
     let day = || Timestamp::parse(&format!("{text}T00:00:00Z"));
-    let at = Timestamp::parse(&text)
-        .or_else(day)
-        .or_else(|| time.map(ago));
-    let at = at.ok_or_else(|| {
+    let at = Timestamp::parse(text).or_else(day).or_else(|| time.map(ago));
+    at.ok_or_else(|| {
         ApiError::validation(format!(
             "{name} must be a time such as 2026-01-31T18:00:00Z, a day such as 2026-01-31, or an age \
              such as 12h"
         ))
-    })?;
-    Ok(Some(first_id_at(at.0 / 1_000)))
+    })
 }
 
 #[cfg(test)]

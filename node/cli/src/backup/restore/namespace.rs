@@ -1,9 +1,6 @@
 //! Restores one namespace: modules, metadata, database, events, files.
 
-use std::fs::{File, OpenOptions};
-use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use futures::stream;
@@ -12,24 +9,18 @@ use orama_proto::api::RestoredNamespace;
 use orama_proto::api::storage::Uploaded;
 use orama_proto::backup::{NamespaceBackup, OwnRow, OwnRows, PieceId, StoredFile};
 use orama_proto::limits::SQL_OPS_MAX;
-use orama_proto::sql::SqlValue;
 use orama_sql::{DumpError, PlatformRows};
 use reqwest::multipart::{Form, Part};
 use reqwest::{Body, Method};
-use tokio::sync::mpsc;
 
 use super::super::pieces::{Content, modules};
 use super::super::store::Store;
 use super::super::{TRANSFER_TIMEOUT, send};
+use super::database_file::{Batches, DatabaseFile, size};
 use crate::App;
 use crate::client::Client;
 use crate::db::import_through;
 use crate::error::CliError;
-
-/// Bytes of rows in one request. A log entry has at most 1 MiB.
-const ROWS_BYTES: usize = 900 << 10;
-/// Requests with rows that are prepared in advance.
-const AHEAD: usize = 2;
 
 /// The namespace that is being restored.
 pub(super) struct Target<'a> {
@@ -106,26 +97,15 @@ impl<'a> Target<'a> {
     /// Decrypts the database into a temporary file, and sends the tenant's tables and the platform's own.
     async fn database(&self, app: &mut App, backup: &NamespaceBackup) -> Result<(), CliError> {
         let owner = format!("the database of {}", self.owner);
-        let database = TemporaryFile::new();
-        let mut file = database.create()?;
-        for id in &backup.database {
-            let bytes = self.store.get(*id, &owner)?;
-            file.write_all(&bytes)
-                .map_err(CliError::file("cannot write", &database.0))?;
-        }
-        drop(file);
+        let database = DatabaseFile::decrypt(self.store, &backup.database, &owner)?;
         let path = self.path(&["transaction"]);
-        import_through(app, self.client, &database.0, &path).await?;
-        let (to, mut batches) = mpsc::channel(AHEAD);
-        let from = database.0.clone();
-        let reading = tokio::task::spawn_blocking(move || read_rows(&from, &to));
+        import_through(app, self.client, &database.path, &path).await?;
         let path = self.path(&["rows"]);
-        while let Some(rows) = batches.recv().await {
-            send(self.client, self.store, &path, &OwnRows { rows }).await?;
-        }
-        let failed = |error: String| CliError::Failed(format!("{owner} cannot be read: {error}"));
-        let read = reading.await.map_err(|error| failed(error.to_string()))?;
-        read.map_err(|error| failed(error.to_string()))
+        let write = async |rows| {
+            let sent = send(self.client, self.store, &path, &OwnRows { rows }).await;
+            sent.map(drop)
+        };
+        database.in_batches(SQL_OPS_MAX, read_rows, write).await
     }
 
     async fn file(&self, file: &StoredFile) -> Result<(), CliError> {
@@ -158,56 +138,7 @@ impl<'a> Target<'a> {
     }
 }
 
-/// Reads the rows of the platform's own tables, in batches that fit into one transaction each.
-fn read_rows(database: &Path, to: &mpsc::Sender<Vec<OwnRow>>) -> Result<(), DumpError> {
-    let closed = || DumpError::File("the restore has ended".into());
-    let (mut batch, mut bytes) = (Vec::new(), 0);
-    PlatformRows::open(database)?.each::<DumpError>(|row| {
-        let size = row.values.iter().map(size).sum::<usize>();
-        if batch.len() == SQL_OPS_MAX || (bytes + size > ROWS_BYTES && !batch.is_empty()) {
-            to.blocking_send(std::mem::take(&mut batch))
-                .map_err(|_| closed())?;
-            bytes = 0;
-        }
-        bytes += size;
-        batch.push(row);
-        Ok(())
-    })?;
-    match batch.is_empty() {
-        true => Ok(()),
-        false => to.blocking_send(batch).map_err(|_| closed()),
-    }
-}
-
-fn size(value: &SqlValue) -> usize {
-    /// The size of a value without its text.
-    const FRAME_BYTES: usize = 16;
-    let text = match value {
-        SqlValue::Text(text) => text.len(),
-        SqlValue::Blob(bytes) => bytes.len(),
-        SqlValue::Null | SqlValue::Integer(_) | SqlValue::Real(_) => 0,
-    };
-    FRAME_BYTES + text
-}
-
-/// A decrypted database, which only its owner can read. It is deleted with this value.
-struct TemporaryFile(PathBuf);
-
-impl TemporaryFile {
-    fn new() -> Self {
-        let name = format!("orama-restore-{}.db", uuid::Uuid::new_v4());
-        Self(std::env::temp_dir().join(name))
-    }
-
-    fn create(&self) -> Result<File, CliError> {
-        let mut open = OpenOptions::new();
-        let file = open.create_new(true).write(true).mode(0o600).open(&self.0);
-        file.map_err(CliError::file("cannot write", &self.0))
-    }
-}
-
-impl Drop for TemporaryFile {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_file(&self.0);
-    }
+/// Reads the rows of the platform's own tables.
+fn read_rows(database: &Path, batches: &mut Batches<OwnRow>) -> Result<(), DumpError> {
+    PlatformRows::open(database)?.each(|row| batches.push(size(&row.values), row))
 }

@@ -1,0 +1,116 @@
+//! The platform's own replicated SQL database, which holds usage and the audit log.
+//!
+//! It is stored and replicated like the database of a namespace, under an id that no namespace can have. Its users
+//! create their tables with `CREATE TABLE IF NOT EXISTS`, and bound their rows. A restore merges a backup's rows into
+//! the existing ones, so every table must be `WITHOUT ROWID`, with a primary key that is unique across clusters.
+
+mod restore;
+
+use std::time::{Duration, Instant};
+
+use orama_cluster::{Cluster, Export, SqlQuery, Written};
+use orama_proto::RequestId;
+use orama_proto::limits::SQL_STEPS_MAX;
+use orama_proto::sql::{
+    DatabaseId, OpKind, ReadOptions, SqlCode, SqlError, SqlLimits, SqlOp, SqlOutcome,
+    SqlTransaction, SqlValue,
+};
+use orama_proto::topology::Release;
+use serde::de::DeserializeOwned;
+
+use crate::database::{read_failed, read_rows, write_failed};
+pub(crate) use restore::CREATE_RESTORED_NAMESPACES;
+
+/// The database may grow to 4 GiB, whatever the limit for tenants is.
+const LIMITS: SqlLimits = SqlLimits {
+    pages: 1 << 20,
+    steps: SQL_STEPS_MAX,
+};
+const TIMEOUT: Duration = Duration::from_secs(10);
+const EXPORT_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// Usable on members and workers. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct PlatformDb {
+    cluster: Cluster,
+    id: DatabaseId,
+}
+
+impl PlatformDb {
+    pub(crate) fn new(cluster: Cluster) -> Self {
+        let id = DatabaseId::platform();
+        Self { cluster, id }
+    }
+
+    /// False while an older member exists, which would drop the database like that of a deleted namespace.
+    pub(crate) fn is_available(&self) -> bool {
+        self.cluster.topology().all_know(Release::PLATFORM_DATABASE)
+    }
+
+    /// Whether this node leads the database's group. Work that one node does for the cluster runs there.
+    pub(crate) fn is_led_here(&self) -> bool {
+        let data = self.cluster.data();
+        data.led().contains(&data.group_of(&self.id.namespace))
+    }
+
+    /// Commits the statements as one transaction.
+    ///
+    /// # Errors
+    /// A rollback is an error too. After `OutcomeUnknown`, the transaction may have been committed.
+    pub(crate) async fn execute(
+        &self,
+        statements: Vec<(&'static str, Vec<SqlValue>)>,
+    ) -> Result<Written, SqlError> {
+        let ops = statements.into_iter().map(|(sql, args)| SqlOp {
+            kind: OpKind::Exec,
+            sql: sql.to_owned(),
+            args,
+        });
+        self.commit(ops.collect()).await
+    }
+
+    async fn commit(&self, ops: Vec<SqlOp>) -> Result<Written, SqlError> {
+        if !self.is_available() {
+            let why = "the platform's database is unavailable until all members are upgraded";
+            return Err(SqlError::new(SqlCode::Unavailable, why));
+        }
+        let transaction = SqlTransaction {
+            database: self.id.clone(),
+            request_id: RequestId::random(),
+            limits: LIMITS,
+            ops,
+        };
+        let data = self.cluster.data();
+        let written = data.execute(transaction, Instant::now() + TIMEOUT).await;
+        let written = written.map_err(write_failed)?;
+        match written.outcome {
+            SqlOutcome::RolledBack { error, .. } => Err(error),
+            SqlOutcome::Committed(_) => Ok(written),
+        }
+    }
+
+    /// The rows of a linearizable query, as a type whose fields are the columns. A query that names a missing table
+    /// has no rows.
+    pub(crate) async fn rows<T: DeserializeOwned>(
+        &self,
+        sql: &str,
+        args: Vec<SqlValue>,
+    ) -> Result<Vec<T>, SqlError> {
+        let sql = sql.to_owned();
+        let queries = vec![SqlQuery { sql, args }];
+        let (read, deadline) = (ReadOptions::default(), Instant::now() + TIMEOUT);
+        let response = self.cluster.data().query(&self.id, queries, read, deadline);
+        match response.await.map_err(read_failed)?.results.pop() {
+            Some(Ok(rows)) => read_rows(&rows),
+            Some(Err(error)) if !error.message.contains("no such table") => Err(error),
+            _ => Ok(Vec::new()),
+        }
+    }
+
+    /// A consistent copy of the database as an SQLite file.
+    pub(crate) async fn export(&self) -> Result<Export, SqlError> {
+        let deadline = Instant::now() + EXPORT_TIMEOUT;
+        let export = self.cluster.data().export_whole(&self.id, deadline);
+        export.await.map_err(read_failed)
+    }
+}

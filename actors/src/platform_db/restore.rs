@@ -1,0 +1,113 @@
+//! Merges a backup into the platform's database, and links restored namespaces to their history.
+
+use orama_proto::sql::{OpKind, SqlError, SqlOp, SqlValue};
+use orama_proto::{Namespace, Timestamp};
+use serde::Deserialize;
+
+use super::PlatformDb;
+
+/// Rows name a namespace by its name and creation time (`born`), and a restore gives it a new creation time. This
+/// table maps that to the time when the original was created.
+pub(crate) const CREATE_RESTORED_NAMESPACES: &str = "CREATE TABLE IF NOT EXISTS restored_namespaces (\
+    born INTEGER, namespace TEXT, first_born INTEGER NOT NULL, PRIMARY KEY (born, namespace)) WITHOUT ROWID";
+const LINK: &str = "INSERT OR IGNORE INTO restored_namespaces VALUES (?1, ?2, \
+    coalesce((SELECT first_born FROM restored_namespaces WHERE born = ?3 AND namespace = ?2), ?3))";
+const FIRST_BORN: &str =
+    "SELECT first_born AS born FROM restored_namespaces WHERE born = ?1 AND namespace = ?2";
+const KEEP_NEWEST_LINKS: &str = "DELETE FROM restored_namespaces \
+    WHERE born < (SELECT born FROM restored_namespaces ORDER BY born DESC LIMIT 1 OFFSET 100000)";
+
+/// How the statements of a dump begin, and how they begin once they leave existing data alone.
+const MERGING: [(&str, &str); 4] = [
+    ("CREATE TABLE ", "CREATE TABLE IF NOT EXISTS "),
+    ("CREATE INDEX ", "CREATE INDEX IF NOT EXISTS "),
+    ("CREATE UNIQUE INDEX ", "CREATE UNIQUE INDEX IF NOT EXISTS "),
+    ("INSERT INTO ", "INSERT OR IGNORE INTO "),
+];
+
+impl PlatformDb {
+    /// Runs statements from the dump of a backup. Existing tables and rows stay as they are, so this can be repeated.
+    pub(crate) async fn merge(&self, dump: Vec<SqlOp>) -> Result<(), SqlError> {
+        let ops: Result<_, _> = dump.into_iter().map(merging).collect();
+        self.commit(ops?).await.map(drop)
+    }
+
+    /// Records that the namespace created at `born` was restored from the one created at `original`.
+    pub(crate) async fn link_restored(
+        &self,
+        namespace: &Namespace,
+        born: Timestamp,
+        original: Timestamp,
+    ) -> Result<(), SqlError> {
+        let args = vec![
+            SqlValue::Integer(born.0.cast_signed()),
+            SqlValue::Text(namespace.to_string()),
+            SqlValue::Integer(original.0.cast_signed()),
+        ];
+        let statements = vec![
+            (CREATE_RESTORED_NAMESPACES, Vec::new()),
+            (LINK, args),
+            (KEEP_NEWEST_LINKS, Vec::new()),
+        ];
+        self.execute(statements).await.map(drop)
+    }
+
+    /// When a namespace was first created: `born`, unless it was restored.
+    pub(crate) async fn first_born(
+        &self,
+        namespace: &Namespace,
+        born: Timestamp,
+    ) -> Result<Timestamp, SqlError> {
+        #[derive(Deserialize)]
+        struct Link {
+            born: u64,
+        }
+        let args = vec![
+            SqlValue::Integer(born.0.cast_signed()),
+            SqlValue::Text(namespace.to_string()),
+        ];
+        let link = self.rows::<Link>(FIRST_BORN, args).await?.pop();
+        Ok(link.map_or(born, |link| Timestamp(link.born)))
+    }
+}
+
+/// Accepts only statements that add something, so that a restore cannot change or delete an audit record.
+fn merging(op: SqlOp) -> Result<SqlOp, SqlError> {
+    let rewritten = MERGING
+        .iter()
+        .find_map(|(old, new)| Some(format!("{new}{}", op.sql.strip_prefix(old)?)));
+    match rewritten.filter(|sql| !sql.to_ascii_uppercase().contains("CONFLICT")) {
+        Some(sql) => Ok(SqlOp {
+            kind: OpKind::Exec,
+            sql,
+            args: op.args,
+        }),
+        None => Err(SqlError::invalid(
+            "a restore can only create tables and indexes, and insert rows",
+        )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_restore_only_adds() {
+        let merged = |sql: &str| {
+            let (kind, sql, args) = (OpKind::Exec, sql.to_owned(), Vec::new());
+            merging(SqlOp { kind, sql, args }).ok().map(|op| op.sql)
+        };
+        let insert = merged("INSERT INTO t VALUES(?)");
+        assert_eq!(insert.unwrap(), "INSERT OR IGNORE INTO t VALUES(?)");
+        for sql in [
+            "DELETE FROM t",
+            "DROP TABLE t",
+            "INSERT OR REPLACE INTO t VALUES(1)",
+            "INSERT INTO t VALUES(1) on conflict DO UPDATE SET a = 2",
+            "CREATE TRIGGER g AFTER INSERT ON t BEGIN DELETE FROM t; END",
+        ] {
+            assert_eq!(merged(sql), None, "{sql}");
+        }
+    }
+}

@@ -1,0 +1,76 @@
+//! The counts that this node has not written yet, by hour and namespace.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use orama_cluster::MetaStore;
+use orama_proto::topology::NodeState;
+use orama_proto::{Namespace, Timestamp};
+
+use super::Usage;
+use super::tables::current_hour;
+use crate::metering::{Cursor, Totals};
+
+/// Beyond this, the oldest rows are dropped. They take about 10 MB.
+pub(super) const BACKLOG_ROWS_MAX: usize = 50_000;
+
+pub(super) struct Backlog {
+    cursor: Cursor,
+    /// The namespaces' creation times when the cursor was last read. Metering knows only names, and the namespace
+    /// that caused a count may have been deleted or replaced since.
+    born: HashMap<Namespace, Timestamp>,
+    /// By hour, name and creation time.
+    pub(super) rows: BTreeMap<(u64, Namespace, Timestamp), Totals>,
+}
+
+impl Backlog {
+    pub(super) fn new(cursor: Cursor, meta: &MetaStore) -> Self {
+        Self {
+            cursor,
+            born: creation_times(meta),
+            rows: BTreeMap::new(),
+        }
+    }
+}
+
+fn creation_times(meta: &MetaStore) -> HashMap<Namespace, Timestamp> {
+    let entries = meta.namespace_entries().into_iter();
+    entries.map(|e| (e.name.clone(), e.created_at)).collect()
+}
+
+impl Usage {
+    /// Moves the newest counts into the backlog.
+    pub(super) fn collect(&self) {
+        let hour = current_hour();
+        let backlog = &mut *self.backlog.lock();
+        let counted = backlog.cursor.take();
+        let before = std::mem::replace(&mut backlog.born, creation_times(&self.meta));
+        for (namespace, totals) in counted {
+            if let Some(born) = before.get(&namespace).or(backlog.born.get(&namespace)) {
+                *backlog.rows.entry((hour, namespace, *born)).or_default() += totals;
+            }
+        }
+        while backlog.rows.len() > BACKLOG_ROWS_MAX {
+            backlog.rows.pop_first();
+            self.metrics.dropped.inc();
+        }
+        self.metrics.backlog.set(backlog.rows.len() as i64);
+    }
+
+    /// Collects after each change of the metadata, so that a recreated namespace gets no counts of its predecessor.
+    pub(super) async fn follow_namespaces(self: Arc<Self>) {
+        let mut changes = self.meta.changes();
+        loop {
+            self.collect();
+            // A member can no longer write once it has been removed, which one of the next changes does.
+            let topology = self.cluster.topology();
+            let own = topology.nodes.get(&self.cluster.node_id());
+            if own.is_some_and(|member| member.state == NodeState::Leaving) {
+                let _ = self.flush().await;
+            }
+            if changes.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+}

@@ -1,0 +1,189 @@
+//! Reports the usage of one month, a page of namespaces at a time.
+
+use std::collections::BTreeMap;
+
+use orama_proto::api::usage::{
+    HOUR_MICROS, Month, UsageCounts, UsagePeriod, UsageReport, UsageRow,
+};
+use orama_proto::sql::{SqlError, SqlValue};
+use orama_proto::topology::Release;
+use orama_proto::{ApiError, Namespace, Timestamp};
+use serde::Deserialize;
+
+use super::Usage;
+use super::tables::integer;
+use crate::database::api_error;
+
+/// A page ends with the namespace that reaches one of these.
+pub(super) const PAGE_NAMESPACES: usize = 100;
+const PAGE_ROWS: usize = 5_000;
+
+const NEXT_NAME: &str = "SELECT min(name) AS name FROM (\
+    SELECT min(namespace) AS name FROM usage_counts WHERE month = ?1 AND namespace > ?2 UNION ALL \
+    SELECT min(namespace) FROM usage_storage WHERE month = ?1 AND namespace > ?2)";
+const COUNTS: &str = "SELECT coalesce(first_born, born) AS created, hour - (hour - ?3) % ?4 AS start, \
+    sum(requests) AS requests, sum(invocations) AS invocations, sum(failed_invocations) AS failed_invocations, \
+    sum(cpu_micros) AS cpu_micros, sum(memory_mib_millis) AS memory_mib_millis, sum(sql_micros) AS sql_micros, \
+    sum(messages) AS messages, sum(bytes_in) AS bytes_in, sum(bytes_out) AS bytes_out \
+    FROM usage_counts LEFT JOIN restored_namespaces USING (born, namespace) \
+    WHERE month = ?1 AND namespace = ?2 GROUP BY 1, 2";
+const STORAGE: &str = "SELECT coalesce(first_born, born) AS created, first_hour, last_hour, database_bytes, \
+    file_bytes, module_bytes FROM usage_storage LEFT JOIN restored_namespaces USING (born, namespace) \
+    WHERE month = ?1 AND namespace = ?2";
+
+pub struct UsageQuery {
+    pub month: Month,
+    pub by: UsagePeriod,
+    pub of: UsageOf,
+}
+
+/// The namespaces in a report.
+pub enum UsageOf {
+    /// All, including deleted ones, whose names sort after the given one.
+    All { after: Option<Namespace> },
+    /// All that have had this name.
+    Named(Namespace),
+    /// Only the existing namespace of this name.
+    Tenant(Namespace),
+}
+
+#[derive(Deserialize)]
+struct NextName {
+    name: Option<Namespace>,
+}
+
+#[derive(Deserialize)]
+struct Counted {
+    created: u64,
+    start: u64,
+    #[serde(flatten)]
+    counts: UsageCounts,
+}
+
+/// Consecutive hours with the same sizes.
+#[derive(Deserialize)]
+struct Span {
+    created: u64,
+    first_hour: u64,
+    last_hour: u64,
+    database_bytes: u64,
+    file_bytes: u64,
+    module_bytes: u64,
+}
+
+impl Usage {
+    /// Reports a month. The first page includes what the nodes have counted until now.
+    ///
+    /// # Errors
+    /// `SERVICE_UNAVAILABLE` while an older member exists or the platform's database has no quorum.
+    pub async fn report(&self, query: UsageQuery) -> Result<UsageReport, ApiError> {
+        self.meta.require(Release::PLATFORM_DATABASE)?;
+        let UsageQuery { month, by, of } = query;
+        let silent = match of {
+            UsageOf::All { after: Some(_) } => Vec::new(),
+            _ => self.flush_cluster().await,
+        };
+        let page = match of {
+            UsageOf::All { after } => self.page(month, by, after).await,
+            UsageOf::Named(name) => self
+                .rows_of(&name, month, by)
+                .await
+                .map(|rows| (rows, None)),
+            UsageOf::Tenant(name) => {
+                let born = self.meta.existing_namespace(&name)?.created_at;
+                let own = self.rows_of_tenant(&name, born, month, by).await;
+                own.map(|rows| (rows, None))
+            }
+        };
+        let (rows, next) = page.map_err(|error| api_error(&error))?;
+        Ok(UsageReport {
+            month: month.to_string(),
+            by,
+            rows,
+            next: next.map(String::from),
+            silent,
+        })
+    }
+
+    /// The rows of the next namespaces, and the last one's name unless it is known that none follows.
+    async fn page(
+        &self,
+        month: Month,
+        by: UsagePeriod,
+        mut after: Option<Namespace>,
+    ) -> Result<(Vec<UsageRow>, Option<Namespace>), SqlError> {
+        let mut rows = Vec::new();
+        for _ in 0..PAGE_NAMESPACES {
+            let last = after.map(String::from).unwrap_or_default();
+            let args = vec![integer(month.0), SqlValue::Text(last)];
+            let next = self.db.rows::<NextName>(NEXT_NAME, args).await?.pop();
+            after = next.and_then(|next| next.name);
+            let Some(name) = &after else { break };
+            rows.extend(self.rows_of(name, month, by).await?);
+            if rows.len() >= PAGE_ROWS {
+                break;
+            }
+        }
+        Ok((rows, after))
+    }
+
+    async fn rows_of_tenant(
+        &self,
+        name: &Namespace,
+        born: Timestamp,
+        month: Month,
+        by: UsagePeriod,
+    ) -> Result<Vec<UsageRow>, SqlError> {
+        let created_at = self.db.first_born(name, born).await?;
+        let mut rows = self.rows_of(name, month, by).await?;
+        rows.retain(|row| row.created_at == created_at);
+        Ok(rows)
+    }
+
+    /// The rows of all namespaces that have had this name.
+    async fn rows_of(
+        &self,
+        name: &Namespace,
+        month: Month,
+        by: UsagePeriod,
+    ) -> Result<Vec<UsageRow>, SqlError> {
+        let hours = month.hours();
+        let step = match by {
+            UsagePeriod::Month => hours.end - hours.start,
+            UsagePeriod::Day => 24,
+            UsagePeriod::Hour => 1,
+        };
+        let key = vec![integer(month.0), SqlValue::Text(name.to_string())];
+        let grouped = [key.clone(), vec![integer(hours.start), integer(step)]].concat();
+        let (counted, spans) = futures::try_join!(
+            self.db.rows::<Counted>(COUNTS, grouped),
+            self.db.rows::<Span>(STORAGE, key),
+        )?;
+        let mut periods = BTreeMap::<(u64, u64), UsageRow>::new();
+        for one in counted {
+            periods.entry((one.created, one.start)).or_default().counts = one.counts;
+        }
+        // Spans can overlap after a restore, and an hour must count once.
+        let mut samples = BTreeMap::new();
+        for span in &spans {
+            for hour in span.first_hour.max(hours.start)..=span.last_hour.min(hours.end - 1) {
+                samples.insert((span.created, hour), span);
+            }
+        }
+        for ((created, hour), span) in samples {
+            let start = hour - (hour - hours.start) % step;
+            let row = periods.entry((created, start)).or_default();
+            row.database_bytes = row.database_bytes.max(span.database_bytes);
+            row.file_bytes = row.file_bytes.max(span.file_bytes);
+            row.module_bytes = row.module_bytes.max(span.module_bytes);
+            row.storage_byte_hours += span.database_bytes + span.file_bytes + span.module_bytes;
+        }
+        let rows = periods.into_iter().map(|((created, start), row)| UsageRow {
+            namespace: name.to_string(),
+            created_at: Timestamp(created),
+            start: Timestamp(start * HOUR_MICROS),
+            ..row
+        });
+        Ok(rows.collect())
+    }
+}

@@ -1,0 +1,141 @@
+//! Samples the storage of all namespaces, on the node that leads the platform's database.
+
+use std::cmp::Reverse;
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use orama_proto::RequestId;
+use orama_proto::sql::{DatabaseId, SqlError, SqlValue};
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use super::Usage;
+use super::retention::ROWS_MAX;
+use super::tables::{current_hour, integer, month_of};
+use crate::admin::{Admin, Stored};
+
+/// How often a node checks whether it leads, and the shortest time between two samples.
+const TICK: Duration = Duration::from_secs(2);
+const SAMPLE_INTERVAL_MAX: Duration = Duration::from_secs(300);
+const NAMESPACES_IN_METRICS: usize = 100;
+const BATCH_ROWS: usize = 1_000;
+
+/// Extends the rows that end in the previous hour and have the same sizes. `CROSS JOIN` avoids a scan of the month.
+const EXTEND: &str = "UPDATE OR IGNORE usage_storage SET last_hour = ?2 \
+    WHERE month = ?1 AND last_hour = ?2 - 1 AND (namespace, born) IN (\
+    SELECT namespace, born FROM json_each(?3) CROSS JOIN usage_storage \
+    WHERE month = ?1 AND namespace = value->>0 AND born = value->>1 AND last_hour = ?2 - 1 \
+    AND database_bytes = value->>2 AND file_bytes = value->>3 AND module_bytes = value->>4)";
+/// Begins a row for each namespace that has none for this hour.
+const BEGIN: &str = "INSERT OR IGNORE INTO usage_storage \
+    SELECT ?1, value->>0, value->>1, ?2, ?2, value->>2, value->>3, value->>4 FROM json_each(?3)";
+
+/// What this node has done in the current hour.
+#[derive(Default)]
+struct Progress {
+    hour: u64,
+    recorded: HashSet<DatabaseId>,
+    pruned: bool,
+}
+
+impl Usage {
+    pub(super) async fn sample_storage(self: Arc<Self>, admin: Arc<Admin>) {
+        loop {
+            while !self.db.is_led_here() {
+                sleep(TICK).await;
+            }
+            let leading_since = Instant::now();
+            let (mut due, mut progress) = (leading_since, Progress::default());
+            loop {
+                sleep(TICK).await;
+                if !self.db.is_led_here() {
+                    break;
+                }
+                if Instant::now() < due {
+                    continue;
+                }
+                if let Err(error) = self.sample(&admin, &mut progress).await {
+                    tracing::warn!(%error, "cannot record the storage of namespaces or delete old usage; will retry");
+                }
+                // Samples are frequent at first, so that a new cluster has metrics soon.
+                due = Instant::now() + (leading_since.elapsed() / 2).min(SAMPLE_INTERVAL_MAX);
+            }
+            self.metrics.storage.reset();
+            self.metrics.rows.set(0);
+            self.metrics.database_bytes.set(0);
+        }
+    }
+
+    /// Updates the metrics, and records the first sample of each namespace in an hour.
+    async fn sample(&self, admin: &Admin, progress: &mut Progress) -> Result<(), SqlError> {
+        let (mut stored, platform_bytes) = admin.stored(&RequestId::random()).await;
+        stored.retain(|one| one.total() > 0);
+        stored.sort_by_key(|one| Reverse(one.total()));
+        self.metrics
+            .database_bytes
+            .set(platform_bytes.cast_signed());
+        self.metrics.storage.reset();
+        for one in stored.iter().take(NAMESPACES_IN_METRICS) {
+            let (name, gauges) = (one.id.namespace.as_str(), &self.metrics.storage);
+            for (kind, bytes) in [
+                ("database", one.database_bytes),
+                ("files", one.file_bytes),
+                ("modules", one.module_bytes),
+            ] {
+                gauges
+                    .with_label_values(&[name, kind])
+                    .set(bytes.cast_signed());
+            }
+        }
+        if !self.db.is_available() {
+            return Ok(());
+        }
+        let hour = current_hour();
+        if progress.hour != hour {
+            *progress = Progress {
+                hour,
+                ..Progress::default()
+            };
+        }
+        stored.retain(|one| !progress.recorded.contains(&one.id));
+        let recorded = self.record_storage(hour, &stored).await;
+        if recorded.is_ok() {
+            progress
+                .recorded
+                .extend(stored.into_iter().map(|one| one.id));
+        }
+        // Also after an error, because the database may be full.
+        if !progress.pruned {
+            self.prune(month_of(hour), ROWS_MAX).await?;
+            progress.pruned = true;
+        }
+        recorded
+    }
+
+    /// Records sizes, except those of namespaces that already have a sample for this hour.
+    pub(super) async fn record_storage(
+        &self,
+        hour: u64,
+        stored: &[Stored],
+    ) -> Result<(), SqlError> {
+        for batch in stored.chunks(BATCH_ROWS) {
+            let rows: Value = batch.iter().map(json_row).collect();
+            let month = integer(month_of(hour).0);
+            let args = vec![month, integer(hour), SqlValue::Text(rows.to_string())];
+            self.write([(EXTEND, args.clone()), (BEGIN, args)]).await?;
+        }
+        Ok(())
+    }
+}
+
+fn json_row(one: &Stored) -> Value {
+    let (name, born) = (&one.id.namespace, one.id.born.0);
+    json!([
+        name,
+        born,
+        one.database_bytes,
+        one.file_bytes,
+        one.module_bytes
+    ])
+}

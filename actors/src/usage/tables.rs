@@ -1,0 +1,45 @@
+//! The schema of the usage tables. Hours and months are counted from 1970, and `born` is a namespace's creation time.
+
+use orama_cluster::Written;
+use orama_proto::Timestamp;
+use orama_proto::api::usage::{HOUR_MICROS, Month};
+use orama_proto::sql::{SqlError, SqlValue};
+
+use super::Usage;
+use crate::platform_db::CREATE_RESTORED_NAMESPACES;
+
+const SCHEMA: [&str; 4] = [
+    "CREATE TABLE IF NOT EXISTS usage_counts (month INTEGER, namespace TEXT, born INTEGER, hour INTEGER, \
+     requests, invocations, failed_invocations, cpu_micros, memory_mib_millis, sql_micros, messages, bytes_in, \
+     bytes_out, PRIMARY KEY (month, namespace, born, hour)) WITHOUT ROWID",
+    "CREATE TABLE IF NOT EXISTS usage_storage (month INTEGER, namespace TEXT, born INTEGER, last_hour INTEGER, \
+     first_hour, database_bytes, file_bytes, module_bytes, PRIMARY KEY (month, namespace, born, last_hour)) \
+     WITHOUT ROWID",
+    "CREATE TABLE IF NOT EXISTS usage_writers (writer INTEGER PRIMARY KEY, batch NOT NULL, month) WITHOUT ROWID",
+    // Reports join it.
+    CREATE_RESTORED_NAMESPACES,
+];
+
+impl Usage {
+    /// Commits statements, after those that create missing tables.
+    pub(super) async fn write<const N: usize>(
+        &self,
+        statements: [(&'static str, Vec<SqlValue>); N],
+    ) -> Result<Written, SqlError> {
+        let mut all = Vec::from(SCHEMA.map(|sql| (sql, Vec::new())));
+        all.extend(statements);
+        self.db.execute(all).await
+    }
+}
+
+pub(super) fn current_hour() -> u64 {
+    Timestamp::now().0 / HOUR_MICROS
+}
+
+pub(super) fn month_of(hour: u64) -> Month {
+    Month::of(Timestamp(hour * HOUR_MICROS))
+}
+
+pub(super) fn integer(number: impl Into<u64>) -> SqlValue {
+    SqlValue::Integer(number.into().cast_signed())
+}

@@ -1,0 +1,146 @@
+//! Decrypts a database of a backup into a temporary file, and sends its contents in batches.
+
+use std::fs::OpenOptions;
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+use orama_proto::backup::PieceId;
+use orama_proto::limits::SQL_TRANSACTION_OPS_MAX;
+use orama_proto::sql::{SqlOp, SqlValue};
+use orama_sql::{Dump, DumpError, DumpStatement};
+use tokio::sync::mpsc;
+
+use super::super::store::Store;
+use super::super::{PLATFORM_DATABASE, send};
+use crate::client::Client;
+use crate::error::CliError;
+
+/// Bytes of rows in one request. A log entry has at most 1 MiB.
+const BATCH_BYTES: usize = 900 << 10;
+/// Batches that are prepared in advance.
+const AHEAD: usize = 2;
+
+/// A decrypted database, which only its owner can read. It is deleted with this value.
+pub(super) struct DatabaseFile {
+    pub(super) path: PathBuf,
+    /// Names the database in errors.
+    owner: String,
+}
+
+impl DatabaseFile {
+    pub(super) fn decrypt(
+        store: &Store,
+        pieces: &[PieceId],
+        owner: &str,
+    ) -> Result<Self, CliError> {
+        let name = format!("orama-restore-{}.db", uuid::Uuid::new_v4());
+        let database = Self {
+            path: std::env::temp_dir().join(name),
+            owner: owner.to_owned(),
+        };
+        let failed = || CliError::file("cannot write", &database.path);
+        let mut options = OpenOptions::new();
+        let options = options.create_new(true).write(true).mode(0o600);
+        let mut file = options.open(&database.path).map_err(failed())?;
+        for id in pieces {
+            file.write_all(&store.get(*id, owner)?).map_err(failed())?;
+        }
+        Ok(database)
+    }
+
+    /// Runs `read` on another thread, and passes what it pushes to `send`, in batches of at most `max` items.
+    pub(super) async fn in_batches<T: Send + 'static>(
+        &self,
+        max: usize,
+        read: fn(&Path, &mut Batches<T>) -> Result<(), DumpError>,
+        send: impl AsyncFn(Vec<T>) -> Result<(), CliError>,
+    ) -> Result<(), CliError> {
+        let (to, mut ready) = mpsc::channel(AHEAD);
+        let mut batches = Batches {
+            to,
+            max,
+            items: Vec::new(),
+            bytes: 0,
+        };
+        let path = self.path.clone();
+        let reading = tokio::task::spawn_blocking(move || {
+            read(&path, &mut batches)?;
+            batches.flush()
+        });
+        while let Some(batch) = ready.recv().await {
+            send(batch).await?;
+        }
+        let owner = &self.owner;
+        let failed = |error: String| CliError::Failed(format!("{owner} cannot be read: {error}"));
+        let read = reading.await.map_err(|error| failed(error.to_string()))?;
+        read.map_err(|error| failed(error.to_string()))
+    }
+}
+
+impl Drop for DatabaseFile {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_file(&self.path);
+    }
+}
+
+/// Groups rows or statements into batches that fit into one transaction each.
+pub(super) struct Batches<T> {
+    to: mpsc::Sender<Vec<T>>,
+    max: usize,
+    items: Vec<T>,
+    bytes: usize,
+}
+
+impl<T> Batches<T> {
+    pub(super) fn push(&mut self, bytes: usize, item: T) -> Result<(), DumpError> {
+        if self.items.len() == self.max || self.bytes + bytes > BATCH_BYTES {
+            self.flush()?;
+        }
+        self.bytes += bytes;
+        self.items.push(item);
+        Ok(())
+    }
+
+    fn flush(&mut self) -> Result<(), DumpError> {
+        if self.items.is_empty() {
+            return Ok(());
+        }
+        self.bytes = 0;
+        let sent = self.to.blocking_send(std::mem::take(&mut self.items));
+        sent.map_err(|_| DumpError::File("the restore has ended".into()))
+    }
+}
+
+/// The bytes of values in a log entry, at most.
+pub(super) fn size(values: &[SqlValue]) -> usize {
+    /// The size of a value without its text.
+    const FRAME_BYTES: usize = 16;
+    let texts = values.iter().map(|value| match value {
+        SqlValue::Text(text) => text.len(),
+        SqlValue::Blob(bytes) => bytes.len(),
+        SqlValue::Null | SqlValue::Integer(_) | SqlValue::Real(_) => 0,
+    });
+    texts.map(|bytes| FRAME_BYTES + bytes).sum()
+}
+
+/// Merges the usage and the audit log of a backup into those of the cluster.
+pub(super) async fn restore_platform_database(
+    client: &Client,
+    store: &Store,
+    pieces: &[PieceId],
+) -> Result<(), CliError> {
+    let database = DatabaseFile::decrypt(store, pieces, PLATFORM_DATABASE)?;
+    let path = ["admin", "restore", "platform"];
+    let merge = async |ops: Vec<SqlOp>| send(client, store, &path, &ops).await.map(drop);
+    database
+        .in_batches(SQL_TRANSACTION_OPS_MAX, read_dump, merge)
+        .await
+}
+
+fn read_dump(path: &Path, batches: &mut Batches<SqlOp>) -> Result<(), DumpError> {
+    Dump::open(path)?.each(|statement: DumpStatement| {
+        let op = statement.into_op();
+        batches.push(op.sql.len() + size(&op.args), op)
+    })
+}

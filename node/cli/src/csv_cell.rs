@@ -1,0 +1,36 @@
+//! Writes text as a cell of a CSV report, which people open in spreadsheets.
+
+use std::borrow::Cow;
+
+/// Quotes the text as RFC 4180 requires. Text that a spreadsheet would evaluate as a formula gets a leading `'`.
+pub(crate) fn csv_cell(text: &str) -> Cow<'_, str> {
+    let is_formula =
+        text.starts_with(['\t', '\r', '\n']) || text.trim_start().starts_with(['=', '+', '-', '@']);
+    // Spreadsheets also split at semicolons or tabs, depending on the locale.
+    if !is_formula && !text.contains(['"', ',', ';', '\t', '\r', '\n']) {
+        return Cow::Borrowed(text);
+    }
+    let prefix = if is_formula { "'" } else { "" };
+    Cow::Owned(format!("\"{prefix}{}\"", text.replace('"', "\"\"")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_stays_text() {
+        for (text, cell) in [
+            ("my-shop", "my-shop"),
+            ("", ""),
+            ("a,\"b\"\n", "\"a,\"\"b\"\"\n\""),
+            ("a;b", "\"a;b\""),
+            ("=1+1", "\"'=1+1\""),
+            (" @SUM(A1)", "\"' @SUM(A1)\""),
+            ("-1", "\"'-1\""),
+            ("\tx", "\"'\tx\""),
+        ] {
+            assert_eq!(csv_cell(text), cell);
+        }
+    }
+}

@@ -1,0 +1,45 @@
+//! `/v1/usage/{month}` and `/v1/admin/usage/{month}`: what namespaces have used.
+
+use actix_web::HttpResponse;
+use orama_actors::usage::{UsageOf, UsageQuery};
+use orama_proto::{ApiError, Namespace};
+
+use super::Api;
+use super::logs::only;
+use crate::gateway::pipeline::Call;
+use crate::gateway::{path, respond};
+
+impl Api {
+    pub(super) async fn own_usage(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+        only(call.request.query_string(), &["by"])?;
+        let of = UsageOf::Tenant(call.namespace()?);
+        self.usage_report(call, of).await
+    }
+
+    pub(super) async fn monthly_usage(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+        let query = call.request.query_string();
+        only(query, &["by", "namespace", "after"])?;
+        let name = |parameter: &str| -> Result<_, ApiError> {
+            let text = path::query(query, parameter)?;
+            Ok(text.map(|text| Namespace::parse(&text)).transpose()?)
+        };
+        let after = name("after")?;
+        let of = name("namespace")?.map_or(UsageOf::All { after }, UsageOf::Named);
+        self.usage_report(call, of).await
+    }
+
+    async fn usage_report(&self, call: &Call, of: UsageOf) -> Result<HttpResponse, ApiError> {
+        let invalid = |field: &str, why: &str| ApiError::validation(format!("{field}: {why}"));
+        let month = call.capture(0).parse();
+        let by = path::query(call.request.query_string(), "by")?.map(|by| by.parse());
+        let query = UsageQuery {
+            month: month.map_err(|why| invalid("month", why))?,
+            by: by
+                .transpose()
+                .map_err(|why| invalid("by", why))?
+                .unwrap_or_default(),
+            of,
+        };
+        respond::ok(&self.platform.usage().report(query).await?)
+    }
+}
