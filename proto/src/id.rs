@@ -1,5 +1,6 @@
 //! Generated identifiers: of groups, nodes and requests.
 
+use std::any::Any;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
@@ -58,11 +59,19 @@ impl fmt::Display for NodeId {
 #[schemars(inline)]
 pub struct RequestId {
     text: Arc<str>,
-    /// The `traceparent` of the root request. It travels with the id within a node but is not part of it: code that
-    /// stores the id or sends it to another node must handle this field separately.
+    /// It travels with the id within a node but is not part of it: code that stores the id or sends it to another node
+    /// must handle [`Self::parent`] separately.
     #[serde(skip)]
-    parent: Option<Arc<TraceParent>>,
+    context: Option<Arc<TraceContext>>,
 }
+
+struct TraceContext {
+    parent: Option<TraceParent>,
+    recorder: Option<SpanRecorder>,
+}
+
+/// What records the spans of a sampled request on this node. Its type belongs to the exporter.
+pub type SpanRecorder = Arc<dyn Any + Send + Sync>;
 
 /// The number of random bits in a derived id. Among 10,000 events of one request, the chance of a collision is 1 in
 /// 20,000.
@@ -84,16 +93,33 @@ impl RequestId {
         Self::under(parent.trace(), 0).with_parent(Some(parent))
     }
 
-    /// The `traceparent` of the request that led to this one.
+    /// The current span if the request is sampled, else the `traceparent` of the request that led to this one.
+    #[inline]
     pub fn parent(&self) -> Option<TraceParent> {
-        self.parent.as_deref().copied()
+        self.context.as_ref()?.parent
     }
 
-    /// The same id with another [`Self::parent`].
+    #[inline]
+    pub fn recorder(&self) -> Option<&SpanRecorder> {
+        self.context.as_ref()?.recorder.as_ref()
+    }
+
+    /// The same id with another [`Self::parent`], and with a recorder.
+    #[must_use]
+    pub fn with_recorder(&self, parent: Option<TraceParent>, recorder: SpanRecorder) -> Self {
+        let recorder = Some(recorder);
+        Self {
+            text: Arc::clone(&self.text),
+            context: Some(Arc::new(TraceContext { parent, recorder })),
+        }
+    }
+
+    /// The same id with another [`Self::parent`], and without a recorder.
     #[must_use]
     pub fn with_parent(self, parent: Option<TraceParent>) -> Self {
-        let parent = parent.map(Arc::new);
-        Self { parent, ..self }
+        let recorder = None;
+        let context = parent.map(|_| Arc::new(TraceContext { parent, recorder }));
+        Self { context, ..self }
     }
 
     /// A new id for something that this request causes, or a function that ran for it.
@@ -151,7 +177,7 @@ impl From<&str> for RequestId {
     fn from(text: &str) -> Self {
         Self {
             text: Arc::from(text),
-            parent: None,
+            context: None,
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The `traceparent` header of W3C Trace Context, which names the trace that a request belongs to.
 //!
-//! Nodes export no spans. They pass the header on unchanged, so the receiver sees the caller's span as its parent.
+//! A node that records a span passes that on as the parent. Any other node passes the header on unchanged.
 
 use std::fmt;
 
@@ -17,6 +17,34 @@ pub struct TraceParent {
 impl TraceParent {
     /// The name of the header.
     pub const HEADER: &str = "traceparent";
+
+    /// The flag of a trace that is recorded.
+    pub const SAMPLED: u8 = 1;
+
+    /// Names a span. Neither id may be 0.
+    pub fn new(trace_id: u128, span_id: u64, flags: u8) -> Self {
+        Self {
+            trace_id,
+            parent_id: span_id,
+            flags,
+        }
+    }
+
+    pub fn trace_id(self) -> u128 {
+        self.trace_id
+    }
+
+    pub fn span_id(self) -> u64 {
+        self.parent_id
+    }
+
+    pub fn flags(self) -> u8 {
+        self.flags
+    }
+
+    pub fn is_sampled(self) -> bool {
+        self.flags & Self::SAMPLED != 0
+    }
 
     /// Reads the header's value. `None` when it is not valid and has to be ignored.
     pub fn parse(header: &str) -> Option<Self> {

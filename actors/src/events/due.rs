@@ -19,7 +19,7 @@ use crate::database::{SqlCaller, platform_query, read_rows};
 macro_rules! events_where {
     ($rest:literal) => {
         concat!(
-            "SELECT id, event, function, version, kind, source, topic, depth, calls, caller, at, attempts, input \
+            "SELECT id, event, function, version, kind, source, topic, depth, calls, caller, at, due, attempts, input \
              FROM _orama_events WHERE ",
             $rest
         )

@@ -38,6 +38,9 @@ pub(super) struct Event {
     pub(super) caller: String,
     /// When the event was created, in microseconds.
     pub(super) at: u64,
+    /// Since when its next attempt may start; 0 for a dead letter.
+    #[serde(default)]
+    pub(super) due: u64,
     /// Attempts that have failed.
     pub(super) attempts: u32,
     #[serde(deserialize_with = "blob")]
@@ -167,6 +170,7 @@ pub(super) mod tests {
             calls: 0,
             caller: String::new(),
             at: 1_708_972_800_000_001,
+            due: 0,
             attempts: 0,
             input: Bytes::copy_from_slice(input),
         }

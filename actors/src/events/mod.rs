@@ -33,6 +33,9 @@ use prometheus::Registry;
 use crate::database::Sql;
 use crate::invoke::router::Router;
 use crate::metadata::Metadata;
+use crate::metering::Metering;
+use crate::quotas::Quotas;
+use crate::telemetry::Telemetry;
 use metrics::Metrics;
 use queue::Queue;
 use serve::DatabaseServer;
@@ -55,8 +58,11 @@ struct Inner {
     meta: Metadata,
     data: DataGroups,
     live: PubSub,
+    metering: Metering,
     queue: Queue,
     router: Router,
+    quotas: Quotas,
+    telemetry: Telemetry,
     metrics: Metrics,
     /// How many functions of one namespace events may run here at once.
     most: usize,
@@ -72,11 +78,15 @@ struct Inner {
 
 impl Events {
     /// Starts nothing before [`Self::start`]. Events use at most half of a namespace's `places` on this node.
+    #[allow(clippy::too_many_arguments, reason = "the services that events use")]
     pub(crate) fn new(
         cluster: &Cluster,
+        metering: &Metering,
         meta: &Metadata,
         sql: &Sql,
         router: &Router,
+        quotas: &Quotas,
+        telemetry: &Telemetry,
         places: usize,
         registry: &Registry,
     ) -> Result<Self, prometheus::Error> {
@@ -84,8 +94,11 @@ impl Events {
             meta: meta.clone(),
             data: cluster.data().clone(),
             live: cluster.pubsub().clone(),
+            metering: metering.clone(),
             queue: Queue { sql: sql.clone() },
             router: router.clone(),
+            quotas: quotas.clone(),
+            telemetry: telemetry.clone(),
             metrics: Metrics::register(registry)?,
             most: (places / 2).max(1),
             led: RwLock::default(),

@@ -18,6 +18,7 @@ use super::Inner;
 use super::concurrency::Running;
 use super::dispatch::Unsettled;
 use super::event::Event;
+use super::outcome::after;
 use super::throttle::Throttles;
 use crate::invoke::Completed;
 use crate::log_limiter::LogLimiter;
@@ -29,6 +30,8 @@ const NOTED_AT_ONCE: usize = 100;
 /// While a backlog waits, results are collected for up to this long, because each transaction costs the leader CPU.
 /// Limits are checked as often, since they grow with the cluster.
 const BACKLOG_INTERVAL: Duration = Duration::from_millis(100);
+/// How often the limits of a namespace are checked while they hold its events back.
+const OVER_LIMIT_INTERVAL: Duration = Duration::from_millis(50);
 /// The pause after a read that failed.
 const READ_RETRY_DELAY: Duration = Duration::from_millis(500);
 
@@ -100,7 +103,11 @@ pub(super) async fn run(events: Arc<Inner>, database: DatabaseId, server: Arc<Da
         let serves = events.serves(&database);
         let room = events.most.saturating_sub(under_way.len());
         let has_room = room > 0 && under_way.values().sum::<usize>() < BYTES_UNDER_WAY;
-        if look && serves && has_room {
+        let namespace = database.namespace.as_str();
+        let room = room.min(events.quotas.room_for_events(namespace, running.total()));
+        if look && serves && has_room && room == 0 {
+            next = Some(after(Timestamp::now(), OVER_LIMIT_INTERVAL));
+        } else if look && serves && has_room {
             look = false;
             let looked = events.scan(
                 &database,
@@ -209,7 +216,9 @@ impl Inner {
         event: Event,
         to: &mpsc::UnboundedSender<HandledEvent>,
     ) {
-        let invoke = event.invoke(&database.namespace);
+        let mut invoke = event.invoke(&database.namespace);
+        let (id, due) = (invoke.request_id, Timestamp(event.due.max(event.at)));
+        invoke.request_id = (self.telemetry).dequeued(id, &event.function, &event.topic, due);
         let waited = Timestamp::now().0.saturating_sub(event.at);
         if event.attempts == 0 {
             self.metrics.delay.observe(waited as f64 / 1e6);

@@ -48,6 +48,20 @@ pub enum Problem {
     Failed(String),
 }
 
+impl Problem {
+    /// The `error.type` of the request's span.
+    pub(super) fn error_type(&self) -> &'static str {
+        match self {
+            Self::Request(_) => "invalid_request",
+            Self::Blocked(_) | Self::Mesh(_) => "blocked_address",
+            Self::Redirects => "too_many_redirects",
+            Self::Busy | Self::Late => "timeout",
+            Self::TooLarge => "response_too_large",
+            Self::NotSetUp | Self::Failed(_) => "failed",
+        }
+    }
+}
+
 impl Failure {
     pub(super) fn new(status: u16, problem: Problem) -> Self {
         Self { status, problem }

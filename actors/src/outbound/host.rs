@@ -18,6 +18,7 @@ use crate::runtime::guest::Guest;
 use crate::runtime::import::{Import, import};
 use crate::runtime::memory::split;
 use crate::runtime::slices;
+use crate::telemetry::Span;
 
 type HostResult = Result<u64, wasmtime::Error>;
 
@@ -62,12 +63,27 @@ async fn fetch(
     body_len: u32,
 ) -> HostResult {
     let texts = [(method, method_len), (url, url_len), (headers, headers_len)];
-    let request = match request(&mut caller, texts, (body, body_len)) {
+    let mut request = match request(&mut caller, texts, (body, body_len)) {
         Ok(request) => request,
         Err(problem) => return fail(&mut caller, &problem, 0).await,
     };
+    let id = &caller.data().request_id;
+    let span = Span::fetch(id, &request.method, &request.url);
+    // A function that traces by itself names its own span.
+    let is_traceparent = |(name, _): &(String, _)| name.eq_ignore_ascii_case(TraceParent::HEADER);
+    if let Some(parent) = span.context().or_else(|| id.parent())
+        && !request.headers.iter().any(is_traceparent)
+    {
+        let header = (TraceParent::HEADER.into(), parent.to_string());
+        request.headers.push(header);
+    }
     let function = caller.data().function.clone();
-    let sent = outbound.send(&function.namespace, request);
+    let sent = async {
+        let result = outbound.send(&function.namespace, request).await;
+        let status = result.as_ref().map(|response| response.status);
+        span.end_fetch(status.map_err(|failure| failure.problem.error_type()));
+        result
+    };
     match slices::wait(&mut caller, sent).await {
         Ok(response) => {
             let status = response.status;
@@ -134,20 +150,12 @@ fn request(
         let limit = format!("the body has {body_len} bytes, the limit is {FETCH_BODY_MAX_BYTES}");
         return Err(limit);
     }
-    let mut headers = headers.unwrap_or_default();
-    // A function that traces by itself names its own span.
-    let is_traceparent = |name: &String| name.eq_ignore_ascii_case(TraceParent::HEADER);
-    if let Some(parent) = caller.data().request_id.parent()
-        && !headers.keys().any(is_traceparent)
-    {
-        headers.insert(TraceParent::HEADER.into(), parent.to_string());
-    }
     let (memory, _) = split(caller);
     let body = memory.read(body, body_len);
     Ok(Request {
         method,
         url,
-        headers: headers.into_iter().collect(),
+        headers: headers.into_iter().flatten().collect(),
         body: Bytes::copy_from_slice(
             body.map_err(|_| "the body is not within the function's memory")?,
         ),

@@ -186,7 +186,7 @@ impl Shared {
             };
         };
         let request = Request {
-            id: head.request_id,
+            id: invoker.telemetry.resume(head.request_id),
             function,
             principal: Arc::new(head.principal),
             trigger: head.trigger,

@@ -18,6 +18,7 @@ use super::{Router, Shared};
 use crate::errors;
 use crate::invoke::worker::Request;
 use crate::invoke::{BodyMemory, Completed, Share};
+use crate::telemetry::Span;
 
 /// Peers that are asked before the invocation waits here.
 const PEERS_ASKED: usize = 2;
@@ -106,13 +107,19 @@ impl Router {
             let Some(peer) = shared.choose(offer, &asked) else {
                 return OfferResult::Here;
             };
+            let Request { id, function, .. } = offer.request;
+            let span = Span::forward(id, &function.name, &peer.name);
+            if span.context().is_some() {
+                // The body names the span of the call that carries it.
+                body = None;
+            }
             let body = match &body {
                 Some((body, _)) => Bytes::clone(body),
                 None => {
                     let Ok(share) = bodies.try_take(offer.input.len()) else {
                         return OfferResult::Here;
                     };
-                    match encode(shared, offer) {
+                    match encode(shared, offer, &span) {
                         Ok(encoded) => Bytes::clone(&body.insert((encoded, share)).0),
                         Err(error) => return OfferResult::Failed(error),
                     }
@@ -123,7 +130,14 @@ impl Router {
             }
             asked.push(peer.id);
             let (started_at, clock) = (Timestamp::now(), Instant::now());
-            match shared.ask(&peer, offer, body).await {
+            let response = shared.ask(&peer, offer, body).await;
+            match &response {
+                PeerResponse::Ran { .. } => span.end(None),
+                PeerResponse::Failed(error) => span.end(Some(error.code.as_str())),
+                PeerResponse::NotStarted => span.end_declined(),
+                PeerResponse::Lost(_) => span.end(Some("lost")),
+            }
+            match response {
                 PeerResponse::Ran {
                     output,
                     http,
@@ -139,7 +153,6 @@ impl Router {
                 PeerResponse::Failed(error) => return OfferResult::Failed(error),
                 PeerResponse::NotStarted => {}
                 PeerResponse::Lost(why) => {
-                    let Request { id, function, .. } = offer.request;
                     let error = errors::lost(&peer.name, id, &function.name);
                     tracing::warn!(
                         request_id = %id, node = %peer.name, namespace = %function.namespace,
@@ -228,7 +241,7 @@ impl Shared {
     }
 }
 
-fn encode(shared: &Shared, offer: &Offer<'_>) -> Result<Bytes, ApiError> {
+fn encode(shared: &Shared, offer: &Offer<'_>, span: &Span) -> Result<Bytes, ApiError> {
     let Request {
         id,
         function,
@@ -240,8 +253,9 @@ fn encode(shared: &Shared, offer: &Offer<'_>) -> Result<Bytes, ApiError> {
     } = offer.request;
     // An older member would decline the invocation, which matters more than its `traceparent`.
     let mut peers = shared.peers.iter();
-    let parent = id
-        .parent()
+    let parent = span
+        .context()
+        .or_else(|| id.parent())
         .filter(|_| peers.all(|peers| peers.all_know(Release::TRACES)));
     let head = ForwardedInvoke {
         request_id: id.clone().with_parent(parent),

@@ -72,6 +72,7 @@ async fn ask(
     let mut query = vec![("limit", limit.as_str())];
     query.extend(after.map(|id| ("after", id)));
     query.extend(args.request_id.as_deref().map(|id| ("request_id", id)));
+    query.extend(args.trace.as_deref().map(|id| ("trace", id)));
     query.extend(wasm_only.then_some(("wasm_only", "1")));
     client.get(&["functions", name, "logs"], &query).await
 }

@@ -1,6 +1,7 @@
 //! `/v1/functions/{function}/ws`: a function behind a WebSocket. Each frame is an invocation whose output is
 //! sent back as a frame. With `ws_persistent`, the client gets an instance of its own instead.
 
+use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,10 +16,11 @@ use futures::future::FusedFuture;
 use futures::{FutureExt, StreamExt, stream};
 use orama_actors::Platform;
 use orama_actors::invoke::{Completed, Invoke, Share, SocketSession};
+use orama_actors::rate_limit::ClientRequest;
 use orama_actors::sockets::{Connected, Outgoing};
 use orama_cluster::pubsub::{Delivery, MessageKind};
 use orama_proto::function::FunctionVersion;
-use orama_proto::invocation::{Lineage, Trigger};
+use orama_proto::invocation::{Lineage, Principal, Trigger};
 use orama_proto::{ApiError, ErrorCode, Namespace, RequestId};
 use serde::de::IgnoredAny;
 use serde_json::json;
@@ -59,6 +61,7 @@ struct Session {
     function: Arc<FunctionVersion>,
     credential: Arc<SocketCredential>,
     client: Arc<Connected>,
+    ip: Option<IpAddr>,
     /// The subprotocol that the client and the function know.
     protocol: Option<String>,
 }
@@ -87,11 +90,7 @@ impl Api {
     pub(super) async fn function_socket(&self, call: Call) -> Result<HttpResponse, ApiError> {
         let (namespace, asked) = target(&call)?;
         let platform = self.platform.clone();
-        let (name, version) = (&asked.name, asked.version);
-        let found = platform
-            .invoker()
-            .target(&call.principal, &namespace, name, version);
-        let function = found.await?;
+        let function = self.admit(&call, &namespace, &asked).await?;
         let options = function.spec.options.clone();
         let delivery = path::query(call.request.query_string(), "pubsub_delivery")?;
         let stamped = delivery.as_deref() == Some("stamped");
@@ -116,6 +115,7 @@ impl Api {
             function,
             credential: Arc::clone(&credential),
             client: Arc::clone(&client),
+            ip: call.client.ip,
             protocol,
         };
         let health = self.health.clone();
@@ -281,7 +281,12 @@ impl Session {
                 Err(over) => return self.close_normally(over),
             };
             self.client.speaks(sent.binary);
-            let request_id = RequestId::random();
+            let request_id = self.platform.telemetry().resume(RequestId::random());
+            if let Err(error) = self.charge().await {
+                let rejection = response_frame(&request_id, Err(error), Duration::ZERO);
+                self.client.send(rejection).await;
+                continue;
+            }
             let invoke = Invoke {
                 request_id: request_id.clone(),
                 namespace: self.namespace.clone(),
@@ -349,6 +354,11 @@ impl Session {
                 }
             };
             self.client.speaks(sent.binary);
+            // This protocol is the function's own and has no error frame, and a frame must not be lost silently.
+            if self.charge().await.is_err() {
+                self.client.close(TRY_AGAIN_LATER, "rate limit exceeded");
+                break "rate_limited";
+            }
             match self.frame(&conversation, sent.data).await {
                 Ok(true) => {}
                 Ok(false) => {
@@ -381,6 +391,25 @@ impl Session {
                 return std::future::pending().await;
             }
             sleep(CHECK_INTERVAL).await;
+        }
+    }
+
+    /// Counts a frame against the function's rate limit, and then against the namespace's.
+    async fn charge(&self) -> Result<(), ApiError> {
+        let principal = self.credential.principal();
+        let request = ClientRequest {
+            namespace: &self.namespace,
+            name: &self.asked.name,
+            version: self.asked.version,
+            principal: &principal,
+            ip: self.ip,
+        };
+        self.platform.rate_limiter().charge(request).await?;
+        let (quotas, namespace) = (self.platform.quotas(), self.namespace.as_str());
+        match self.function.spec.options.ws_persistent {
+            _ if *principal == Principal::Admin => Ok(()),
+            true => quotas.await_frame(namespace).await,
+            false => quotas.admit_frame(namespace),
         }
     }
 
@@ -444,7 +473,7 @@ fn response_frame(
                 ErrorCode::Timeout => "timeout",
                 _ => "error",
             };
-            let answer = json!({
+            let mut answer = json!({
                 "request_id": request_id,
                 "status": status,
                 "duration_ms": u64::try_from(took.as_millis()).unwrap_or(u64::MAX),
@@ -452,6 +481,9 @@ fn response_frame(
                 "code": error.code,
                 "retryable": error.retryable,
             });
+            if let Some(seconds) = error.retry_after {
+                answer["retry_after"] = seconds.into();
+            }
             return answer.to_string().into();
         }
     };

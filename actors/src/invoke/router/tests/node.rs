@@ -104,7 +104,7 @@ impl Node {
             net: net.clone(),
             own: id,
         });
-        let cpu = Cpu::new(CpuOptions::default(), &registry).unwrap();
+        let cpu = Cpu::new(CpuOptions::default(), Default::default(), &registry).unwrap();
         let router = Router::with_peers(id, name, Some(peers), &cpu, &registry).unwrap();
         let functions = Arc::<Functions>::default();
         let invoker = Arc::new(Invoker {
@@ -117,7 +117,9 @@ impl Node {
             ),
             admission: Admission::new(limits, memory, Arc::clone(&metrics)),
             cpu,
+            quotas: crate::quotas::Quotas::default(),
             workers: Workers::new(),
+            telemetry: crate::telemetry::Telemetry::default(),
             journal,
             metrics,
             router: router.clone(),

@@ -1,0 +1,193 @@
+//! Sends the batches of one signal to the collector by OTLP/HTTP, one at a time, on a thread of its own.
+
+use std::error::Error;
+use std::io::Write;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use opentelemetry_proto::tonic::resource::v1::Resource;
+use orama_proto::limits::KIB;
+use reqwest::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderValue, RETRY_AFTER};
+use reqwest::{Certificate, Client, redirect};
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::metrics::Metrics;
+use super::options::Target;
+use super::queue::{Entry, Queue};
+use crate::log_limiter::LogLimiter;
+
+/// The first pause between two tries. It doubles until the export times out.
+const FIRST_BACKOFF: Duration = Duration::from_millis(250);
+/// The statuses after which OTLP asks for another try.
+const RETRYABLE: [u16; 4] = [429, 502, 503, 504];
+const RESPONSE_MAX_BYTES: usize = 64 * KIB;
+
+/// Starts the exporter and returns its queue. If that fails, the node runs without it.
+pub(super) fn start<T: Entry>(
+    target: Target,
+    resource: &Resource,
+    metrics: Metrics,
+) -> Option<Arc<Queue<T>>> {
+    let signal = metrics.signal;
+    let parts = client(&target).and_then(|client| Ok((client, actix::Arbiter::try_new()?)));
+    let (client, thread) = match parts {
+        Ok(parts) => parts,
+        Err(error) => {
+            let error = cause(&*error);
+            tracing::warn!(signal, error, "the OpenTelemetry export cannot start");
+            return None;
+        }
+    };
+    let queue = Arc::new(Queue::new(metrics));
+    let exporter = Exporter { client, target };
+    thread.spawn(exporter.run(Arc::clone(&queue), resource.clone()));
+    Some(queue)
+}
+
+fn client(target: &Target) -> Result<Client, Box<dyn Error>> {
+    // Fails only when a provider is installed already.
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    let mut headers = target.headers.clone();
+    let protobuf = HeaderValue::from_static("application/x-protobuf");
+    headers.insert(CONTENT_TYPE, protobuf);
+    if target.gzip {
+        headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+    }
+    let builder = Client::builder()
+        .user_agent(concat!("orama/", env!("CARGO_PKG_VERSION")))
+        .default_headers(headers)
+        .no_proxy()
+        // Another host must not get the headers.
+        .redirect(redirect::Policy::none());
+    let builder = match &target.certificate {
+        // Plain HTTP also works on a machine without CA certificates.
+        _ if target.url.scheme() == "http" => builder.tls_certs_only([]),
+        Some(path) => {
+            let pem = std::fs::read(path).map_err(|error| format!("{path}: {error}"))?;
+            builder.tls_certs_only(Certificate::from_pem_bundle(&pem)?)
+        }
+        None => builder,
+    };
+    Ok(builder.build()?)
+}
+
+struct Exporter {
+    client: Client,
+    target: Target,
+}
+
+/// A request that did not succeed.
+struct Failure {
+    reason: String,
+    /// The shortest pause before another try; `None` if that would fail too.
+    retry_after: Option<Duration>,
+}
+
+impl From<reqwest::Error> for Failure {
+    fn from(error: reqwest::Error) -> Self {
+        Self {
+            reason: cause(&error.without_url()),
+            retry_after: Some(Duration::ZERO),
+        }
+    }
+}
+
+impl Exporter {
+    async fn run<T: Entry>(self, queue: Arc<Queue<T>>, resource: Resource) {
+        let (metrics, limiter, mut logged) = (&queue.metrics, LogLimiter::new(), None);
+        // The other parts of the URL may hold a credential.
+        let (signal, endpoint) = (metrics.signal, self.target.url.origin());
+        let endpoint = endpoint.ascii_serialization();
+        loop {
+            if !queue.is_closed() {
+                // The delay ends a batch that is not full.
+                let _ = timeout(self.target.delay, queue.ready.notified()).await;
+            }
+            let was_closed = queue.is_closed();
+            let (batch, items) = match queue.take() {
+                Some(batch) => batch,
+                None if was_closed => break,
+                None => continue,
+            };
+            let result = self.export(T::encode(batch, resource.clone())).await;
+            match &result {
+                Ok(response) => {
+                    let rejected = T::rejected(response).and_then(|n| u64::try_from(n).ok());
+                    let rejected = rejected.unwrap_or(0).min(items);
+                    metrics.rejected.inc_by(rejected);
+                    metrics.exported.inc_by(items - rejected);
+                }
+                Err(_) => metrics.export_failed.inc_by(items),
+            }
+            if logged != Some(result.is_ok()) && limiter.due() {
+                logged = Some(result.is_ok());
+                match &result {
+                    Ok(_) => tracing::info!(signal, endpoint, "the OpenTelemetry export works"),
+                    Err(error) => {
+                        tracing::warn!(signal, endpoint, error, "the OpenTelemetry export fails");
+                    }
+                }
+            }
+            queue.is_exporting.send_replace(result.is_ok());
+        }
+        queue.is_exporting.send_replace(false);
+    }
+
+    /// Sends a batch, with retries until the timeout. Returns the response's body, or the reason for the failure.
+    async fn export(&self, mut body: Vec<u8>) -> Result<Vec<u8>, String> {
+        if self.target.gzip {
+            let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+            let packed = encoder.write_all(&body).and_then(|()| encoder.finish());
+            body = packed.map_err(|error| error.to_string())?;
+        }
+        let (body, limit) = (Bytes::from(body), self.target.timeout);
+        let (deadline, mut backoff) = (Instant::now() + limit, FIRST_BACKOFF);
+        loop {
+            let failure = match timeout_at(deadline, self.send(body.clone())).await {
+                Ok(Ok(response)) => return Ok(response),
+                Ok(Err(failure)) => failure,
+                Err(_) => return Err(format!("no response within {limit:?}")),
+            };
+            let jittered = backoff.mul_f64(0.75 + rand::random::<f64>() / 2.0);
+            match failure.retry_after.map(|pause| pause.max(jittered)) {
+                Some(pause) if Instant::now() + pause < deadline => tokio::time::sleep(pause).await,
+                _ => return Err(failure.reason),
+            }
+            backoff *= 2;
+        }
+    }
+
+    async fn send(&self, body: Bytes) -> Result<Vec<u8>, Failure> {
+        let request = self.client.post(self.target.url.clone()).body(body);
+        let mut response = request.send().await?;
+        let status = response.status();
+        if !status.is_success() {
+            let asked = response.headers().get(RETRY_AFTER);
+            let seconds = asked.and_then(|value| value.to_str().ok()?.parse::<u32>().ok());
+            let pause = Duration::from_secs(seconds.unwrap_or(0).into());
+            return Err(Failure {
+                reason: format!("the collector returned {status}"),
+                retry_after: RETRYABLE.contains(&status.as_u16()).then_some(pause),
+            });
+        }
+        // The batch was accepted, so a body that breaks off is no reason to send it again.
+        let mut body = Vec::new();
+        while let Ok(Some(chunk)) = response.chunk().await
+            && body.len() + chunk.len() <= RESPONSE_MAX_BYTES
+        {
+            body.extend_from_slice(&chunk);
+        }
+        Ok(body)
+    }
+}
+
+/// The innermost error. The outer ones only name layers of the HTTP client.
+fn cause(mut error: &dyn Error) -> String {
+    while let Some(source) = error.source() {
+        error = source;
+    }
+    error.to_string()
+}

@@ -1,0 +1,107 @@
+//! Removes the values from SQL text, so that a span can show the statement.
+
+/// Most bytes of a statement in a span.
+const TEXT_MAX_BYTES: usize = 2048;
+
+const OPERATIONS: [&str; 9] = [
+    "SELECT", "INSERT", "UPDATE", "DELETE", "REPLACE", "WITH", "CREATE", "ALTER", "DROP",
+];
+
+/// The statement with `?` for each string, BLOB and number, and without comments. Text in double quotes is replaced
+/// too, because SQLite takes it for a string unless a column has that name.
+pub(super) fn without_literals(sql: &str) -> String {
+    let (mut text, mut rest) = (String::new(), sql);
+    while let Some(first) = rest.chars().next() {
+        // The length of a token that opens with `skip` bytes and closes with `end`, or with the statement.
+        let until = |skip: usize, end: &str| {
+            let found = rest[skip..].find(end);
+            found.map_or(rest.len(), |at| skip + at + end.len())
+        };
+        let run = |goes_on: fn(char) -> bool| rest.find(|c| !goes_on(c)).unwrap_or(rest.len());
+        let (length, replacement) = match first {
+            '\'' => (until(1, "'"), Some('?')),
+            '"' => (until(1, "\""), Some('?')),
+            '?' => (1, Some('?')),
+            '0'..='9' => (run(|c| is_in_name(c) || c == '.'), Some('?')),
+            '-' if rest.starts_with("--") => (until(2, "\n"), Some(' ')),
+            '/' if rest.starts_with("/*") => (until(2, "*/"), Some(' ')),
+            '`' => (until(1, "`"), None),
+            '[' => (until(1, "]"), None),
+            _ if first.is_whitespace() || first == '\u{feff}' => (first.len_utf8(), Some(' ')),
+            _ if is_in_name(first) => (run(is_in_name), None),
+            _ => (first.len_utf8(), None),
+        };
+        let (token, after) = rest.split_at(length);
+        rest = after;
+        match replacement {
+            // A doubled quote reads as two strings in a row.
+            Some(mark) if text.ends_with(mark) => {}
+            Some(mark) => text.push(mark),
+            None => text.push_str(&token[..token.floor_char_boundary(TEXT_MAX_BYTES)]),
+        }
+        if text.len() >= TEXT_MAX_BYTES {
+            text.truncate(text.floor_char_boundary(TEXT_MAX_BYTES));
+            break;
+        }
+    }
+    text.trim().to_owned()
+}
+
+fn is_in_name(c: char) -> bool {
+    c.is_ascii_alphanumeric() || matches!(c, '_' | '$') || !c.is_ascii()
+}
+
+/// The keyword that the statement starts with.
+pub(super) fn operation(text: &str) -> Option<&'static str> {
+    let word = text.split(|c| !is_in_name(c)).next()?;
+    let mut known = OPERATIONS.into_iter();
+    known.find(|operation| operation.eq_ignore_ascii_case(word))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_and_comments_are_removed() {
+        for (sql, shown) in [
+            (
+                "SELECT a1 FROM t\n  WHERE b = ?1",
+                "SELECT a1 FROM t WHERE b = ?",
+            ),
+            ("VALUES ('it''s', \"a\"\"b\", x'00ff')", "VALUES (?, ?, x?)"),
+            ("VALUES (-12, 1.5e10, 0xFF, 1_000)", "VALUES (-?, ?, ?, ?)"),
+            ("/* it's */ SELECT 'a' -- it's\n, 'b'", "SELECT ? , ?"),
+            ("SELECT [it's], `it's`, 'a'", "SELECT [it's], `it's`, ?"),
+            ("SELECT é, 'no end", "SELECT é, ?"),
+        ] {
+            assert_eq!(without_literals(sql), shown);
+        }
+        assert_eq!(without_literals(&"é".repeat(5_000)).len(), TEXT_MAX_BYTES);
+        assert_eq!(operation("select(?)"), Some("SELECT"));
+        assert_eq!(operation("selected"), None);
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn no_value_remains(
+            pieces in proptest::collection::vec((0..6_usize, "[-'\"`\\[\\]/* \né]{0,4}"), 0..12),
+        ) {
+            let piece = |(kind, text): &(usize, String)| match kind {
+                0 => format!("'{}secret'", text.replace('\'', "''")),
+                1 => format!("\"{}secret\"", text.replace('"', "\"\"")),
+                2 => format!("--{}secret\n", text.replace('\n', "")),
+                3 => format!("/*{}secret*/", text.replace('/', "")),
+                4 => format!("[{}]", text.replace(']', "")),
+                _ => "=4711,".to_owned(),
+            };
+            let shown = without_literals(&pieces.iter().map(piece).collect::<String>());
+            proptest::prop_assert!(!shown.contains("secret") && !shown.contains("4711"), "{shown}");
+        }
+
+        #[test]
+        fn any_text_is_accepted(sql in "[-'\"`\\[\\]/* \né\u{a0}?.0a]{0,40}") {
+            proptest::prop_assert!(without_literals(&sql).len() <= sql.len());
+        }
+    }
+}
