@@ -199,6 +199,7 @@ def choices() -> None:
             "drainTimeoutSeconds": 120,
             "drainDelaySeconds": 20,
             "baseDomain": "fn.example",
+            "trustedProxies": ["10.244.0.0/16", "fd00::1"],
             "settings": {"max_running": 2000000, "workers": 4, "max_queue_wait": "1s"},
             "extraEnv": [{"name": "TZ", "value": "UTC"}],
             "metrics": {"scrape": False},
@@ -228,6 +229,7 @@ def choices() -> None:
     check(variables["ORAMA_MAX_RUNNING"] == "2000000", f"a large number is {variables['ORAMA_MAX_RUNNING']}")
     check(variables["ORAMA_WORKERS"] == "4" and variables["ORAMA_MAX_QUEUE_WAIT"] == "1s", "settings")
     check(variables["ORAMA_BASE_DOMAIN"] == "fn.example" and variables["TZ"] == "UTC", "variables")
+    check(variables["ORAMA_TRUSTED_PROXIES"] == "10.244.0.0/16,fd00::1", "the trusted proxies")
     check(variables["ORAMA_DRAIN_TIMEOUT"] == "120s", "the drain timeout")
     check(not spec["template"]["metadata"].get("annotations"), "scrape annotations exist although disabled")
     claim = spec["volumeClaimTemplates"][0]["spec"]
@@ -355,6 +357,26 @@ def workers() -> None:
     refused("workers.enabled=true", "cluster.enabled=false", saying="workers.enabled needs cluster.enabled")
 
 
+def open_telemetry() -> None:
+    check(not [v for v in env(render(), "test-orama") if v.startswith("OTEL_")], "telemetry is on by default")
+    sets = ["endpoint=http://c:4318", "existingSecret=otlp", "logs=false", "sampleRatio=0.01"]
+    objects = render("workers.enabled=true", *(f"openTelemetry.{item}" for item in sets))
+    for name in ["StatefulSet/test-orama", "Deployment/test-orama-workers"]:
+        variables = objects[name]["spec"]["template"]["spec"]["containers"][0]["env"]
+        found = {v["name"]: v.get("value") or v["valueFrom"] for v in variables if v["name"].startswith("OTEL_")}
+        expected = {
+            "OTEL_EXPORTER_OTLP_ENDPOINT": "http://c:4318",
+            "OTEL_EXPORTER_OTLP_HEADERS": {"secretKeyRef": {"name": "otlp", "key": "headers"}},
+            "OTEL_TRACES_EXPORTER": "otlp",
+            "OTEL_LOGS_EXPORTER": "none",
+            "OTEL_TRACES_SAMPLER": "traceidratio",
+            "OTEL_TRACES_SAMPLER_ARG": "0.01",
+        }
+        check(found == expected, f"{name}: {found}")
+    refused("openTelemetry.endpoint=c:4317", saying="endpoint")
+    refused("openTelemetry.sampleRatio=1.5", saying="sampleRatio")
+
+
 def extras() -> None:
     """Optional objects, and settings that depend on the Kubernetes cluster."""
     name = "test-orama"
@@ -375,6 +397,8 @@ def extras() -> None:
         groupings = re.findall(r"\b(?:sum|max|min|count)(?: by \(([^)]*)\) )?\(", alert["expr"])
         check(all("cluster_id" in by or "instance" in by for by in groupings), f"mixes clusters: {alert['expr']}")
     check(len(alerts) > 20 and "$value" in json.dumps(alerts), "the alerts are not those of the file")
+    (scraped,) = objects[f"PodMonitor/{name}"]["spec"]["podMetricsEndpoints"]
+    check(scraped["honorLabels"], "the pod's namespace replaces the tenant's")
     check(rule["metadata"]["labels"]["release"] == "prometheus", "the operator's label")
     boards = [o for o in objects.values() if o["kind"] == "ConfigMap" and "expect" not in o["data"]]
     files = {file for board in boards for file in board["data"]}
@@ -686,6 +710,7 @@ choices()
 strings_stay_strings()
 three_nodes()
 workers()
+open_telemetry()
 extras()
 ingress_and_route()
 commands()
