@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use actix_web::HttpRequest;
-use actix_web::http::header::{HeaderMap, HeaderName};
+use actix_web::http::header::{HeaderMap, HeaderName, X_FORWARDED_PROTO};
 use orama_proto::http::RequestHead;
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
+use super::client_address::ClientAddress;
 use super::headers::{AUTHORIZATION, X_API_KEY};
 use super::pipeline::host;
 use super::routes::Endpoint;
@@ -18,17 +19,19 @@ const USUAL_BYTES: usize = 1024;
 
 /// The head as JSON. Credentials are left out: the platform has checked them, and a caller from another namespace
 /// gives its key to the platform and not to the function.
-pub(super) fn of(request: &HttpRequest, endpoint: Endpoint) -> Option<Arc<str>> {
+pub(super) fn of(
+    request: &HttpRequest,
+    endpoint: Endpoint,
+    client: ClientAddress,
+) -> Option<Arc<str>> {
     let head = RequestHead {
         method: request.method().as_str(),
         host: host(request),
         path: own_path(request.uri().path(), endpoint),
         prefix: prefix(request.uri().path(), endpoint),
         query: request.query_string(),
-        headers: Headers(request.headers()),
-        client: request
-            .peer_addr()
-            .map_or_else(String::new, |peer| peer.ip().to_string()),
+        headers: Headers(request.headers(), client.corrected_scheme(request)),
+        client: client.ip.map_or_else(String::new, |ip| ip.to_string()),
     };
     // Texts always are JSON.
     let mut json = Vec::with_capacity(USUAL_BYTES);
@@ -36,8 +39,9 @@ pub(super) fn of(request: &HttpRequest, endpoint: Endpoint) -> Option<Arc<str>> 
     std::str::from_utf8(&json).ok().map(Arc::from)
 }
 
-/// Headers are written from where they are, since this is on the way of every call that reads its request.
-struct Headers<'a>(&'a HeaderMap);
+/// Headers are written from where they are, since this is on the way of every call that reads its request. The
+/// second field replaces `X-Forwarded-Proto`.
+struct Headers<'a>(&'a HeaderMap, Option<&'static str>);
 
 /// The values of one header.
 struct Values<'a>(&'a HeaderMap, &'a HeaderName);
@@ -52,7 +56,10 @@ impl Serialize for Headers<'_> {
         {
             written.clear();
             written.extend(canonical(name.as_str()));
-            map.serialize_entry(&written, &Values(self.0, name))?;
+            match self.1.filter(|_| *name == X_FORWARDED_PROTO) {
+                Some(scheme) => map.serialize_entry(&written, &[scheme])?,
+                None => map.serialize_entry(&written, &Values(self.0, name))?,
+            }
         }
         map.end()
     }
@@ -118,7 +125,9 @@ mod tests {
             .append_header(("x-hub-signature-256", "sha256=00"))
             .peer_addr("203.0.113.7:1234".parse().unwrap())
             .to_http_request();
-        let head: Value = serde_json::from_str(&of(&request, Endpoint::InvokeIn).unwrap()).unwrap();
+        let client = ClientAddress::of(&request, &Default::default());
+        let head = of(&request, Endpoint::InvokeIn, client).unwrap();
+        let head: Value = serde_json::from_str(&head).unwrap();
         let expected = json!({
             "method": "PATCH",
             "host": "shop.example",

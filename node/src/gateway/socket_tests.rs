@@ -52,6 +52,7 @@ fn node_at(addr: SocketAddr) -> Node {
         rebalance_connections: true,
         base_domain: None,
         isolate_cookies: false,
+        trusted_proxies: Default::default(),
         body_max_bytes: MIB,
         drain_timeout: Duration::from_secs(30),
         reload: None,
@@ -67,6 +68,7 @@ fn node_at(addr: SocketAddr) -> Node {
     let front_options = PipelineOptions {
         base_domain: None,
         isolate_cookies: false,
+        trusted_proxies: Default::default(),
         rebalance_connections: true,
     };
     let front = Pipeline::new(front_options, Shared(fake.clone()), health.clone(), metrics);
@@ -260,6 +262,7 @@ async fn a_used_address_is_named() {
         rebalance_connections: true,
         base_domain: None,
         isolate_cookies: false,
+        trusted_proxies: Default::default(),
         body_max_bytes: MIB,
         drain_timeout: Duration::ZERO,
         reload: None,
@@ -272,6 +275,7 @@ async fn a_used_address_is_named() {
     let front_options = PipelineOptions {
         base_domain: None,
         isolate_cookies: false,
+        trusted_proxies: Default::default(),
         rebalance_connections: true,
     };
     let front = Pipeline::new(

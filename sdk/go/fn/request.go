@@ -20,7 +20,7 @@ type IncomingRequest struct {
 	// Headers has canonical names such as Content-Type, each with all its values. The credential that the platform
 	// verified is removed; Caller returns its identity.
 	Headers map[string][]string
-	// Client is the remote address. Behind a proxy it is the proxy's address, and the headers may have the client's.
+	// Client is the client's IP address. Behind a proxy that the node does not trust, it is the proxy's address.
 	Client string
 }
 

@@ -42,7 +42,7 @@ export default {
       return new Response(new ReadableStream({ start }));
     }
     const body = await request.arrayBuffer();
-    return new Response(`${request.url} ${request.headers.get("X-Forwarded-For")} ${body.byteLength}`);
+    return new Response(`${request.url} ${request.headers.get("X-Forwarded-For")} ${request.client} ${body.byteLength}`);
   },
 };
 END
@@ -58,7 +58,8 @@ wait_for_certificate shop.example
 wait_for_certificate www.shop.example
 expect "$(get -Lo /dev/null -w '%{url_effective} %{http_version}' http://www.shop.example/)" "https://shop.example/ 2"
 head -c 2000000 /dev/zero >body
-expect "$(get -H 'X-Forwarded-For: 192.0.2.1' --data-binary @body https://shop.example/a)" "https://shop.example/a 127.0.0.1 2000000"
+expect "$(get --interface 127.0.0.7 -H 'X-Forwarded-For: 192.0.2.1' --data-binary @body https://shop.example/a)" \
+  "https://shop.example/a 127.0.0.7 127.0.0.7 2000000"
 # The first line arrives while the function still runs.
 read -rt 15 line < <(get -N https://shop.example/events)
 expect "$line" first

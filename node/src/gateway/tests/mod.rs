@@ -165,6 +165,7 @@ fn front(health: Health) -> Pipeline<Fake> {
     let options = PipelineOptions {
         base_domain: Some("example.com".into()),
         isolate_cookies: false,
+        trusted_proxies: Default::default(),
         rebalance_connections: true,
     };
     let metrics = Metrics::register(&Registry::new()).unwrap();

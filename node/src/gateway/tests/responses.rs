@@ -137,6 +137,7 @@ async fn a_busy_node_closes_connections_unless_that_is_turned_off() {
         let options = PipelineOptions {
             base_domain: None,
             isolate_cookies: false,
+            trusted_proxies: Default::default(),
             rebalance_connections,
         };
         let busy = Fake {

@@ -15,7 +15,7 @@ pub struct IncomingRequest {
     /// Canonical header names such as `Content-Type`, and values. A name may repeat. The credential that the
     /// platform verified is removed; [`caller`](crate::caller) returns its identity.
     pub headers: Vec<(String, String)>,
-    /// The remote address. Behind a proxy it is the proxy's address, and the headers may have the client's.
+    /// The client's IP address. Behind a proxy that the node does not trust, it is the proxy's address.
     pub client: String,
 }
 
