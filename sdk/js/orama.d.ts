@@ -21,6 +21,7 @@ declare module "orama" {
         | "server_shutdown"
         | "idle_timeout"
         | "new_version"
+        | "rate_limited"
         | "handler_closed"
         | "handler_error",
     ): unknown;
@@ -28,7 +29,7 @@ declare module "orama" {
 
   /** The URL's path is the part after the function name. The credential that the platform verified is removed. */
   export interface IncomingRequest extends Request {
-    /** The remote address, which may be that of a proxy. */
+    /** The client's IP address. Behind a proxy that the node does not trust, it is the proxy's address. */
     readonly client?: string;
   }
 

@@ -16,7 +16,28 @@ use crate::journal::{
     FunctionCalls, JOURNAL_VERSION, JournalPage, JournalQuery, JournalRange, JournalRequest, Used,
 };
 use crate::load::{LOAD_VERSION, LoadReport};
+use crate::rate_limit::{Charge, Charged, RATE_LIMIT_VERSION, RateLimitRule};
 use crate::{ContentId, RequestId, Timestamp, Topic};
+
+#[test]
+fn golden_rate_limit_messages() {
+    let golden = &mut Golden::open("rate_limit");
+    let full_in = std::time::Duration::new(30, 5);
+    let rule = RateLimitRule {
+        requests: 2,
+        window_seconds: 60,
+    };
+    let charge = Charge {
+        namespace: namespace(),
+        key: 7,
+        rule,
+        full_in,
+    };
+    holds(golden, "charge", RATE_LIMIT_VERSION, &charge);
+    let admitted = true;
+    let charged = Charged { admitted, full_in };
+    holds(golden, "charged", RATE_LIMIT_VERSION, &charged);
+}
 
 #[test]
 fn golden_messages_between_nodes() {

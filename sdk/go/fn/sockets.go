@@ -33,8 +33,8 @@ func OnOpen(handler func(client string) error) { onOpen = handler }
 func OnFrame(handler func(client string, frame []byte) error) { onFrame = handler }
 
 // OnClose registers the handler for a closed connection. The reason is client_disconnect, server_shutdown,
-// new_version, idle_timeout or handler_closed. It is not called after a panic or a timeout; state from SetState is
-// cleared in those cases too.
+// new_version, idle_timeout, rate_limited or handler_closed. It is not called after a panic or a timeout; state from
+// SetState is cleared in those cases too.
 func OnClose(handler func(client, reason string)) { onClose = handler }
 
 func opened(hello []byte) int32 {

@@ -150,6 +150,7 @@ mod tests {
             "memory_limit_mb": 128, "timeout_seconds": 7, "is_public": true, "retry_count": 2,
             "retry_delay_seconds": 9, "dlq_topic": "failed", "concurrency": 3, "ws_persistent": true,
             "ws_max_frame_bytes": 1000, "ws_protocols": ["chat", "v2.chat"], "status": "active", "created_by": "default",
+            "rate_limit": {"per_ip": {"requests": 2, "window_seconds": 60}},
             "created_at": "2026-01-02T03:04:05Z", "updated_at": "2026-01-02T03:04:05Z",
         }))
         .unwrap();

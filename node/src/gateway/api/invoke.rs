@@ -13,12 +13,13 @@ use bytes::Bytes;
 use futures::stream;
 use orama_actors::invoke::{Completed, Invoke, UNCOUNTED_BYTES};
 use orama_actors::outbound::belongs_to_connection;
+use orama_actors::rate_limit::ClientRequest;
 use orama_actors::runtime::HttpExchange;
 use orama_proto::api::InvokeText;
 use orama_proto::api::events::InvocationAccepted;
 use orama_proto::function::FunctionVersion;
 use orama_proto::http::HttpHead;
-use orama_proto::invocation::{Lineage, Trigger};
+use orama_proto::invocation::{Lineage, Principal, Trigger};
 use orama_proto::{ApiError, Namespace, RequestId};
 use serde::de::IgnoredAny;
 
@@ -95,14 +96,13 @@ impl Api {
         function: FunctionRef,
         known: Option<&FunctionVersion>,
     ) -> Result<HttpResponse, ApiError> {
-        if body::expected(call.request.headers(), self.body_max_bytes) > UNCOUNTED_BYTES {
-            // Memory for large bodies is given only to callers that may invoke the function.
-            let allowed = self.platform.invoker().target(
-                &call.principal,
-                &namespace,
-                &function.name,
-                function.version,
-            );
+        let may_be_limited = function.version.is_some()
+            || known.is_none_or(|known| known.spec.options.rate_limit.is_set());
+        if may_be_limited
+            || body::expected(call.request.headers(), self.body_max_bytes) > UNCOUNTED_BYTES
+        {
+            // Only callers that may invoke the function use its rate limit, and get memory for large bodies.
+            let allowed = self.admit(call, &namespace, &function);
             if let Err(error) = Box::pin(allowed).await {
                 body::drain(&mut call.body).await;
                 return Err(error);
@@ -113,6 +113,14 @@ impl Api {
         // The query of a site is the function's own.
         let later =
             call.endpoint != Endpoint::Site && path::flag(call.request.query_string(), "async")?;
+        // An asynchronous invocation waits in its queue instead.
+        if !later
+            && *call.principal != Principal::Admin
+            && let Err(error) = self.platform.quotas().check_invocation(namespace.as_str())
+        {
+            body::drain(&mut call.body).await;
+            return Err(error);
+        }
         // Meanwhile actix reads the body, so that a small one needs no timer.
         yield_to_ready_tasks().await;
         let (input, share) = call.read_counted(self.body_max_bytes, bodies).await?;
@@ -120,7 +128,7 @@ impl Api {
         let request = match streams
             || known.is_none_or(|known| self.platform.invoker().reads_request(known))
         {
-            true => request_head::of(&call.request, call.endpoint),
+            true => request_head::of(&call.request, call.endpoint, call.client),
             false => None,
         };
         let mut invoke = Invoke {
@@ -158,6 +166,30 @@ impl Api {
                 completed(ended, &call.request_id, is_head)
             }
         }
+    }
+
+    /// Checks that the caller may invoke a function, and counts the request against its rate limit.
+    pub(super) async fn admit(
+        &self,
+        call: &Call,
+        namespace: &Namespace,
+        FunctionRef { name, version }: &FunctionRef,
+    ) -> Result<Arc<FunctionVersion>, ApiError> {
+        let (principal, version) = (&*call.principal, *version);
+        let invoker = self.platform.invoker();
+        let function = invoker.target(principal, namespace, name, version).await?;
+        let request = ClientRequest {
+            namespace,
+            name,
+            version,
+            principal,
+            ip: call.client.ip,
+        };
+        let charged = self.platform.rate_limiter().charge(request).await;
+        if charged.is_err() && *principal != Principal::Admin {
+            self.platform.quotas().refund_request(namespace.as_str());
+        }
+        charged.map(|()| function)
     }
 
     /// Whether a function handles `OPTIONS` itself; without a name, the namespace's site. Browsers send no credential

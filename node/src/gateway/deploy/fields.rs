@@ -257,9 +257,15 @@ mod tests {
             ("metadata", "{", "Invalid metadata JSON"),
             (
                 "metadata",
-                r#"{"rate_limit":{"per_ip":{"requests":2,"window_seconds":60}}}"#,
-                "rate_limit is not offered",
+                r#"{"rate_limit":{"per_ip":{"requests":2,"window_seconds":86401}}}"#,
+                "rate_limit.per_ip.window_seconds must be between 1 and 86400",
             ),
+            (
+                "metadata",
+                r#"{"rate_limit":{"per_caller":{"requests":0,"window_seconds":60}}}"#,
+                "rate_limit.per_caller.requests must be between 1 and 100000",
+            ),
+            ("metadata", r#"{"rate_limit":{"per_user":{}}}"#, "per_user"),
             (
                 "metadata",
                 r#"{"ws_auth":"capability"}"#,

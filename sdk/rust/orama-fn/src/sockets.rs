@@ -45,7 +45,7 @@ pub trait Socket: Sized + 'static {
         ControlFlow::Continue(())
     }
     /// Handles a closed connection. The reason is client_disconnect, server_shutdown, new_version, idle_timeout,
-    /// handler_closed or handler_error.
+    /// rate_limited, handler_closed or handler_error.
     fn close(self, reason: &str) {
         let _ = reason;
     }

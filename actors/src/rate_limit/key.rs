@@ -1,0 +1,70 @@
+//! Decides which requests share a counter.
+
+use std::net::IpAddr;
+
+use orama_proto::invocation::{KEY_CLAIM, Principal};
+use orama_proto::rate_limit::RateLimitRule;
+use orama_proto::{FunctionName, Namespace};
+use ring::digest::{Context, SHA256};
+
+/// What a rule counts by.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum By {
+    Caller,
+    Ip,
+}
+
+impl By {
+    pub(super) fn as_str(self) -> &'static str {
+        match self {
+            Self::Caller => "caller",
+            Self::Ip => "ip",
+        }
+    }
+}
+
+/// A client's request for a function.
+#[derive(Clone, Copy)]
+pub struct ClientRequest<'a> {
+    pub namespace: &'a Namespace,
+    pub name: &'a FunctionName,
+    /// The version that the client asked for; `None` for the latest.
+    pub version: Option<u64>,
+    pub principal: &'a Principal,
+    pub ip: Option<IpAddr>,
+}
+
+impl ClientRequest<'_> {
+    /// The key of a counter. Versions with the same rule share it, and a changed rule starts afresh. The hash is
+    /// cryptographic, so that nobody can choose a user name that shares another user's counter.
+    pub(super) fn key(&self, by: By, rule: RateLimitRule) -> u128 {
+        // Another namespace can issue any number of identities, so its credentials count as anonymous.
+        let is_identified = by == By::Caller && self.principal.namespace() == Some(self.namespace);
+        let (kind, id, ip) = match (self.principal, self.principal.end_user()) {
+            _ if !is_identified => (by.as_str(), "", self.ip),
+            (_, Some(user)) => ("user", user, None),
+            // All copies of an app may have the same key.
+            (Principal::ApiKey { key_id, .. }, _) => ("key", key_id.as_str(), self.ip),
+            (token, _) => ("key", token.claim(KEY_CLAIM), self.ip),
+        };
+        let mut hash = Context::new(&SHA256);
+        hash.update(&rule.requests.to_le_bytes());
+        hash.update(&rule.window_seconds.to_le_bytes());
+        hash.update(&ip.map_or(0, network).to_le_bytes());
+        for text in [self.namespace.as_str(), self.name.as_str(), kind, id] {
+            hash.update(text.as_bytes());
+            hash.update(&[0]);
+        }
+        let digest = hash.finish();
+        let first = digest.as_ref().first_chunk();
+        first.map_or(0, |bytes| u128::from_le_bytes(*bytes))
+    }
+}
+
+/// An IPv4 address, or the /64 of an IPv6 address, within which a client can choose freely.
+fn network(ip: IpAddr) -> u128 {
+    match ip.to_canonical() {
+        IpAddr::V4(ip) => ip.to_ipv6_mapped().to_bits(),
+        IpAddr::V6(ip) => ip.to_bits() & (u128::MAX << 64),
+    }
+}

@@ -1,0 +1,146 @@
+//! Enforces `rate_limit` in `function.yaml` across the cluster.
+//!
+//! The gateway charges a request once, where it enters, so retries, nested calls and forwarding cost nothing.
+//!
+//! Each counter is a token bucket that one member owns. The entry node asks the owner for a token, and keeps the
+//! bucket's state from the response as a copy. The copy serves three purposes: an empty one rejects requests without a
+//! hop, counting continues from it while the owner is away, and a new or restarted owner starts from it.
+
+mod key;
+mod metrics;
+mod owner;
+mod table;
+
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use orama_cluster::{Cluster, Service};
+use orama_proto::rate_limit::{Charge, RateLimit, RateLimitRule};
+use orama_proto::{ApiError, ErrorCode};
+use parking_lot::Mutex;
+use prometheus::Registry;
+
+use key::By;
+pub use key::ClientRequest;
+use metrics::Metrics;
+use table::Table;
+
+/// How often full buckets are removed.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
+
+pub struct RateLimiter {
+    cluster: Cluster,
+    table: Mutex<Table>,
+    probes: Mutex<owner::Probes>,
+    metrics: Metrics,
+}
+
+impl RateLimiter {
+    pub(crate) fn start(
+        cluster: &Cluster,
+        registry: &Registry,
+    ) -> Result<Arc<Self>, prometheus::Error> {
+        let metrics = Metrics::register(registry)?;
+        let limiter = Arc::new(Self {
+            cluster: cluster.clone(),
+            table: Mutex::new(Table::new(metrics.clone())),
+            probes: Mutex::default(),
+            metrics,
+        });
+        if let Some(mesh) = cluster.mesh() {
+            let handler = owner::ChargeHandler(Arc::downgrade(&limiter));
+            mesh.serve(Service::RateLimit, Arc::new(handler));
+        }
+        tokio::spawn(sweep(Arc::downgrade(&limiter)));
+        Ok(limiter)
+    }
+
+    /// Counts a request against the rate limit of its function, if that has one.
+    ///
+    /// # Errors
+    /// `RATE_LIMITED`, with the rule and the time until the next request is admitted.
+    pub async fn charge(&self, request: ClientRequest<'_>) -> Result<(), ApiError> {
+        let limit_of = |version| {
+            let function = self
+                .cluster
+                .meta()
+                .resolve(request.namespace, request.name, version)?;
+            Some(function.spec.options.rate_limit).filter(RateLimit::is_set)
+        };
+        // The latest version comes first, or a client could bypass its limit through an older one.
+        match limit_of(None).or_else(|| limit_of(Some(request.version?))) {
+            // Boxed, so that the future stays small for functions without a limit.
+            Some(limit) => Box::pin(self.charge_against(limit, request)).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn charge_against(
+        &self,
+        limit: RateLimit,
+        request: ClientRequest<'_>,
+    ) -> Result<(), ApiError> {
+        // The address comes first, so that a client with ever new identities does not fill the table.
+        let charges = [(By::Ip, limit.per_ip), (By::Caller, limit.per_caller)].map(|(by, rule)| {
+            let (namespace, rule) = (request.namespace.clone(), rule?);
+            let key = request.key(by, rule);
+            let full_in = self.table.lock().full_in(&namespace, key, Instant::now());
+            let full_in = full_in.unwrap_or_default();
+            Some((
+                by,
+                Charge {
+                    namespace,
+                    key,
+                    rule,
+                    full_in,
+                },
+            ))
+        });
+        // A request that one rule is known to reject takes no token from the other.
+        let known = charges.iter().flatten();
+        let waits =
+            known.map(|(by, charge)| (*by, charge.rule, table::wait(charge.rule, charge.full_in)));
+        let longest = waits.max_by_key(|(.., wait)| *wait);
+        if let Some((by, rule, wait)) = longest.filter(|(.., wait)| !wait.is_zero()) {
+            return Err(self.reject(request, by, rule, wait));
+        }
+        for (by, charge) in charges.iter().flatten() {
+            let charged = self.take(charge).await;
+            if !charged.admitted {
+                let wait = table::wait(charge.rule, charged.full_in);
+                return Err(self.reject(request, *by, charge.rule, wait));
+            }
+        }
+        Ok(())
+    }
+
+    fn reject(
+        &self,
+        request: ClientRequest<'_>,
+        by: By,
+        rule: RateLimitRule,
+        wait: Duration,
+    ) -> ApiError {
+        let (by, name) = (by.as_str(), request.name);
+        self.metrics.limited.with_label_values(&[by]).inc();
+        let message = format!(
+            "rate limit exceeded: rate_limit.per_{by} of function {name:?} is {} per {} s",
+            rule.requests, rule.window_seconds
+        );
+        let seconds = (wait.as_secs_f64() * 1000.0).ceil() / 1000.0;
+        ApiError::new(ErrorCode::RateLimited, message).after(seconds)
+    }
+}
+
+async fn sweep(limiter: Weak<RateLimiter>) {
+    loop {
+        tokio::time::sleep(SWEEP_INTERVAL).await;
+        let Some(limiter) = limiter.upgrade() else {
+            return;
+        };
+        limiter.table.lock().sweep(Instant::now());
+        let topology = limiter.cluster.topology();
+        let mut probes = limiter.probes.lock();
+        probes.0.retain(|member, _| topology.knows(*member));
+    }
+}

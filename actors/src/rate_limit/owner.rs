@@ -1,0 +1,121 @@
+//! Counts a request on the member that owns its counter, or on this node while that member does not respond.
+
+use std::collections::HashMap;
+use std::sync::Weak;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use orama_cluster::mesh::BoxFuture;
+use orama_cluster::{CallError, Declined, Handler, Incoming, Lane, Service};
+use orama_proto::rate_limit::{Charge, Charged, RATE_LIMIT_VERSION};
+use orama_proto::{NodeId, record};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::RateLimiter;
+
+/// How long a request waits for the owner.
+const OWNER_TIMEOUT: Duration = Duration::from_millis(500);
+/// After a timeout, only one request in this time tries the owner.
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+
+impl RateLimiter {
+    pub(super) async fn take(&self, charge: &Charge) -> Charged {
+        let owner = self.owner(charge.key);
+        if let Some(owner) = owner.filter(|owner| *owner != self.cluster.node_id()) {
+            // Dating the response from here keeps the copy from being emptier than the owner's bucket.
+            let sent = Instant::now();
+            if let Some(charged) = self.ask(owner, charge, sent).await {
+                self.table.lock().record(charge, sent, charged.full_in);
+                return charged;
+            }
+            self.metrics.fallbacks.inc();
+        }
+        self.take_here(charge)
+    }
+
+    fn take_here(&self, charge: &Charge) -> Charged {
+        let mut table = self.table.lock();
+        table.take(charge, Instant::now())
+    }
+
+    /// Rendezvous hashing. Workers own no counters, because they come and go.
+    fn owner(&self, key: u128) -> Option<NodeId> {
+        let topology = self.cluster.topology();
+        let members = topology.nodes.keys().copied();
+        members.max_by_key(|member| xxh3_64_with_seed(&key.to_le_bytes(), member.0))
+    }
+
+    async fn ask(&self, owner: NodeId, charge: &Charge, now: Instant) -> Option<Charged> {
+        let may_ask = self.probes.lock().may_ask(owner, now);
+        let mesh = self.cluster.mesh().filter(|_| may_ask)?;
+        let body = record::encode(RATE_LIMIT_VERSION, charge).ok()?.into();
+        let deadline = now + OWNER_TIMEOUT;
+        let response = mesh
+            .call(owner, Lane::Calls, Service::RateLimit, body, deadline)
+            .await;
+        // `Busy` can also mean that the request could not be written before its deadline.
+        let timed_out = matches!(response, Err(CallError::Deadline(_) | CallError::Busy(_)));
+        self.probes.lock().report(owner, timed_out, Instant::now());
+        record::decode(RATE_LIMIT_VERSION, &response.ok()?).ok()
+    }
+}
+
+/// The members that did not respond in time, and when to try each again.
+#[derive(Default)]
+pub(super) struct Probes(pub(super) HashMap<NodeId, Instant>);
+
+impl Probes {
+    fn may_ask(&mut self, owner: NodeId, now: Instant) -> bool {
+        match self.0.get_mut(&owner) {
+            None => true,
+            Some(next) if now < *next => false,
+            Some(next) => {
+                *next = now + PROBE_INTERVAL;
+                true
+            }
+        }
+    }
+
+    fn report(&mut self, owner: NodeId, timed_out: bool, now: Instant) {
+        match timed_out {
+            true => self.0.insert(owner, now + PROBE_INTERVAL),
+            false => self.0.remove(&owner),
+        };
+    }
+}
+
+/// Counts requests that other nodes received.
+pub(super) struct ChargeHandler(pub(super) Weak<RateLimiter>);
+
+impl Handler for ChargeHandler {
+    fn call(&self, incoming: Incoming) -> BoxFuture<'static, Result<Bytes, Declined>> {
+        let limiter = self.0.upgrade();
+        Box::pin(async move {
+            let declined = |error: &dyn std::fmt::Display| Declined(error.to_string());
+            let limiter = limiter.ok_or_else(|| declined(&"the node is shutting down"))?;
+            if !limiter.cluster.topology().knows(incoming.from) {
+                return Err(declined(&"the caller is not a member of this cluster"));
+            }
+            let charge: Charge =
+                record::decode(RATE_LIMIT_VERSION, &incoming.body).map_err(|e| declined(&e))?;
+            let response = record::encode(RATE_LIMIT_VERSION, &limiter.take_here(&charge));
+            response.map(Bytes::from).map_err(|e| declined(&e))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn after_a_timeout_one_request_at_a_time_tries_the_owner() {
+        let (mut probes, owner, now) = (Probes::default(), NodeId(1), Instant::now());
+        probes.report(owner, true, now);
+        assert!(!probes.may_ask(owner, now) && probes.may_ask(NodeId(2), now));
+        let later = now + PROBE_INTERVAL;
+        assert!(probes.may_ask(owner, later) && !probes.may_ask(owner, later));
+        probes.report(owner, false, later);
+        assert!(probes.may_ask(owner, later) && probes.may_ask(owner, later));
+    }
+}

@@ -1,0 +1,119 @@
+//! The rate limit of a function holds for the whole cluster.
+
+use std::time::Duration;
+
+use orama_proto::ErrorCode;
+use orama_tests::cluster::{Cluster, Convergence, Options};
+use orama_tests::{Deploy, Node, guests, http_client, orama_binary};
+use serde_json::json;
+
+const FALLBACKS: &str = "orama_rate_limit_fallbacks_total";
+
+fn two_a_day() -> Deploy {
+    let limit = json!({"per_ip": {"requests": 2, "window_seconds": 86_400}});
+    let deploy = Deploy::new("signup", &guests::constant("7")).public();
+    deploy.metadata("rate_limit", limit)
+}
+
+/// Sends a request of one client to each node in turn, and returns how many were admitted.
+async fn admitted(http: &reqwest::Client, nodes: &[&Node], client: u32) -> u32 {
+    let mut admitted = 0;
+    for node in nodes {
+        let request = http.post(format!("{}/v1/invoke/shop/signup", node.url()));
+        let request = request.header("x-forwarded-for", format!("192.0.2.{client}"));
+        match request.send().await.unwrap().status().as_u16() {
+            200 => admitted += 1,
+            status => assert_eq!(status, 429),
+        }
+    }
+    admitted
+}
+
+/// A node's calls to the owners of counters whose outcome starts with this text.
+async fn calls(node: &Node, outcome: &str) -> f64 {
+    let (metrics, outcome) = (node.metrics_text().await, format!("outcome=\"{outcome}"));
+    let lines = metrics.lines().filter(|line| {
+        line.starts_with("orama_mesh_calls_total{")
+            && line.contains("\"rate_limit\"")
+            && line.contains(&outcome)
+    });
+    let values: Vec<f64> = lines
+        .map(|line| line.rsplit(' ').next().unwrap().parse().unwrap())
+        .collect();
+    assert!(!values.is_empty(), "no calls with {outcome}");
+    values.iter().sum()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nodes_share_counters_and_count_alone_while_the_owner_hangs() {
+    let options = Options {
+        env: vec![("ORAMA_TRUSTED_PROXIES".into(), "127.0.0.0/8".into())],
+        ..Options::default()
+    };
+    let mut cluster = Cluster::start(3, options).await;
+    let wanted = Convergence {
+        members: 3,
+        voters: 3,
+    };
+    cluster.converged(wanted, Duration::from_secs(30)).await;
+    cluster.add_worker().await;
+    let shop = cluster.node(0).tenant("shop").await;
+    shop.deploy(two_a_day()).await;
+    let (http, nodes) = (http_client(), [0, 1, 2, 3].map(|i| cluster.node(i)));
+
+    // On a busy machine an owner can miss its deadline, so only clients without a fallback are checked.
+    let (mut checked, mut fallbacks, mut client) = (0, 0.0, 0);
+    while checked < 4 {
+        client += 1;
+        assert!(client < 100, "the owners do not respond");
+        let admitted = admitted(&http, &nodes.repeat(2), client).await;
+        let before = std::mem::take(&mut fallbacks);
+        for node in nodes {
+            fallbacks += node.metric(FALLBACKS).await;
+        }
+        if fallbacks == before {
+            assert_eq!(admitted, 2, "client {client}");
+            checked += 1;
+        }
+    }
+    // The worker owns no counter, yet it rejects a known client without asking.
+    let [member, _, hanging, worker] = nodes;
+    let before = calls(worker, "").await;
+    assert_eq!(admitted(&http, &[worker; 5], client).await, 0);
+    assert_eq!(calls(worker, "").await, before);
+
+    let fallbacks = member.metric(FALLBACKS).await;
+    hanging.pause();
+    for client in 100..140 {
+        let admitted = admitted(&http, &[member; 3], client).await;
+        assert_eq!(admitted, 2, "client {client}");
+    }
+    let fallbacks = member.metric(FALLBACKS).await - fallbacks;
+    let timeouts = calls(member, "deadline").await;
+    hanging.resume();
+    assert!(timeouts < fallbacks, "{timeouts} of {fallbacks}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs release 0.2.9; `./check --full` runs it"]
+async fn a_rate_limit_waits_for_older_members_and_workers() {
+    let options = Options {
+        program: Some(orama_tests::older_release("0.2.9")),
+        ..Options::default()
+    };
+    let mut cluster = Cluster::start(2, options).await;
+    let shop = cluster.node(0).tenant("shop").await;
+    let worker = cluster.add_worker().await;
+    for upgraded in [0, 1, worker] {
+        cluster.stop(upgraded).await;
+        let node = cluster.node_mut(upgraded);
+        node.reconfigure(|builder| builder.binary(orama_binary()));
+        cluster.start_node(upgraded).await;
+        let new = cluster.node(upgraded).tenant_of(&shop);
+        let reply = new.try_deploy(two_a_day()).await;
+        match upgraded == worker {
+            true => drop(reply.expect(201)),
+            false => drop(reply.expect_error(ErrorCode::ServiceUnavailable, &["older"])),
+        }
+    }
+}
