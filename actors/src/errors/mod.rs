@@ -117,6 +117,9 @@ pub(crate) fn propose(error: ProposeError) -> ApiError {
         ProposeError::TooEarly(_) => unavailable(
             "nodes of an older release are still members of this cluster; this works once all are upgraded",
         ),
+        ProposeError::AuditBacklog => unavailable(
+            "too many changes wait for the audit log, whose database cannot be written now; nothing was changed",
+        ),
         ProposeError::TooLarge { bytes, limit } => ApiError::new(
             ErrorCode::PayloadTooLarge,
             format!("the change has {bytes} bytes, the limit is {limit}"),

@@ -187,8 +187,10 @@ impl Step<'_> {
             .ok_or_else(|| missing("namespace", namespace))
     }
 
-    fn run(mut self, command: MetaCommand) -> Outcome {
+    pub(super) fn run(mut self, command: MetaCommand) -> Outcome {
         match command {
+            MetaCommand::Audited { command, record } => self.run_audited(*command, *record),
+            MetaCommand::DrainAuditOutbox { through } => self.drain_outbox(through),
             MetaCommand::InitPlatformKeys { sealed } => {
                 if self.catalog.platform.is_some() {
                     return Ok(MetaResponse::Unchanged);
@@ -331,6 +333,11 @@ impl Step<'_> {
                 space.settings.insert(name.clone(), Arc::new(value.clone()));
                 self.catalog.setting_changed(&name);
                 put(self.changes, key, &value)?;
+                Ok(MetaResponse::Done)
+            }
+            MetaCommand::SetDefaultLimits { limits } => {
+                put(self.changes, keys::DEFAULT_LIMITS.to_vec(), &limits)?;
+                self.catalog.default_limits = Some(limits);
                 Ok(MetaResponse::Done)
             }
             MetaCommand::DeleteSetting { namespace, name } => {

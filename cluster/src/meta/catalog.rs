@@ -11,6 +11,7 @@ use orama_proto::trigger::{TriggerRecord, TriggerSource};
 use orama_proto::{FunctionName, Namespace, SecretName, Timestamp, TopicPattern};
 
 use super::NamespaceEntry;
+use super::audit_outbox::Outbox;
 use super::keys::{self, Item, NameRecord};
 
 /// A function's name with the versions that are not deleted.
@@ -95,11 +96,13 @@ pub(super) struct Catalog {
     /// The newest birth of the namespaces that were deleted. Only grows, or a namespace could get an
     /// older birth than one of its name that was deleted, and be taken for that one.
     pub(super) newest_gone: Timestamp,
+    pub(super) default_limits: Option<String>,
     pub(super) keys_by_hash: HashMap<[u8; 32], Arc<ApiKeyRecord>>,
     /// The namespace of each domain. It follows from the settings.
     pub(super) domains: BTreeMap<String, Namespace>,
     /// Replaced as a whole when it changes, so that readers share one value.
     pub(super) topology: Arc<Topology>,
+    pub(super) outbox: Outbox,
 }
 
 impl Catalog {
@@ -111,6 +114,7 @@ impl Catalog {
         for (key, value) in pairs {
             match keys::decode(key, value)? {
                 Item::Platform(key) => catalog.platform = Some(Arc::new(key)),
+                Item::DefaultLimits(text) => catalog.default_limits = Some(text),
                 Item::Gone(newest) => catalog.newest_gone = newest,
                 Item::Space(name, record) => {
                     let entry = NamespaceEntry {
@@ -131,6 +135,10 @@ impl Catalog {
                 Item::Placement(group, placement) => {
                     topology.groups.insert(group, placement);
                 }
+                Item::AuditRecord(position, record) => {
+                    catalog.outbox.records.insert(position, record.into());
+                }
+                Item::AuditDrained(position) => catalog.outbox.drained = position,
                 other => later.push(other),
             }
         }
@@ -148,9 +156,12 @@ impl Catalog {
             Item::Platform(_)
             | Item::Space(..)
             | Item::Gone(_)
+            | Item::DefaultLimits(_)
             | Item::Topology(_)
             | Item::Member(_)
             | Item::Worker(_)
+            | Item::AuditRecord(..)
+            | Item::AuditDrained(_)
             | Item::Placement(..) => return Ok(()),
             Item::Name(space, ..)
             | Item::Secret(space, ..)
@@ -166,9 +177,12 @@ impl Catalog {
             Item::Platform(_)
             | Item::Space(..)
             | Item::Gone(_)
+            | Item::DefaultLimits(_)
             | Item::Topology(_)
             | Item::Member(_)
             | Item::Worker(_)
+            | Item::AuditRecord(..)
+            | Item::AuditDrained(_)
             | Item::Placement(..) => {}
             Item::Name(_, name, record) => {
                 let versions = BTreeMap::new();

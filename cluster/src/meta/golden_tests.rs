@@ -1,5 +1,6 @@
 //! How the metadata lies in the state stays what it is.
 
+use orama_proto::audit::AuditRecord;
 use orama_proto::command::ApiKeyRecord;
 use orama_proto::function::{FunctionOptions, FunctionSpec, FunctionStatus, FunctionVersion};
 use orama_proto::sealed::{SealedValue, WrappedKey};
@@ -79,7 +80,24 @@ fn items() -> Vec<(&'static str, Item)> {
         formed: true,
     };
     let secret = SecretName::parse("KEY").unwrap();
+    let audited = AuditRecord {
+        id: "a-1".into(),
+        at: Timestamp(4),
+        namespace: Some(namespace.clone()),
+        born: Timestamp(3),
+        actor: "key_1".into(),
+        label: "ci".into(),
+        action: "secret.delete".into(),
+        resource: "KEY".into(),
+        error: "CONFLICT".into(),
+        ip: "192.0.2.1".into(),
+        user_agent: "curl".into(),
+        request_id: "r-1".into(),
+        details: [("version".to_owned(), "7".to_owned())].into(),
+    };
     vec![
+        ("audit-record", Item::AuditRecord(8, Box::new(audited))),
+        ("audit-drained", Item::AuditDrained(7)),
         ("platform", Item::Platform(wrapped())),
         ("namespace", Item::Space(namespace.clone(), space)),
         ("gone", Item::Gone(Timestamp(1_700_000_000_000_000))),
@@ -110,6 +128,10 @@ fn items() -> Vec<(&'static str, Item)> {
             }),
         ),
         ("setting", Item::Setting(namespace, secret, sealed)),
+        (
+            "default-limits",
+            Item::DefaultLimits(r#"{"requests":"100/s"}"#.into()),
+        ),
         ("topology", Item::Topology(topology)),
         ("worker", Item::Worker(member.clone())),
         ("member", Item::Member(member)),
@@ -122,6 +144,9 @@ fn pair(item: &Item) -> Vec<u8> {
     let (key, value) = match item {
         Item::Platform(value) => (keys::PLATFORM.to_vec(), keys::encode(value)),
         Item::Space(namespace, value) => (keys::space(namespace), keys::encode(value)),
+        Item::AuditRecord(position, value) => (keys::audit_record(*position), keys::encode(value)),
+        Item::AuditDrained(value) => (keys::AUDIT_DRAINED.to_vec(), keys::encode(value)),
+        Item::DefaultLimits(value) => (keys::DEFAULT_LIMITS.to_vec(), keys::encode(value)),
         Item::Gone(value) => (keys::GONE.to_vec(), keys::encode(value)),
         Item::Name(space, name, value) => (keys::name(space, name), keys::encode(value)),
         Item::Version(value) => (

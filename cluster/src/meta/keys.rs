@@ -12,14 +12,18 @@
 //! | `o` namespace 0 function 0 version | text: its [`FunctionOptions`], when it has any |
 //! | `r` namespace 0 trigger id | [`TriggerRecord`] |
 //! | `x` namespace 0 name | [`SealedValue`]: a setting that the platform keeps for the namespace |
+//! | `l` | text: the default limits of namespaces |
 //! | `t` | [`TopologyRecord`]: the cluster, its data groups, the epoch |
 //! | `m` node (u64, big endian) | [`Member`] |
 //! | `w` node (u64, big endian) | [`Member`]: a worker |
 //! | `g` group (u32, big endian) | [`Placement`] |
+//! | `a` position (u64, big endian) | [`AuditRecord`] in the outbox |
+//! | `d` | u64: the last position that was removed from the outbox |
 //!
 //! No name contains the byte 0, so no key is a prefix of another's range. Every
 //! value is a record with a version byte. Key byte 0 belongs to the state itself.
 
+use orama_proto::audit::AuditRecord;
 use orama_proto::command::ApiKeyRecord;
 use orama_proto::function::{FunctionOptions, FunctionVersion};
 use orama_proto::record;
@@ -61,6 +65,7 @@ pub(super) enum Item {
     Platform(WrappedKey),
     Space(Namespace, SpaceRecord),
     Gone(Timestamp),
+    DefaultLimits(String),
     Name(Namespace, FunctionName, NameRecord),
     Version(Box<FunctionVersion>),
     Key(ApiKeyRecord),
@@ -72,11 +77,15 @@ pub(super) enum Item {
     Member(Member),
     Worker(Member),
     Placement(GroupId, Placement),
+    AuditRecord(u64, Box<AuditRecord>),
+    AuditDrained(u64),
 }
 
 pub(super) const PLATFORM: &[u8] = b"p";
 pub(super) const TOPOLOGY: &[u8] = b"t";
+pub(super) const DEFAULT_LIMITS: &[u8] = b"l";
 pub(super) const GONE: &[u8] = b"b";
+pub(super) const AUDIT_DRAINED: &[u8] = b"d";
 
 fn join(tag: u8, namespace: &Namespace, name: &str) -> Vec<u8> {
     let mut key = Vec::with_capacity(2 + namespace.as_str().len() + name.len());
@@ -148,6 +157,12 @@ pub(super) fn placement(group: GroupId) -> Vec<u8> {
     key
 }
 
+pub(super) fn audit_record(position: u64) -> Vec<u8> {
+    let mut key = vec![b'a'];
+    key.extend_from_slice(&position.to_be_bytes());
+    key
+}
+
 /// A value as it is stored.
 pub(super) fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, String> {
     record::encode(VERSION, value).map_err(|e| e.to_string())
@@ -182,6 +197,7 @@ pub(super) fn decode(key: &[u8], bytes: &[u8]) -> Result<Item, String> {
             Ok(Item::Space(name, value(bytes).map_err(bad)?))
         }
         b'b' if rest.is_empty() => value(bytes).map(Item::Gone).map_err(bad),
+        b'l' if rest.is_empty() => value(bytes).map(Item::DefaultLimits).map_err(bad),
         b'c' => {
             let (space, name) =
                 split(rest, |text| FunctionName::parse(text).ok()).ok_or_else(wrong)?;
@@ -247,6 +263,11 @@ pub(super) fn decode(key: &[u8], bytes: &[u8]) -> Result<Item, String> {
             let group = GroupId(u32::from_be_bytes(group));
             Ok(Item::Placement(group, value(bytes).map_err(bad)?))
         }
+        b'a' => {
+            let position = u64::from_be_bytes(rest.try_into().map_err(|_| wrong())?);
+            Ok(Item::AuditRecord(position, value(bytes).map_err(bad)?))
+        }
+        b'd' if rest.is_empty() => value(bytes).map(Item::AuditDrained).map_err(bad),
         _ => Err(wrong()),
     }
 }

@@ -5,6 +5,9 @@
 //! is `keys`, what a command does is `apply`, durability is the consensus layer's.
 
 mod apply;
+mod audit_outbox;
+mod audit_scope;
+mod audit_subject;
 mod catalog;
 mod domains;
 #[cfg(test)]
@@ -14,6 +17,7 @@ mod machine;
 #[cfg(test)]
 mod model;
 mod namespaces;
+mod quotas;
 #[cfg(test)]
 mod random_commands;
 pub(crate) mod recovered;
@@ -34,8 +38,10 @@ use orama_proto::sealed::WrappedKey;
 use orama_proto::topology::Release;
 use orama_proto::{Namespace, Timestamp};
 
+pub use audit_scope::{AuditScope, RequestAudit};
 pub use catalog::Trigger;
 pub(crate) use machine::MetaMachine;
+pub use quotas::LimitedNamespace;
 pub use restore::{OFFLINE, PAUSED, RESTORING};
 pub use store::MetaStore;
 
@@ -89,6 +95,9 @@ pub enum ProposeError {
     /// Members of an older release could not read it.
     #[error("the cluster has members of an older release than {}.{}.{}", .0.0, .0.1, .0.2)]
     TooEarly(Release),
+    /// Too many audit records wait for the platform's database; nothing was proposed.
+    #[error("the audit outbox is full")]
+    AuditBacklog,
     /// Larger than an entry may be.
     #[error("the change has {bytes} bytes, the limit is {limit}")]
     TooLarge { bytes: usize, limit: usize },
@@ -146,5 +155,8 @@ fn name_of(command: &MetaCommand) -> &'static str {
         MetaCommand::PublishTogether { .. } => "PublishTogether",
         MetaCommand::PutWorker { .. } => "PutWorker",
         MetaCommand::RemoveWorker { .. } => "RemoveWorker",
+        MetaCommand::SetDefaultLimits { .. } => "SetDefaultLimits",
+        MetaCommand::Audited { command, .. } => name_of(command),
+        MetaCommand::DrainAuditOutbox { .. } => "DrainAuditOutbox",
     }
 }

@@ -13,7 +13,8 @@ use super::topology_model::TopologyModel;
 #[derive(Debug, Clone, PartialEq, Default)]
 pub(super) struct Model {
     platform: Option<WrappedKey>,
-    spaces: Vec<(Namespace, WrappedKey, Timestamp)>,
+    default_limits: Option<String>,
+    pub(super) spaces: Vec<(Namespace, WrappedKey, Timestamp)>,
     /// Births of the namespaces that were deleted.
     gone: Vec<u64>,
     pub(super) versions: Vec<FunctionVersion>,
@@ -24,6 +25,10 @@ pub(super) struct Model {
     settings: Vec<(Namespace, SecretName, SealedValue)>,
     triggers: Vec<TriggerRecord>,
     pub(super) topology: TopologyModel,
+    /// The position and id of each audit record in the outbox, and the birth of its namespace.
+    pub(super) outbox: Vec<(u64, String, Timestamp)>,
+    /// How many audit records there have ever been.
+    pub(super) audited: u64,
 }
 
 /// What a reply boils down to.
@@ -142,6 +147,14 @@ impl Model {
             return kind;
         }
         match envelope.command.clone() {
+            MetaCommand::Audited { command, record } => {
+                let inner = MetaEnvelope {
+                    command: *command,
+                    ..envelope.clone()
+                };
+                self.audited(&inner, &record)
+            }
+            MetaCommand::DrainAuditOutbox { through } => self.drain_outbox(through),
             MetaCommand::InitPlatformKeys { sealed } => match self.platform {
                 Some(_) => Kind::Unchanged,
                 None => {
@@ -295,6 +308,10 @@ impl Model {
             } => {
                 self.settings.retain(|s| !(s.0 == namespace && s.1 == name));
                 self.settings.push((namespace, name, value));
+                Kind::Done
+            }
+            MetaCommand::SetDefaultLimits { limits } => {
+                self.default_limits = Some(limits);
                 Kind::Done
             }
             MetaCommand::DeleteSetting { namespace, name } => {
@@ -471,9 +488,15 @@ impl Model {
     pub(super) fn assert_equals(&self, catalog: &Catalog) {
         let mut seen = Model {
             platform: catalog.platform.as_deref().cloned(),
+            default_limits: catalog.default_limits.clone(),
             topology: TopologyModel::from(&*catalog.topology),
             ..Model::default()
         };
+        for (position, record) in &catalog.outbox.records {
+            seen.outbox
+                .push((*position, record.id.clone(), record.born));
+        }
+        seen.audited = catalog.outbox.drained + seen.outbox.len() as u64;
         for (ns, space) in &catalog.spaces {
             let entry = &space.entry;
             seen.spaces

@@ -1,5 +1,6 @@
 //! Random commands for the metadata, with few names, so that they meet.
 
+use orama_proto::audit::AuditRecord;
 use orama_proto::command::{ApiKeyRecord, MetaCommand, MetaEnvelope};
 use orama_proto::function::{FunctionSpec, FunctionStatus, FunctionVersion};
 use orama_proto::sealed::{SealedValue, WrappedKey};
@@ -48,7 +49,20 @@ pub(super) fn deploy(ns: &Namespace, name: &FunctionName, n: u8) -> MetaCommand 
 
 /// Few names, so that commands meet.
 pub(super) fn commands() -> impl Strategy<Value = MetaCommand> {
-    prop_oneof![3 => metadata(), 2 => topology_model::commands()]
+    let drain = (0u64..12).prop_map(|through| MetaCommand::DrainAuditOutbox { through });
+    prop_oneof![9 => metadata(), 10 => topology_model::commands(), 6 => audited(), 1 => drain]
+}
+
+fn audited() -> impl Strategy<Value = MetaCommand> {
+    let parts = (metadata(), prop::option::of(namespaces()), any::<u16>());
+    parts.prop_map(|(command, namespace, id)| MetaCommand::Audited {
+        command: Box::new(command),
+        record: Box::new(AuditRecord {
+            id: id.to_string(),
+            namespace,
+            ..AuditRecord::default()
+        }),
+    })
 }
 
 fn namespaces() -> impl Strategy<Value = Namespace> {
@@ -136,6 +150,7 @@ fn metadata() -> impl Strategy<Value = MetaCommand> {
         1 => (ns(), secret()).prop_map(|(namespace, name)| MetaCommand::DeleteSetting { namespace, name }),
         3 => ns().prop_flat_map(deploys_with),
         3 => together(),
+        1 => "[a-z]{0,3}".prop_map(|limits| MetaCommand::SetDefaultLimits { limits }),
         4 => (ns(), function(), source(), 0u8..6).prop_map(|(namespace, function, source, id)| MetaCommand::AddTrigger {
             trigger: TriggerRecord { id: format!("t{id}"), namespace, function, source, created_at: Timestamp(1) },
         }),

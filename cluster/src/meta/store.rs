@@ -99,16 +99,7 @@ impl MetaStore {
         }
     }
 
-    /// Makes a change; when this returns it is past fdatasync on a majority and visible here.
-    /// Never answers `MetaResponse::Refused`: that is an error.
-    pub async fn propose(
-        &self,
-        request_id: &RequestId,
-        command: MetaCommand,
-    ) -> Result<MetaResponse, ProposeError> {
-        self.propose_at(request_id, Timestamp::now(), command).await
-    }
-
+    /// [`Self::propose`] for a command that has its audit record, if it needs one.
     pub(super) async fn propose_at(
         &self,
         request_id: &RequestId,
@@ -299,6 +290,7 @@ impl MetaStore {
                     secrets: space.secrets.len() as u64,
                     api_keys: space.keys.len() as u64,
                     state: space.state(),
+                    suspended: space.is_suspended(),
                 })
                 .collect()
         })
@@ -321,6 +313,11 @@ impl MetaStore {
                 .get(namespace)
                 .is_some_and(|s| s.keys.contains_key(id))
         })
+    }
+
+    /// The label of an API key.
+    pub fn api_key_label(&self, namespace: &Namespace, id: &str) -> Option<String> {
+        self.read(|c| Some(c.spaces.get(namespace)?.keys.get(id)?.label.clone()))
     }
 
     /// A namespace's API keys, oldest first.
@@ -436,6 +433,11 @@ impl MetaStore {
                 .flat_map(|v| v.blobs().map(|(cid, _)| cid))
                 .collect()
         })
+    }
+
+    /// The node that leads the metadata group, as far as this node knows.
+    pub fn leader(&self) -> Option<NodeId> {
+        self.group.view().leader
     }
 
     /// Index of the last applied entry.

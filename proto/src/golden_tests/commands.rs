@@ -1,6 +1,7 @@
 //! Commands of the metadata, and their results.
 
 use super::{function, holds, namespace};
+use crate::audit::AuditRecord;
 use crate::command::{
     ApiKeyRecord, COMMAND_VERSION, MetaCommand, MetaEnvelope, MetaRefusal, MetaResponse,
 };
@@ -20,6 +21,24 @@ pub(super) fn wrapped(by: &str) -> WrappedKey {
         master_key_id: by.into(),
         nonce: vec![1; 24],
         ciphertext: vec![2; 3],
+    }
+}
+
+fn audit_record() -> AuditRecord {
+    AuditRecord {
+        id: "a-1".into(),
+        at: Timestamp(4),
+        namespace: Some(namespace()),
+        born: Timestamp(3),
+        actor: "key_1".into(),
+        label: "ci".into(),
+        action: "secret.delete".into(),
+        resource: "KEY".into(),
+        error: "CONFLICT".into(),
+        ip: "192.0.2.1".into(),
+        user_agent: "curl".into(),
+        request_id: "r-1".into(),
+        details: [("version".to_owned(), "7".to_owned())].into(),
     }
 }
 
@@ -222,6 +241,12 @@ fn commands() -> Vec<(&'static str, MetaCommand)> {
             MetaCommand::RemoveMember { node: NodeId(11) },
         ),
         (
+            "set-default-limits",
+            MetaCommand::SetDefaultLimits {
+                limits: r#"{"requests":"100/s"}"#.into(),
+            },
+        ),
+        (
             "remove-worker",
             MetaCommand::RemoveWorker { node: NodeId(11) },
         ),
@@ -332,6 +357,20 @@ fn commands() -> Vec<(&'static str, MetaCommand)> {
                 options: String::new(),
                 next_version: 9,
             },
+        ),
+        (
+            "audited",
+            MetaCommand::Audited {
+                command: Box::new(MetaCommand::DeleteSecret {
+                    namespace: namespace.clone(),
+                    name: secret(),
+                }),
+                record: Box::new(audit_record()),
+            },
+        ),
+        (
+            "drain-audit-outbox",
+            MetaCommand::DrainAuditOutbox { through: 7 },
         ),
         (
             "pause-function",

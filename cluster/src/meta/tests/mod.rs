@@ -1,6 +1,7 @@
 //! The metadata group as a whole: against the model, over restarts, and with
 //! every kind of damage to what it keeps.
 
+mod audit;
 mod commands;
 mod damage;
 mod restart;

@@ -1,0 +1,134 @@
+//! The outbox of audit records. A record is added by the same log entry as its change, and stays until it has been
+//! copied to the platform's database.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use orama_proto::Timestamp;
+use orama_proto::audit::AuditRecord;
+use orama_proto::command::{MetaCommand, MetaResponse};
+
+use super::MetaStore;
+use super::apply::{Outcome, Step, put, remove};
+use super::catalog::Catalog;
+use super::keys;
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Outbox {
+    /// By position. Positions start at 1, have no gaps, and are never used again.
+    pub(super) records: BTreeMap<u64, Arc<AuditRecord>>,
+    /// The last position that was removed.
+    pub(super) drained: u64,
+}
+
+impl Outbox {
+    fn last(&self) -> u64 {
+        self.drained.saturating_add(self.records.len() as u64)
+    }
+}
+
+impl Catalog {
+    /// When the namespace of a record was created, if it exists.
+    pub(super) fn birth_of(&self, record: &AuditRecord) -> Option<Timestamp> {
+        let space = self.spaces.get(record.namespace.as_ref()?)?;
+        Some(space.entry.created_at)
+    }
+}
+
+impl Step<'_> {
+    pub(super) fn run_audited(self, command: MetaCommand, mut record: AuditRecord) -> Outcome {
+        let before = self.catalog.birth_of(&record);
+        let step = Step {
+            catalog: &mut *self.catalog,
+            at: self.at,
+            changes: &mut *self.changes,
+        };
+        let response = step.run(command)?;
+        let born = before.or_else(|| self.catalog.birth_of(&record));
+        record.born = born.unwrap_or_default();
+        let outbox = &mut self.catalog.outbox;
+        for record in record.for_response(&response) {
+            let position = outbox.last().saturating_add(1);
+            put(self.changes, keys::audit_record(position), &record)?;
+            outbox.records.insert(position, Arc::new(record));
+        }
+        Ok(response)
+    }
+
+    pub(super) fn drain_outbox(self, through: u64) -> Outcome {
+        let outbox = &mut self.catalog.outbox;
+        let through = through.min(outbox.last());
+        if through <= outbox.drained {
+            return Ok(MetaResponse::Unchanged);
+        }
+        for position in outbox.drained + 1..=through {
+            outbox.records.remove(&position);
+            remove(self.changes, keys::audit_record(position));
+        }
+        outbox.drained = through;
+        put(self.changes, keys::AUDIT_DRAINED.to_vec(), &through)?;
+        Ok(MetaResponse::Done)
+    }
+}
+
+impl MetaStore {
+    /// At most `limit` records of the outbox after a position, with their positions, oldest first.
+    pub fn audit_outbox(&self, after: u64, limit: usize) -> Vec<(u64, Arc<AuditRecord>)> {
+        self.read(|catalog| {
+            let records = catalog.outbox.records.range(after.saturating_add(1)..);
+            let records = records.map(|(position, record)| (*position, Arc::clone(record)));
+            records.take(limit).collect()
+        })
+    }
+
+    pub fn audit_outbox_len(&self) -> usize {
+        self.read(|catalog| catalog.outbox.records.len())
+    }
+}
+
+#[cfg(test)]
+mod model {
+    use orama_proto::command::MetaEnvelope;
+
+    use super::super::model::{Kind, Model};
+    use super::*;
+
+    /// The same in the model that random commands are compared with.
+    impl Model {
+        pub(in super::super) fn audited(
+            &mut self,
+            inner: &MetaEnvelope,
+            record: &AuditRecord,
+        ) -> Kind {
+            let born = |model: &Self| {
+                let mut spaces = model.spaces.iter();
+                let space = spaces.find(|space| Some(&space.0) == record.namespace.as_ref());
+                space.map(|space| space.2)
+            };
+            let before = born(self);
+            let kind = self.apply(inner);
+            let born = before.or(born(self)).unwrap_or_default();
+            let numbered = |count| (0..count).map(|n| format!("{}-{n}", record.id)).collect();
+            let ids: Vec<String> = match kind {
+                Kind::Done => vec![record.id.clone()],
+                Kind::Version(_) => numbered(1),
+                Kind::Versions(count) => numbered(count),
+                _ => Vec::new(),
+            };
+            for id in ids {
+                self.audited += 1;
+                self.outbox.push((self.audited, id, born));
+            }
+            kind
+        }
+
+        pub(in super::super) fn drain_outbox(&mut self, through: u64) -> Kind {
+            let before = self.outbox.len();
+            self.outbox.retain(|(position, ..)| *position > through);
+            match self.outbox.len() < before {
+                true => Kind::Done,
+                false => Kind::Unchanged,
+            }
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! What the audit record of each command says: its namespace, its resource and its details.
+
+use orama_proto::audit::{AuditRecord, KEY_ISSUE, NODE_REGISTER, NODE_REMOVE, SYSTEM};
+use orama_proto::command::MetaCommand;
+use orama_proto::domain::Domain;
+use orama_proto::topology::{Release, Topology};
+use orama_proto::{Namespace, SecretName};
+
+use super::catalog::Catalog;
+
+/// Flags that the platform sets for itself while it handles a request.
+const BOOKKEEPING: [&str; 2] = ["events", "files"];
+
+/// Completes the draft of a request. `None` for a command that is not worth a record.
+pub(super) fn of_request(
+    catalog: &Catalog,
+    command: &MetaCommand,
+    mut record: AuditRecord,
+) -> Option<AuditRecord> {
+    use MetaCommand as C;
+    let (namespace, resource) = match command {
+        C::CreateNamespace { namespace, .. }
+        | C::DeleteNamespace { namespace }
+        | C::RewrapDataKey { namespace, .. } => (namespace, namespace.to_string()),
+        C::CreateApiKey { key } => {
+            // A new namespace gets its first key in the same request.
+            record.action = KEY_ISSUE.to_owned();
+            record.detail("label", &key.label);
+            (&key.namespace, key.id.clone())
+        }
+        C::RevokeApiKey { namespace, key_id } => {
+            let space = catalog.spaces.get(namespace);
+            if let Some(key) = space.and_then(|space| space.keys.get(key_id)) {
+                record.detail("label", &key.label);
+            }
+            (namespace, key_id.clone())
+        }
+        C::DeployFunctionWith { deploy, .. } => return of_request(catalog, deploy, record),
+        // The response names the functions.
+        C::PublishTogether { namespace, .. } => (namespace, String::new()),
+        C::RestoreVersion { version, .. } => (&version.namespace, version.name.to_string()),
+        C::DeployFunction {
+            namespace, name, ..
+        }
+        | C::SetFunctionEnabled {
+            namespace, name, ..
+        }
+        | C::PauseFunction { namespace, name } => (namespace, name.to_string()),
+        C::RollbackFunction {
+            namespace,
+            name,
+            to,
+            ..
+        } => {
+            record.detail("copy_of", to);
+            (namespace, name.to_string())
+        }
+        C::DeleteFunction {
+            namespace,
+            name,
+            version,
+        } => {
+            if let Some(version) = version {
+                record.detail("version", version);
+            }
+            (namespace, name.to_string())
+        }
+        C::AddTrigger { trigger } => {
+            record.detail("trigger", &trigger.id);
+            record.detail("source", trigger.source.as_str());
+            (&trigger.namespace, trigger.function.to_string())
+        }
+        C::DeleteTrigger {
+            namespace,
+            function,
+            id,
+        } => {
+            record.detail("trigger", id);
+            (namespace, function.to_string())
+        }
+        C::PutSecret {
+            namespace, name, ..
+        }
+        | C::DeleteSecret { namespace, name } => (namespace, name.to_string()),
+        C::PutSetting {
+            namespace,
+            name,
+            value,
+        } => {
+            // Only a value without a nonce is public, such as an access rule or a limit.
+            let text = str::from_utf8(&value.ciphertext).unwrap_or_default();
+            if value.nonce.is_empty() && !text.is_empty() {
+                record.detail("value", text);
+            }
+            (namespace, of_setting(namespace, name, &record)?)
+        }
+        C::DeleteSetting { namespace, name } => (namespace, of_setting(namespace, name, &record)?),
+        C::SetMemberState { node, state } => {
+            if let Some(member) = catalog.topology.nodes.get(node) {
+                record.resource.clone_from(&member.name);
+            }
+            record.detail("id", node);
+            record.detail("state", state.as_str());
+            return Some(record);
+        }
+        C::SetDefaultLimits { limits } => {
+            record.detail("value", limits);
+            return Some(record);
+        }
+        C::RewrapPlatformKeys { .. } => return Some(record),
+        // No request proposes these.
+        C::InitPlatformKeys { .. }
+        | C::InitCluster { .. }
+        | C::PutMember { .. }
+        | C::RemoveMember { .. }
+        | C::PlaceGroup { .. }
+        | C::PutWorker { .. }
+        | C::RemoveWorker { .. }
+        | C::Audited { .. }
+        | C::DrainAuditOutbox { .. } => return None,
+    };
+    record.namespace = Some(namespace.clone());
+    record.resource = resource;
+    Some(record)
+}
+
+/// The resource of a change to a setting. The names of most settings mean nothing to users.
+fn of_setting(namespace: &Namespace, name: &SecretName, draft: &AuditRecord) -> Option<String> {
+    match Domain::of_setting(name) {
+        _ if BOOKKEEPING.contains(&name.as_str()) => None,
+        Some(domain) => Some(domain.to_string()),
+        None if draft.resource.is_empty() => Some(namespace.to_string()),
+        None => Some(draft.resource.clone()),
+    }
+}
+
+/// The record of a command outside any request: a member that joins a formed cluster, or that is removed.
+pub(super) fn of_membership(topology: &Topology, command: &MetaCommand) -> Option<AuditRecord> {
+    let (action, member) = match command {
+        MetaCommand::PutMember { member, .. } if !topology.knows(member.id) => {
+            (NODE_REGISTER, member)
+        }
+        MetaCommand::RemoveMember { node } => (NODE_REMOVE, topology.nodes.get(node)?),
+        _ => return None,
+    };
+    if topology.groups.is_empty() || Release::of(&member.version) < Release::PLATFORM_DATABASE {
+        return None;
+    }
+    let mut record = AuditRecord {
+        actor: SYSTEM.to_owned(),
+        action: action.to_owned(),
+        resource: member.name.clone(),
+        ..AuditRecord::default()
+    };
+    record.detail("id", member.id);
+    record.detail("addresses", member.addresses.join(" "));
+    Some(record)
+}

@@ -1,0 +1,87 @@
+//! Reads the limits of namespaces. A namespace's own limits are one of its settings, and the defaults have a key.
+
+use std::sync::Arc;
+
+use orama_proto::Namespace;
+use orama_proto::quotas::{LIMITS_SETTING, Limit, NamespaceLimits, SUSPENDED_SETTING};
+
+use super::catalog::{Catalog, Space};
+use super::{MetaStore, NamespaceEntry, RESTORING};
+
+/// A namespace that has a limit or is suspended.
+pub struct LimitedNamespace {
+    pub entry: Arc<NamespaceEntry>,
+    /// Its own limits and the defaults.
+    pub limits: NamespaceLimits,
+    pub suspended: bool,
+}
+
+impl Space {
+    fn limits(&self) -> NamespaceLimits {
+        let stored = self.settings.get(LIMITS_SETTING);
+        stored.map_or_else(NamespaceLimits::default, |value| {
+            NamespaceLimits::read(&value.ciphertext)
+        })
+    }
+
+    pub(super) fn is_suspended(&self) -> bool {
+        self.settings.contains_key(SUSPENDED_SETTING)
+    }
+}
+
+impl Catalog {
+    fn default_limits(&self) -> NamespaceLimits {
+        let stored = self.default_limits.as_deref();
+        stored.map_or_else(NamespaceLimits::default, |text| {
+            NamespaceLimits::read(text.as_bytes())
+        })
+    }
+}
+
+impl MetaStore {
+    /// The limits of namespaces that do not override them.
+    pub fn default_limits(&self) -> NamespaceLimits {
+        self.read(Catalog::default_limits)
+    }
+
+    /// The limits that are set for this namespace, without the defaults.
+    pub fn own_limits(&self, namespace: &Namespace) -> NamespaceLimits {
+        self.read(|catalog| catalog.spaces.get(namespace).map(Space::limits))
+            .unwrap_or_default()
+    }
+
+    pub fn is_suspended(&self, namespace: &Namespace) -> bool {
+        self.read(|catalog| {
+            catalog
+                .spaces
+                .get(namespace)
+                .is_some_and(Space::is_suspended)
+        })
+    }
+
+    /// A namespace's size limit in bytes, if it is below the node's `ceiling`, else that. It does not apply during a
+    /// restore, because the data may be larger than a limit that was set later.
+    pub fn size_limit(&self, namespace: &Namespace, limit: Limit, ceiling: u64) -> u64 {
+        let quota = self.read(|catalog| {
+            let space = catalog.spaces.get(namespace);
+            let space = space.filter(|space| !space.settings.contains_key(RESTORING))?;
+            space.limits().or(catalog.default_limits()).quota(limit)
+        });
+        quota.map_or(ceiling, |quota| quota.amount.min(ceiling))
+    }
+
+    pub fn limited_namespaces(&self) -> Vec<LimitedNamespace> {
+        self.read(|catalog| {
+            let defaults = catalog.default_limits();
+            let limited = catalog.spaces.values().filter_map(|space| {
+                let (limits, suspended) = (space.limits().or(defaults), space.is_suspended());
+                (suspended || !limits.is_empty()).then(|| LimitedNamespace {
+                    entry: Arc::clone(&space.entry),
+                    limits,
+                    suspended,
+                })
+            });
+            limited.collect()
+        })
+    }
+}
