@@ -22,6 +22,8 @@ pub(crate) enum Policy {
     Key(&'static [Scope]),
     /// An API key with this scope, or an end user. The handler checks that the topic is open to end users.
     Topic(Scope),
+    /// An API key with the scope `admin`, or the operator.
+    OwnerOrAdmin,
     /// An end user.
     User,
     /// The operator.
@@ -39,7 +41,8 @@ impl Policy {
             _ if *principal == Principal::Anonymous => Err(unauthorized(
                 "missing API key: send `Authorization: Bearer <key>`",
             )),
-            Self::Owner => key(principal, &[Scope::Admin]),
+            Self::OwnerOrAdmin if *principal == Principal::Admin => Ok(()),
+            Self::Owner | Self::OwnerOrAdmin => key(principal, &[Scope::Admin]),
             Self::Key(scopes) => key(principal, scopes),
             Self::Topic(_) | Self::User if is_person => Ok(()),
             Self::Topic(scope) => key(principal, &[scope]),

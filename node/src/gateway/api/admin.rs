@@ -120,6 +120,7 @@ impl Api {
     pub(super) async fn create_token(&self, call: Call) -> Result<HttpResponse, ApiError> {
         let namespace = self.existing(&call).await?;
         let asked: CreateTokenRequest = body_of(call, "token").await?;
+        super::audited::name_resource(&asked.subject);
         let token = self.platform.auth().issue_token(&namespace, asked)?;
         respond::json(StatusCode::CREATED, &token)
     }

@@ -111,6 +111,7 @@ impl Api {
         let namespace = call.namespace()?;
         let expression = asked.expression.as_deref();
         let cache = self.platform.cache();
+        super::audited::name_resource(&asked.dmap);
         let cleared = cache.clear(&namespace, &asked.dmap, expression).await;
         let cleared = cleared.map_err(cache::api_error)?;
         respond::ok(&CacheCleared {

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use actix_web::HttpResponse;
 use actix_web::http::StatusCode;
+use orama_actors::audit::AuditScope;
 use orama_cluster::membership::Departure;
 use orama_proto::api::{DrainRequest, LeaveResponse, RegisterValue, TransferRequest};
 use orama_proto::limits::JSON_BODY_MAX_BYTES;
@@ -59,6 +60,7 @@ impl Api {
         let group = group_of(call.capture(0))?;
         let request_id = call.request_id.clone();
         let asked: TransferRequest = body_of(call, "transfer").await?;
+        AuditScope::describe(|record| record.detail("to", &asked.node));
         if asked.node.is_empty() {
             return Err(ApiError::validation("node: must not be empty"));
         }

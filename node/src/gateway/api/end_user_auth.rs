@@ -77,6 +77,7 @@ impl Api {
     pub(super) async fn put_issuer(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let namespace = call.namespace()?;
         let issuer: Issuer = read(&mut call, "issuer").await?;
+        super::audited::name_resource(&issuer.name);
         self.platform
             .auth()
             .put_issuer(&call.request_id, &namespace, issuer)

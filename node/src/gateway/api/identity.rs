@@ -82,6 +82,7 @@ impl Api {
     pub(super) async fn issue_users_token(&self, call: Call) -> Result<HttpResponse, ApiError> {
         let namespace = call.namespace()?;
         let asked: CreateTokenRequest = body_of(call, "token").await?;
+        super::audited::name_resource(&asked.subject);
         let token = self.platform.auth().issue_token(&namespace, asked)?;
         respond::json(StatusCode::CREATED, &token)
     }

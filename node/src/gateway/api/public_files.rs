@@ -18,6 +18,7 @@ impl Api {
     pub(super) async fn file_url(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
         let asked: FileUrlRequest = parse_json("url", &body)?;
+        super::audited::name_resource(&asked.cid);
         let namespace = call.namespace()?;
         let made = self
             .platform

@@ -136,6 +136,7 @@ impl Api {
     pub(super) async fn open_topic(&self, call: Call) -> Result<HttpResponse, ApiError> {
         let (namespace, request_id) = (call.namespace()?, call.request_id.clone());
         let open: OpenTopic = body_of(call, "topic").await?;
+        super::audited::name_resource(&open.pattern);
         self.platform
             .auth()
             .open_topic(&request_id, &namespace, &open)
@@ -147,6 +148,7 @@ impl Api {
         let namespace = call.namespace()?;
         let pattern = path::query(call.request.query_string(), "pattern")?;
         let pattern = pattern.ok_or_else(|| ApiError::validation("missing 'pattern'"))?;
+        super::audited::name_resource(&pattern);
         self.platform
             .auth()
             .close_topic(&call.request_id, &namespace, &pattern)
@@ -284,7 +286,12 @@ impl Publisher {
                 AggregatedMessage::Binary(bytes) => bytes,
                 _ => continue,
             };
-            published.push((self.topic.clone(), data));
+            let (quotas, namespace) = (self.platform.quotas(), self.namespace.as_str());
+            let admitted = quotas.admit_frame(namespace);
+            match admitted.and_then(|()| quotas.admit_messages(namespace, 1)) {
+                Ok(()) => published.push((self.topic.clone(), data)),
+                Err(error) => answers.push(self.refusal(&error)),
+            }
         }
         let count = published.len();
         let (platform, namespace) = (&self.platform, &self.namespace);
@@ -299,15 +306,18 @@ impl Publisher {
                 .await
         };
         if let Err(error) = published.await {
-            let notice = json!({
-                "_orama": "pubsub.refused",
-                "topic": self.topic,
-                "error": {"code": error.code, "message": error.message},
-            });
-            let notice = Bytes::from(notice.to_string());
-            answers.extend(std::iter::repeat_n(notice, count));
+            answers.extend(std::iter::repeat_n(self.refusal(&error), count));
         }
         answers
+    }
+
+    fn refusal(&self, error: &ApiError) -> Bytes {
+        let notice = json!({
+            "_orama": "pubsub.refused",
+            "topic": self.topic,
+            "error": {"code": error.code, "message": error.message},
+        });
+        notice.to_string().into()
     }
 }
 

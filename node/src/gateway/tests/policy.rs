@@ -56,6 +56,7 @@ impl Caller {
             (Self::Nobody, _) => unless(open, 401),
             (Self::Key(_) | Self::OtherNamespace | Self::Operator, Policy::User) => Some(401),
             (Self::OtherNamespace, _) => Some(403),
+            (Self::Operator, Policy::OwnerOrAdmin) => None,
             (Self::Operator, _) => unless(open || policy == Policy::Admin, 403),
             (Self::Person(_), Policy::User | Policy::Topic(_)) => None,
             (Self::Person(_), _) => unless(open, 403),

@@ -3,6 +3,7 @@
 mod bodies;
 mod freshness;
 mod responses;
+mod schema_audit;
 mod select;
 
 use std::time::{Duration, Instant};
@@ -232,6 +233,7 @@ impl Api {
             namespace: &namespace,
             request_id: &call.request_id,
         };
+        schema_audit::describe(&ops);
         // Most transactions have less.
         let deadline = within(SQL_INDEX_MAX_SECS);
         let written = self.platform.sql().execute(caller, ops, deadline).await;

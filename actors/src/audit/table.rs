@@ -1,0 +1,269 @@
+//! The table of the audit log, and its retention.
+//!
+//! Records are limited per pool. A pool holds the records of one actor in one namespace, and the actor's sampled
+//! records have a pool of their own. So a flood only displaces the older records of its own pool.
+
+use std::collections::BTreeSet;
+
+use orama_proto::audit::AuditRecord;
+use orama_proto::sql::SqlValue;
+use orama_proto::{Namespace, Timestamp};
+use serde::Deserialize;
+
+const KEEP_MICROS: u64 = 400 * 24 * 3600 * 1_000_000;
+const POOL_MAX: u64 = 10_000;
+const SAMPLED_POOL_MAX: u64 = 1_000;
+/// Above this, the largest pools are trimmed to a common size.
+const TOTAL_MAX: u64 = 250_000;
+
+pub(super) type Statement = (&'static str, Vec<SqlValue>);
+
+const SCHEMA: [&str; 3] = [
+    "CREATE TABLE IF NOT EXISTS audit (id TEXT PRIMARY KEY, sequence INTEGER NOT NULL, at INTEGER NOT NULL, \
+     namespace TEXT NOT NULL, born INTEGER NOT NULL, pool TEXT NOT NULL, actor TEXT NOT NULL, \
+     actor_label TEXT NOT NULL, action TEXT NOT NULL, resource TEXT NOT NULL, error TEXT NOT NULL, \
+     ip TEXT NOT NULL, user_agent TEXT NOT NULL, request_id TEXT NOT NULL, metadata TEXT NOT NULL) WITHOUT ROWID",
+    "CREATE INDEX IF NOT EXISTS audit_sequence ON audit (sequence)",
+    "CREATE INDEX IF NOT EXISTS audit_pool ON audit (namespace, born, pool, sequence)",
+];
+/// The sequence grows in the order of storage, so a follower misses no record that arrives late. It also stays near
+/// the time, so restored records keep their place among those of a new cluster.
+const INSERT: &str = "INSERT OR IGNORE INTO audit VALUES (?1, \
+    max(?2, (SELECT coalesce(max(sequence), 0) + 1 FROM audit)), \
+    ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, ?13, ?14)";
+/// Keeps the newest `?4` records of a pool.
+const TRIM: &str = "DELETE FROM audit WHERE namespace = ?1 AND born = ?2 AND pool = ?3 AND sequence <= (\
+    SELECT sequence FROM audit WHERE namespace = ?1 AND born = ?2 AND pool = ?3 \
+    ORDER BY sequence DESC LIMIT 1 OFFSET ?4)";
+const EXPIRE: &str = "DELETE FROM audit WHERE at < ?";
+/// The largest pools. There may be more than a query can return.
+pub(super) const POOLS: &str = "SELECT namespace, born, pool, count(*) AS records, \
+    (SELECT count(*) FROM audit) AS total FROM audit GROUP BY 1, 2, 3 ORDER BY 4 DESC LIMIT 10000";
+const SELECT: &str = "SELECT id, sequence, namespace, actor, actor_label, action, resource, error, ip, \
+    user_agent, request_id, metadata, iif(error = '', 'success', 'failure') AS result, \
+    strftime('%Y-%m-%dT%H:%M:%S', at / 1000000, 'unixepoch') || printf('.%06dZ', at % 1000000) AS created_at \
+    FROM audit WHERE true";
+
+/// Which records to read.
+#[derive(Debug, Default)]
+pub struct AuditQuery {
+    pub namespace: Option<Namespace>,
+    /// Whether the records of deleted namespaces with that name are hidden.
+    pub is_of_tenant: bool,
+    /// An action, or its part before the dot.
+    pub action: Option<String>,
+    /// An actor or its label.
+    pub principal: Option<String>,
+    pub resource: Option<String>,
+    pub request_id: Option<String>,
+    pub failed: Option<bool>,
+    pub since: Option<Timestamp>,
+    pub until: Option<Timestamp>,
+    pub before: Option<u64>,
+    /// Also reverses the order to oldest first.
+    pub after: Option<u64>,
+    pub limit: usize,
+}
+
+#[derive(Deserialize)]
+pub(super) struct Pool {
+    namespace: String,
+    born: u64,
+    pool: String,
+    records: u64,
+    /// The records of all pools.
+    total: u64,
+}
+
+#[derive(Deserialize)]
+pub(super) struct Restored {
+    pub(super) born: u64,
+}
+
+fn text(text: &str) -> SqlValue {
+    SqlValue::Text(text.to_owned())
+}
+
+fn number(number: u64) -> SqlValue {
+    SqlValue::Integer(i64::try_from(number).unwrap_or(i64::MAX))
+}
+
+fn trim(namespace: &str, born: u64, pool: &str, keep: u64) -> Statement {
+    let args = vec![text(namespace), number(born), text(pool), number(keep)];
+    (TRIM, args)
+}
+
+/// Stores records, each with whether it is sampled. Records that are stored already are ignored.
+pub(super) fn insert(records: &[(&AuditRecord, bool)]) -> Vec<Statement> {
+    let mut statements = SCHEMA.map(|sql| (sql, Vec::new())).to_vec();
+    let mut pools = BTreeSet::new();
+    for (record, is_sampled) in records {
+        let namespace = record.namespace.as_ref().map_or("", Namespace::as_str);
+        let (pool, keep) = match is_sampled {
+            true => (format!("{} sampled", record.actor), SAMPLED_POOL_MAX),
+            false => (record.actor.clone(), POOL_MAX),
+        };
+        let details = Some(&record.details).filter(|details| !details.is_empty());
+        let metadata = details.and_then(|details| serde_json::to_string(details).ok());
+        let args = vec![
+            text(&record.id),
+            number(record.at.0),
+            text(namespace),
+            number(record.born.0),
+            text(&pool),
+            text(&record.actor),
+            text(&record.label),
+            text(&record.action),
+            text(&record.resource),
+            text(&record.error),
+            text(&record.ip),
+            text(&record.user_agent),
+            text(&record.request_id),
+            SqlValue::Text(metadata.unwrap_or_default()),
+        ];
+        statements.push((INSERT, args));
+        pools.insert((namespace, record.born.0, pool, keep));
+    }
+    for (namespace, born, pool, keep) in pools {
+        statements.push(trim(namespace, born, &pool, keep));
+    }
+    statements
+}
+
+/// Deletes expired records, and those that exceed the total.
+pub(super) fn prune(pools: &[Pool], now: Timestamp) -> Vec<Statement> {
+    let Some(total) = pools.first().map(|pool| pool.total) else {
+        return Vec::new();
+    };
+    let excess = total.saturating_sub(TOTAL_MAX);
+    let freed = |keep: u64| -> u64 { pools.iter().map(|p| p.records.saturating_sub(keep)).sum() };
+    let sizes: Vec<u64> = (1..=POOL_MAX).collect();
+    let keep = sizes.partition_point(|keep| freed(*keep) >= excess) as u64;
+    let large = pools.iter().filter(|pool| pool.records > keep);
+    let trims = large.map(|pool| trim(&pool.namespace, pool.born, &pool.pool, keep));
+    let expire = (EXPIRE, vec![number(now.0.saturating_sub(KEEP_MICROS))]);
+    std::iter::once(expire).chain(trims).collect()
+}
+
+/// Finds the namespaces that descend, by restores, from the one that was created at `first`.
+pub(super) fn restored_from(namespace: &Namespace, first: Timestamp) -> Statement {
+    let sql = "SELECT born FROM restored_namespaces WHERE namespace = ? AND first_born = ? \
+        ORDER BY born DESC LIMIT 1000";
+    (sql, vec![text(namespace.as_str()), number(first.0)])
+}
+
+/// Reads one record more than the limit, which shows whether there is another page. Only records with one of these
+/// `births` match, if there are any.
+pub(super) fn select(query: &AuditQuery, births: &[Timestamp]) -> (String, Vec<SqlValue>) {
+    let given = |value: &Option<String>| value.as_deref().map(text);
+    let namespace = query.namespace.as_ref().map(|name| text(name.as_str()));
+    let conditions = [
+        ("namespace = ?", namespace),
+        ("instr(action || '.', ? || '.') = 1", given(&query.action)),
+        ("? IN (actor, actor_label)", given(&query.principal)),
+        ("resource = ?", given(&query.resource)),
+        ("request_id = ?", given(&query.request_id)),
+        ("(error != '') = ?", query.failed.map(u64::from).map(number)),
+        ("at >= ?", query.since.map(|at| number(at.0))),
+        ("at < ?", query.until.map(|at| number(at.0))),
+        ("sequence < ?", query.before.map(number)),
+        ("sequence > ?", query.after.map(number)),
+    ];
+    let (mut sql, mut args) = (SELECT.to_owned(), Vec::new());
+    for (condition, value) in conditions {
+        if let Some(value) = value {
+            sql += &format!(" AND {condition}");
+            args.push(value);
+        }
+    }
+    if !births.is_empty() {
+        sql += &format!(" AND born IN ({})", vec!["?"; births.len()].join(", "));
+        args.extend(births.iter().map(|born| number(born.0)));
+    }
+    let order = if query.after.is_some() { "ASC" } else { "DESC" };
+    sql += &format!(" ORDER BY sequence {order} LIMIT {}", query.limit + 1);
+    (sql, args)
+}
+
+#[cfg(test)]
+mod tests {
+    use rusqlite::types::Value;
+    use rusqlite::{Connection, params_from_iter};
+
+    use super::*;
+
+    fn run(db: &Connection, statements: Vec<Statement>) {
+        for (sql, args) in statements {
+            let args = args.into_iter().map(|value| match value {
+                SqlValue::Integer(number) => Value::Integer(number),
+                SqlValue::Text(text) => Value::Text(text),
+                _ => Value::Null,
+            });
+            let mut statement = db.prepare(sql).unwrap();
+            statement.execute(params_from_iter(args)).unwrap();
+        }
+    }
+
+    fn add(db: &Connection, namespace: &str, actor: &str, sampled: bool, times: &[u64]) {
+        let record = |at: &u64| AuditRecord {
+            id: format!("{namespace} {actor} {sampled} {at}"),
+            at: Timestamp(*at),
+            namespace: Namespace::parse(namespace).ok(),
+            actor: actor.into(),
+            ..AuditRecord::default()
+        };
+        let records: Vec<_> = times.iter().map(record).collect();
+        let records: Vec<_> = records.iter().map(|record| (record, sampled)).collect();
+        run(db, insert(&records));
+    }
+
+    fn pools(db: &Connection) -> Vec<Pool> {
+        let mut statement = db.prepare(POOLS).unwrap();
+        let rows = statement.query_map([], |row| {
+            let number = |index| row.get::<_, i64>(index).map(i64::unsigned_abs);
+            Ok(Pool {
+                namespace: row.get(0)?,
+                born: number(1)?,
+                pool: row.get(2)?,
+                records: number(3)?,
+                total: number(4)?,
+            })
+        });
+        rows.unwrap().map(Result::unwrap).collect()
+    }
+
+    fn sizes(db: &Connection) -> Vec<u64> {
+        pools(db).iter().map(|pool| pool.records).collect()
+    }
+
+    #[test]
+    fn a_flood_displaces_only_its_own_oldest_records_and_old_records_expire() {
+        let db = Connection::open_in_memory().unwrap();
+        add(&db, "shop", "operator", false, &[1, 2, 3]);
+        add(&db, "blog", "key", false, &[1, 2]);
+        add(&db, "blog", "key", false, &[1, 2]);
+        let flood: Vec<u64> = (100..110 + POOL_MAX).collect();
+        add(&db, "shop", "key", false, &flood);
+        add(&db, "shop", "key", true, &flood[..1_500]);
+        assert_eq!(sizes(&db), [POOL_MAX, SAMPLED_POOL_MAX, 3, 2]);
+
+        // The flood has lost its records from 100 to 109.
+        run(&db, prune(&pools(&db), Timestamp(KEEP_MICROS + 3)));
+        assert_eq!(sizes(&db), [POOL_MAX, SAMPLED_POOL_MAX, 1]);
+        run(&db, prune(&pools(&db), Timestamp(KEEP_MICROS + 111)));
+        assert_eq!(sizes(&db), [POOL_MAX - 1, SAMPLED_POOL_MAX]);
+    }
+
+    #[test]
+    fn above_the_total_the_largest_pools_shrink_to_one_size() {
+        let db = Connection::open_in_memory().unwrap();
+        let times: Vec<u64> = (1..=100).collect();
+        for (namespace, count) in [("aa", 100), ("bb", 60), ("cc", 10)] {
+            add(&db, namespace, "key", false, &times[..count]);
+        }
+        let mut found = pools(&db);
+        found[0].total = TOTAL_MAX + 60;
+        run(&db, prune(&found, Timestamp(0)));
+        assert_eq!(sizes(&db), [50, 50, 10]);
+    }
+}

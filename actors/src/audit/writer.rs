@@ -1,0 +1,99 @@
+//! Copies records from the outbox and the buffer to the database, and deletes old ones.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use orama_proto::command::MetaCommand;
+use orama_proto::sql::SqlError;
+use orama_proto::{RequestId, Timestamp};
+
+use super::{AuditLog, table};
+use crate::log_limiter::LogLimiter;
+
+/// Records per transaction, so that the largest ones fit into a log entry.
+const BATCH: usize = 100;
+const WRITE_INTERVAL: Duration = Duration::from_secs(1);
+const FIRST_PRUNE_DELAY: Duration = Duration::from_secs(60);
+const PRUNE_INTERVAL: Duration = Duration::from_secs(3600);
+
+static FAILURES: LogLimiter = LogLimiter::new();
+
+impl AuditLog {
+    /// Stores what waits on this node. The leader of the metadata also drains the outbox and prunes the log.
+    pub(crate) async fn run(self: Arc<Self>) {
+        let mut next_prune = Instant::now() + FIRST_PRUNE_DELAY;
+        loop {
+            tokio::time::sleep(WRITE_INTERVAL).await;
+            let (in_outbox, buffered) = (self.meta.audit_outbox_len(), self.buffer.lock().len());
+            self.metrics.waiting(in_outbox, buffered);
+            if !self.db.is_available() {
+                continue;
+            }
+            let leads = self.meta.leader() == Some(self.node);
+            let drains = leads && in_outbox > 0;
+            if drains || buffered > 0 || self.stalled.load(Ordering::Relaxed) {
+                // A failure is logged, and the next round tries again.
+                let _ = self.flush().await;
+            }
+            if drains {
+                self.drain_outbox().await;
+            }
+            if leads && Instant::now() >= next_prune {
+                next_prune = Instant::now() + PRUNE_INTERVAL;
+                if let Err(error) = self.prune().await {
+                    tracing::warn!(error = error.message, "failed to prune the audit log");
+                }
+            }
+        }
+    }
+
+    /// Stores the outbox and the buffer. Any node may, also concurrently, and a cancelled call loses nothing.
+    pub(super) async fn flush(&self) -> Result<(), SqlError> {
+        let mut copied = self.copied.lock().await;
+        loop {
+            // The outbox comes first, so that an export is listed after the change that preceded it.
+            let changes = self.meta.audit_outbox(*copied, BATCH);
+            let buffered = self.buffer.lock().oldest(BATCH - changes.len());
+            let records = changes.iter().map(|(_, record)| (&**record, false));
+            let others = buffered.iter().map(|(record, sampled)| (record, *sampled));
+            let records: Vec<_> = records.chain(others).collect();
+            if !records.is_empty()
+                && let Err(error) = self.db.execute(table::insert(&records)).await
+            {
+                if FAILURES.due() {
+                    let error = &error.message;
+                    tracing::warn!(error, "failed to store audit records; will retry");
+                }
+                self.stall();
+                return Err(error);
+            }
+            *copied = changes.last().map_or(*copied, |(position, _)| *position);
+            self.buffer.lock().remove_oldest(buffered.len());
+            self.stalled.store(false, Ordering::Relaxed);
+            if records.len() < BATCH {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn drain_outbox(&self) {
+        let through = *self.copied.lock().await;
+        let oldest = self.meta.audit_outbox(0, 1);
+        if oldest.first().is_none_or(|(first, _)| *first > through) {
+            return;
+        }
+        let command = MetaCommand::DrainAuditOutbox { through };
+        if let Err(error) = self.meta.propose(&RequestId::random(), command).await {
+            tracing::debug!(%error, "failed to drain the audit outbox; will retry");
+        }
+    }
+
+    async fn prune(&self) -> Result<(), SqlError> {
+        let pools = self.db.rows(table::POOLS, Vec::new()).await?;
+        for statements in table::prune(&pools, Timestamp::now()).chunks(10) {
+            self.db.execute(statements.to_vec()).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,100 @@
+//! `GET /v1/audit`: reads the audit log.
+
+use std::borrow::Cow;
+
+use actix_web::HttpResponse;
+use orama_actors::audit::AuditQuery;
+use orama_proto::audit::{AuditPage, PAGE_DEFAULT, PAGE_MAX};
+use orama_proto::{ApiError, Namespace};
+
+use super::Api;
+use super::logs::{number, only, time};
+use crate::gateway::audit::actions;
+use crate::gateway::credential::forbidden;
+use crate::gateway::pipeline::Call;
+use crate::gateway::{path, respond};
+
+const PARAMETERS: &[&str] = &[
+    "namespace",
+    "action",
+    "principal",
+    "resource",
+    "result",
+    "request_id",
+    "since",
+    "until",
+    "before",
+    "after",
+    "limit",
+];
+
+impl Api {
+    pub(super) async fn audit_log(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+        let mut query = parse(call.request.query_string())?;
+        if let Some(own) = call.principal.namespace() {
+            if query.namespace.as_ref().is_some_and(|named| named != own) {
+                return Err(forbidden(
+                    "an API key can only read its own namespace's audit log",
+                ));
+            }
+            query.namespace = Some(own.clone());
+            query.is_of_tenant = true;
+        }
+        let (events, has_more) = self.platform.audit().read(&query).await?;
+        respond::ok(&AuditPage {
+            namespace: query.namespace.map(String::from).unwrap_or_default(),
+            count: events.len(),
+            next: events.last().filter(|_| has_more).map(|last| last.sequence),
+            events,
+        })
+    }
+}
+
+fn parse(query: &str) -> Result<AuditQuery, ApiError> {
+    only(query, PARAMETERS)?;
+    // Clients of Orama Network may send a filter without a value.
+    let text = |name| {
+        let value = path::query(query, name)?.filter(|value| !value.is_empty());
+        Ok::<_, ApiError>(value.map(Cow::into_owned))
+    };
+    let moment = |name| text(name)?.map(|value| time(&value, name)).transpose();
+    let limit = match text("limit")?.map(|limit| limit.parse()) {
+        None => PAGE_DEFAULT,
+        Some(Ok(limit @ 1..)) => PAGE_MAX.min(limit),
+        Some(_) => return Err(ApiError::validation("limit must be a number of at least 1")),
+    };
+    let failed = match text("result")?.as_deref() {
+        None => None,
+        Some("success") => Some(false),
+        Some("failure") => Some(true),
+        Some(_) => return Err(ApiError::validation("result must be success or failure")),
+    };
+    let namespace = text("namespace")?.map(|name| Namespace::parse(&name));
+    Ok(AuditQuery {
+        namespace: namespace.transpose()?,
+        is_of_tenant: false,
+        action: text("action")?.map(known_action).transpose()?,
+        principal: text("principal")?,
+        resource: text("resource")?,
+        request_id: text("request_id")?,
+        failed,
+        since: moment("since")?,
+        until: moment("until")?,
+        before: number(query, "before")?,
+        after: number(query, "after")?,
+        limit: limit as usize,
+    })
+}
+
+/// Rejects a misspelt action, because an empty page would look as if nothing had happened.
+fn known_action(wanted: String) -> Result<String, ApiError> {
+    let known = Vec::from_iter(actions());
+    let matches = |action: &&str| *action == wanted || action.split('.').next() == Some(&wanted);
+    match known.iter().any(matches) {
+        true => Ok(wanted),
+        false => Err(ApiError::validation(format!(
+            "unknown action; use one of these, or its part before the dot: {}",
+            known.join(", ")
+        ))),
+    }
+}

@@ -1,0 +1,212 @@
+//! Writes the audit records of requests: names the actor, runs the handler in an audit scope, and records the outcome.
+
+use actix_web::http::header::USER_AGENT;
+use actix_web::{HttpRequest, HttpResponse};
+use orama_actors::audit::AuditScope;
+use orama_proto::audit::{AuditRecord, OPERATOR};
+use orama_proto::invocation::Principal;
+use orama_proto::{ApiError, ErrorCode, Namespace, RequestId};
+
+use super::{Api, handle};
+use crate::gateway::audit::{Audit, REJECTED};
+use crate::gateway::client_address::ClientAddress;
+use crate::gateway::credential::Credentials;
+use crate::gateway::pipeline::Call;
+use crate::gateway::routes::{ROUTES, Route};
+
+/// The error of a request whose client disconnected. It may have had its effect.
+const INTERRUPTED: &str = "INTERRUPTED";
+
+/// Names the resource of the current request, for a handler that finds it in the body or the query.
+pub(super) fn name_resource(resource: &str) {
+    AuditScope::describe(|record| resource.clone_into(&mut record.resource));
+}
+
+impl Api {
+    pub(super) async fn handle_audited(&self, call: Call) -> Result<HttpResponse, ApiError> {
+        let audit = Audit::of(call.endpoint);
+        let is_recorded = audit.action().is_some() || audit == Audit::Schema;
+        let draft = is_recorded.then(|| self.draft(&call, audit));
+        // Boxed, since its future is as large as that of the largest handler.
+        let handler = Box::pin(handle(self, call));
+        let Some(draft) = draft else {
+            return handler.await;
+        };
+        let recording = Recording {
+            api: self,
+            audit,
+            scope: AuditScope::new(draft, matches!(audit, Audit::FirstChange(_))),
+        };
+        let result = recording.scope.clone().run(handler).await;
+        let outcome = match &result {
+            Err(error) => Outcome::Failed(error.code),
+            Ok(response) if response.status().is_success() => Outcome::Succeeded,
+            Ok(response) => Outcome::Failed(ErrorCode::of_status(response.status().as_u16())),
+        };
+        if recording.finish(outcome) {
+            self.platform.audit().settle().await;
+        }
+        result
+    }
+
+    /// Counts and samples a request that the route's policy did not admit.
+    pub(super) fn audit_rejection(
+        &self,
+        request: &HttpRequest,
+        route: &Route,
+        client: ClientAddress,
+        request_id: &RequestId,
+        code: ErrorCode,
+    ) {
+        self.platform.audit().add_rejection(code, || {
+            let principal = credential(request).and_then(|text| {
+                let valid = self.platform.auth().authenticate(text).ok();
+                valid.filter(|_| code == ErrorCode::Forbidden)
+            });
+            let principal = principal.unwrap_or(Principal::Anonymous);
+            let record = AuditRecord {
+                action: REJECTED.to_owned(),
+                // The path is the client's text, and may hold anything.
+                resource: format!("{} {}", route.method, route.pattern),
+                error: code.as_str().to_owned(),
+                ..self.caller(request, &principal, client, request_id)
+            };
+            self.complete(record)
+        });
+    }
+
+    fn draft(&self, call: &Call, audit: Audit) -> AuditRecord {
+        let caller = self.caller(
+            &call.request,
+            &call.principal,
+            call.client,
+            &call.request_id,
+        );
+        let route = ROUTES.iter().find(|route| route.endpoint == call.endpoint);
+        let names_namespace = route.is_some_and(|route| route.pattern.contains("{namespace}"));
+        let (namespace, resource) = match call.captures.split_first() {
+            Some((name, rest)) if names_namespace => (Namespace::parse(name).ok(), rest),
+            _ => (caller.namespace.clone(), &call.captures[..]),
+        };
+        AuditRecord {
+            namespace,
+            action: audit.action().unwrap_or_default().to_owned(),
+            resource: resource.join("/"),
+            ..caller
+        }
+    }
+
+    fn caller(
+        &self,
+        request: &HttpRequest,
+        principal: &Principal,
+        client: ClientAddress,
+        request_id: &RequestId,
+    ) -> AuditRecord {
+        let key = |namespace, id: String| {
+            let label = self.platform.meta().api_key_label(namespace, &id);
+            (id, label.unwrap_or_default())
+        };
+        let (actor, label) = match (principal, principal.end_user()) {
+            (_, Some(user)) => ("user".to_owned(), user.to_owned()),
+            (Principal::ApiKey { namespace, key_id }, _) => key(namespace, key_id.clone()),
+            (Principal::Jwt { namespace, .. }, _) => {
+                let auth = self.platform.auth();
+                let id = credential(request).and_then(|token| auth.key_of_token(token));
+                key(namespace, id.unwrap_or_else(|| "token".to_owned()))
+            }
+            (Principal::Admin, _) => (OPERATOR.to_owned(), String::new()),
+            (Principal::Anonymous | Principal::System, _) => ("anonymous".into(), String::new()),
+        };
+        let agent = request.headers().get(USER_AGENT);
+        let agent = agent.map(|value| String::from_utf8_lossy(value.as_bytes()));
+        AuditRecord {
+            namespace: principal.namespace().cloned(),
+            actor,
+            label,
+            ip: client.ip.map(|ip| ip.to_string()).unwrap_or_default(),
+            user_agent: agent.unwrap_or_default().into_owned(),
+            request_id: request_id.to_string(),
+            ..AuditRecord::default()
+        }
+    }
+
+    /// Stamps a draft. A record about a namespace that does not exist belongs to the cluster.
+    fn complete(&self, mut record: AuditRecord) -> AuditRecord {
+        let namespace = record.namespace.take();
+        if let Some(entry) = namespace.and_then(|name| self.platform.meta().namespace(&name)) {
+            (record.namespace, record.born) = (Some(entry.name.clone()), entry.created_at);
+        }
+        record.stamped()
+    }
+}
+
+fn credential(request: &HttpRequest) -> Option<&str> {
+    Credentials::find(request.headers()).ok()?.first
+}
+
+#[derive(Clone, Copy)]
+enum Outcome {
+    Succeeded,
+    Failed(ErrorCode),
+    Interrupted,
+}
+
+/// A request that is being audited. Disconnecting drops the handler, and must not avoid the record.
+struct Recording<'a> {
+    api: &'a Api,
+    audit: Audit,
+    scope: AuditScope,
+}
+
+impl Recording<'_> {
+    /// Queues the records that are not in the outbox, and returns whether there are any. Only the first call does.
+    fn finish(&self, outcome: Outcome) -> bool {
+        let log = self.api.platform.audit();
+        let request = self.scope.take();
+        let has_unstored = !request.unstored.is_empty();
+        for record in request.unstored {
+            log.add(record);
+        }
+        let mut record = request.attempted.unwrap_or(request.draft);
+        let is_covered = match outcome {
+            Outcome::Succeeded => request.recorded || matches!(self.audit, Audit::Change(_)),
+            Outcome::Interrupted => request.recorded,
+            Outcome::Failed(_) => false,
+        };
+        if is_covered || record.action.is_empty() {
+            return has_unstored;
+        }
+        let mut is_sampled = matches!(self.audit, Audit::Sampled(_));
+        match outcome {
+            Outcome::Succeeded => {}
+            Outcome::Interrupted => record.error = INTERRUPTED.to_owned(),
+            Outcome::Failed(code) => {
+                record.error = code.as_str().to_owned();
+                // After a 5xx the request may have had its effect.
+                is_sampled |= code.status() < 500;
+            }
+        }
+        // A name that was not accepted may be a credential or a secret's value, pasted in the wrong place.
+        let is_unknown = matches!(
+            outcome,
+            Outcome::Failed(ErrorCode::ValidationFailed | ErrorCode::NotFound)
+        );
+        if is_unknown || (!record.error.is_empty() && record.resource.starts_with("ak_")) {
+            record.resource.clear();
+            record.details.clear();
+        }
+        let record = self.api.complete(record);
+        if is_sampled {
+            return log.add_sampled(record) || has_unstored;
+        }
+        log.add(record);
+        true
+    }
+}
+
+impl Drop for Recording<'_> {
+    fn drop(&mut self) {
+        self.finish(Outcome::Interrupted);
+    }
+}

@@ -1,0 +1,132 @@
+//! The audit log of a cluster: while its database is down, and while a member has an older release.
+
+use std::time::{Duration, Instant};
+
+use orama_proto::audit::AuditPage;
+use orama_proto::error::ErrorCode;
+use orama_tests::cluster::{Cluster, Convergence, Options};
+use orama_tests::{Tenant, older_release, orama_binary};
+use reqwest::Method;
+use serde_json::json;
+
+const LIMIT: Duration = Duration::from_secs(90);
+const LOGGED: &str = "an audit record cannot be stored now";
+
+async fn until(what: &str, condition: impl AsyncFn() -> bool) {
+    let began = Instant::now();
+    while !condition().await {
+        assert!(began.elapsed() < LIMIT, "{what}");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
+/// The action and resource of each record, oldest first. Empty while the log is unavailable.
+async fn records(reader: &Tenant, query: &str) -> Vec<String> {
+    let reply = reader.get(&format!("/v1/audit?{query}")).await;
+    if reply.status == 503 {
+        return Vec::new();
+    }
+    let events = reply.expect(200).parse::<AuditPage>().events.into_iter();
+    let summaries = events.map(|event| format!("{} {}", event.action, event.resource));
+    summaries.rev().collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn changes_keep_their_records_while_the_database_is_down() {
+    let options = Options {
+        env: vec![("ORAMA_DATA_GROUPS".into(), "1".into())],
+        ..Options::default()
+    };
+    let mut cluster = Cluster::start(5, options).await;
+    let whole = Convergence {
+        members: 5,
+        voters: 5,
+    };
+    cluster.converged(whole, LIMIT).await;
+    let shop = cluster.node(0).tenant("shop").await;
+    shop.set_secret("BEFORE", "1").await;
+    let elsewhere = cluster.node(1).tenant_of(&shop);
+    let expected = ["secret.set BEFORE"];
+    assert_eq!(records(&elsewhere, "action=secret").await, expected);
+
+    // Two of the three replicas fail. The metadata keeps its quorum and its leader.
+    let status = cluster.status(0).await;
+    let leader = cluster.leader(0, 0).await.unwrap();
+    let data = status.groups.iter().find(|group| group.id == 1).unwrap();
+    let replicas = status.nodes.iter().filter(|n| data.voters.contains(&n.id));
+    let replicas = replicas.map(|node| cluster.index(&node.name));
+    let failed: Vec<_> = replicas.filter(|i| *i != leader).take(2).collect();
+    for i in &failed {
+        cluster.kill(*i);
+    }
+    let shop = cluster.node(leader).tenant_of(&shop);
+    shop.set_secret("DURING", "1").await;
+    let name = cluster.name(failed[0]);
+    let drain = format!("/nodes/{name}/drain");
+    cluster.operate(leader, &drain, json!({})).await.expect(200);
+    let user = json!({"subject": "ann"});
+    let issued = shop.json(Method::POST, "/v1/auth/tokens", &user).await;
+    let id = issued.expect(201).request_id();
+    let is_logged = |line: &str| line.contains(LOGGED) && line.contains(&id);
+    let log = async || cluster.node(leader).log().lines().any(is_logged);
+    until("the token's record is logged", log).await;
+
+    cluster.kill(leader);
+    for i in failed.into_iter().chain([leader]) {
+        cluster.begin(i);
+    }
+    cluster.await_ready(leader).await;
+    let expected = ["secret.set BEFORE", "secret.set DURING"];
+    let stored = async || records(&shop, "action=secret").await == expected;
+    until("the outbox is stored", stored).await;
+    let operator = shop.with_credential(cluster.node(leader).admin_token());
+    let drained = [format!("node.drain {name}")];
+    let stored = async || records(&operator, "action=node.drain").await == drained;
+    until("the drain has a record", stored).await;
+    let outbox = async || {
+        cluster
+            .node(leader)
+            .metric("orama_audit_outbox_records")
+            .await
+            == 0.0
+    };
+    until("the outbox is drained", outbox).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs release 0.2.9; `./check --full` runs it"]
+async fn changes_beside_an_older_member_are_logged_and_stored_after_the_upgrade() {
+    let options = Options {
+        program: Some(older_release("0.2.9")),
+        ..Options::default()
+    };
+    let mut cluster = Cluster::start(3, options).await;
+    let shop = cluster.node(0).tenant("shop").await;
+    for upgraded in [0, 1, 2] {
+        cluster.stop(upgraded).await;
+        let node = cluster.node_mut(upgraded);
+        node.reconfigure(|builder| builder.binary(orama_binary()));
+        cluster.start_node(upgraded).await;
+        if upgraded == 0 {
+            shop.set_secret("MIXED", "1").await;
+            let older = cluster.node(1).tenant_of(&shop);
+            assert_eq!(older.secrets().await, ["MIXED"]);
+            let reply = shop.get("/v1/audit").await;
+            reply.expect_error(ErrorCode::ServiceUnavailable, &["older"]);
+            let is_logged = |line: &str| line.contains(LOGGED) && line.contains("MIXED");
+            let log = async || cluster.node(0).log().lines().any(is_logged);
+            until("the record is logged", log).await;
+        }
+    }
+    let last = cluster.node(2).tenant_of(&shop);
+    let stored = async || records(&last, "").await == ["secret.set MIXED"];
+    until("the buffer is stored", stored).await;
+
+    let joined = cluster.add_later();
+    let node = cluster.node_mut(joined);
+    node.reconfigure(|builder| builder.binary(orama_binary()));
+    cluster.start_node(joined).await;
+    let operator = last.with_credential(cluster.node(2).admin_token());
+    let expected = [format!("node.register {}", cluster.name(joined))];
+    assert_eq!(records(&operator, "principal=system").await, expected);
+}
