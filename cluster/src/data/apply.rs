@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::{Duration, Instant};
 
-use orama_proto::sql::{DatabaseId, SqlTransaction, Stamp};
+use orama_proto::sql::{DatabaseId, OpKind, SqlTransaction, Stamp};
 
 use super::command::{Command, Reply};
 use super::dropped::{self, Dropped};
@@ -37,8 +37,8 @@ struct Waiting {
     asked: bool,
 }
 
-/// Called with the time that each newly applied entry took.
-pub(super) type Took<'a> = &'a dyn Fn(&DatabaseId, &[(Shape, Duration)]);
+/// Called with the time that each newly applied entry took, and the part of the sum that is billed.
+pub(super) type Took<'a> = &'a dyn Fn(&DatabaseId, &[(Shape, Duration)], Duration);
 
 /// A batch of entries that is being applied. When a database proves damaged, `try_repair` tries to fix it
 /// at once, and answers whether the file is sound again with everything before the given index in it.
@@ -184,7 +184,8 @@ impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
         }
         match applied {
             Ok(applied) => {
-                (self.took)(id, &costs(waiting, &applied, begun.elapsed()));
+                let costs = costs(waiting, &applied, begun.elapsed());
+                (self.took)(id, &costs, billed(waiting, &applied, &costs));
                 for (w, done) in waiting.iter().zip(applied) {
                     self.replies[w.place] = done.outcome.map_or(Reply::NotKnown, Reply::Outcome);
                 }
@@ -213,6 +214,18 @@ fn costs(waiting: &[Waiting], applied: &[Applied], whole: Duration) -> Vec<(Shap
         *took += part;
     }
     costs
+}
+
+/// The time of the new entries that have a tenant's statements. Only the leader is asked for replies, so neither
+/// other replicas nor a replay bill an entry again.
+fn billed(waiting: &[Waiting], applied: &[Applied], costs: &[(Shape, Duration)]) -> Duration {
+    let fresh = waiting.iter().zip(applied);
+    let fresh = fresh.filter(|(_, applied)| applied.outcome.is_some());
+    let of_tenant = |w: &Waiting| w.transaction.ops.iter().any(|op| op.kind != OpKind::Own);
+    let billed = fresh
+        .zip(costs)
+        .filter(|((w, _), _)| w.asked && of_tenant(w));
+    billed.map(|(_, (_, took))| *took).sum()
 }
 
 impl Registers {

@@ -49,6 +49,7 @@ pub(crate) fn state_machine(
         // Nothing is proposed: entries bring their own.
         rules: Arc::new(SqlRules::default),
         own_writes: Arc::default(),
+        sql_time: Arc::default(),
     };
     let keeper = DataStateMachine::new(group, dir, options, node, Box::new(|_| false));
     Ok(Arc::new(keeper))

@@ -251,6 +251,12 @@ impl DataGroups {
         let _ = self.0.own_writes.set(Box::new(listener));
     }
 
+    /// Calls the listener with the time for which SQLite ran a tenant's statements on this node: queries on the
+    /// replica that runs them, transactions on the leader. It must not block. Only the first listener is registered.
+    pub fn on_sql_time(&self, listener: impl Fn(&DatabaseId, Duration) + Send + Sync + 'static) {
+        let _ = self.0.sql_time.set(Box::new(listener));
+    }
+
     /// The data groups that this node leads now, as far as it knows.
     pub fn led(&self) -> Vec<GroupId> {
         let here: Vec<GroupId> = self.0.keepers.read().keys().copied().collect();
@@ -397,6 +403,7 @@ impl DataGroups {
         let cancelled = Arc::new(AtomicBool::new(false));
         let _cancel = CancelOnDrop(Arc::clone(&cancelled));
         let id = database.clone();
+        let sql_time = Arc::clone(&self.0.sql_time);
         let work = self.0.threads.run(move || {
             // Given back when SQLite is done, not when nobody waits any more.
             let _turn = turn;
@@ -405,7 +412,12 @@ impl DataGroups {
                 _ => limits::SQL_ROWS_MAX,
             };
             let bytes = limits::SQL_RESULT_MAX_BYTES;
-            databases.read(&id, &queries, rows, bytes, deadline, &cancelled)
+            let began = Instant::now();
+            let read = databases.read(&id, &queries, rows, bytes, deadline, &cancelled);
+            if let Some(listener) = sql_time.get().filter(|_| !own) {
+                listener(&id, began.elapsed());
+            }
+            read
         });
         let broken = || {
             Err(EngineFault::Io(

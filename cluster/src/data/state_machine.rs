@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use orama_proto::GroupId;
 use orama_proto::sql::{DatabaseId, OpKind, SqlRules, SqlTransaction};
@@ -63,11 +63,15 @@ pub(super) struct NodeShared {
     pub(super) waiting: Arc<QueueBudget>,
     pub(super) rules: RulesInForce,
     pub(super) own_writes: OwnWrites,
+    pub(super) sql_time: SqlTime,
 }
 
 /// Called for each database in which the platform's own tables changed on this node. Must not
 /// block.
 pub(super) type OwnWrites = Arc<OnceLock<Box<dyn Fn(&DatabaseId) + Send + Sync>>>;
+
+/// Called with the time that a tenant's statements took in SQLite. Must not block.
+pub(super) type SqlTime = Arc<OnceLock<Box<dyn Fn(&DatabaseId, Duration) + Send + Sync>>>;
 
 /// Whether a transaction has statements of the platform's own.
 pub(super) fn has_own(transaction: &SqlTransaction) -> bool {
@@ -93,6 +97,7 @@ pub(super) struct DataStateMachine {
     stamper: Stamper,
     rules: RulesInForce,
     own_writes: OwnWrites,
+    sql_time: SqlTime,
     outlived: IsStaleDatabase,
     shares: Arc<WriteScheduler>,
     log: OnceLock<Arc<dyn CommandLog>>,
@@ -128,6 +133,7 @@ impl DataStateMachine {
             waiting,
             rules,
             own_writes,
+            sql_time,
         } = node;
         Self {
             group,
@@ -139,6 +145,7 @@ impl DataStateMachine {
             stamper: Stamper::default(),
             rules,
             own_writes,
+            sql_time,
             outlived,
             log: OnceLock::new(),
             databases: RwLock::default(),
@@ -239,7 +246,12 @@ impl DiskMachine for DataStateMachine {
         let try_repair = |fenced: &orama_sql::Fenced, index| {
             self.try_repair(&databases, &fenced.id, &fenced.why, index)
         };
-        let took = |id: &DatabaseId, costs: &[_]| self.shares.applied(id, costs);
+        let took = |id: &DatabaseId, costs: &[_], billed: Duration| {
+            self.shares.applied(id, costs);
+            if let Some(listener) = self.sql_time.get().filter(|_| !billed.is_zero()) {
+                listener(id, billed);
+            }
+        };
         let batch = Batch::new(&databases, &mut dropped, try_repair, &took);
         let (replies, own) = batch.run(&entries)?;
         if let Some(listener) = self.own_writes.get() {

@@ -6,6 +6,7 @@ mod reads;
 mod recovered;
 mod rules;
 mod scheduler;
+mod sql_time;
 mod state_machine;
 
 use std::collections::BTreeMap;

@@ -80,6 +80,7 @@ impl Bench {
                 fenced: Arc::default(),
                 rules: Arc::new(|| SqlRules::NEWEST),
                 own_writes: Arc::default(),
+                sql_time: Arc::default(),
             },
             Box::new(|id| id.born == OUTLIVED),
         );

@@ -1,0 +1,45 @@
+//! The time in SQLite that nodes report for metering.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use super::*;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_tenants_statement_is_reported_once_and_the_platforms_never() {
+    let (_sites, nodes) = three().await;
+    settled(&nodes[0], 3).await;
+    let all: Vec<&Cluster> = nodes.iter().collect();
+    let id = namespace(&all, "shop").await;
+    let reports = Arc::new(Mutex::new(Vec::new()));
+    for node in &all {
+        let reports = Arc::clone(&reports);
+        node.data()
+            .on_sql_time(move |id, time| reports.lock().push((id.clone(), time)));
+    }
+    write(all[0], &id, "CREATE TABLE t (n)").await;
+    let own = SqlOp {
+        kind: OpKind::Own,
+        ..op("SELECT 1", Vec::new())
+    };
+    let own = all[0].data().execute(transaction(&id, vec![own]), soon(30));
+    own.await.unwrap();
+    // After these reads, every replica has applied both entries.
+    for node in &all {
+        let level = at(ReadLevel::Linearizable);
+        read(node, &id, "SELECT * FROM t", level).await;
+        let own = node
+            .data()
+            .query_own(&id, query("SELECT 1"), level, soon(30));
+        own.await.unwrap();
+    }
+    let reports = reports.lock().clone();
+    assert_eq!(reports.len(), 1 + all.len(), "{reports:?}");
+    assert!(
+        reports
+            .iter()
+            .all(|(of, time)| *of == id && !time.is_zero())
+    );
+    stop(nodes).await;
+}
