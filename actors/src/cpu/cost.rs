@@ -6,11 +6,13 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread::ThreadId;
 use std::time::Duration;
 
+use hashlink::DefaultHashBuilder;
 use orama_proto::function::FunctionVersion;
 use parking_lot::{Mutex, RwLock};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::meter::StartQueue;
+use crate::metering::{FunctionAccount, Metering};
 
 /// The CPU time of one round trip to a peer, on both nodes together. A function that needs less is never
 /// forwarded, queued or shed, and only some of its invocations are measured.
@@ -50,6 +52,8 @@ struct Averages {
 /// The recent cost of one function version, and its invocations that wait.
 #[derive(Default)]
 pub(crate) struct FunctionCost {
+    /// Kept here, so that an invocation needs no second lookup.
+    pub(crate) account: FunctionAccount,
     averages: Mutex<Averages>,
     /// Follows from the averages. It is kept apart so that a cheap invocation takes no lock.
     is_cheap: AtomicBool,
@@ -122,32 +126,45 @@ impl FunctionCost {
 }
 
 /// The costs of the function versions that this node has seen.
-#[derive(Default)]
-pub(crate) struct CostTable(RwLock<HashMap<u64, Arc<FunctionCost>>>);
+pub(crate) struct CostTable {
+    costs: RwLock<HashMap<u64, Arc<FunctionCost>, DefaultHashBuilder>>,
+    metering: Metering,
+}
 
 impl CostTable {
-    pub(crate) fn of(&self, function: &FunctionVersion) -> Arc<FunctionCost> {
-        // The platform chooses function ids at random, so no tenant can cause a collision.
-        self.entry(xxh3_64_with_seed(
-            function.function_id.as_bytes(),
-            function.version,
-        ))
+    pub(super) fn new(metering: Metering) -> Self {
+        Self {
+            costs: RwLock::default(),
+            metering,
+        }
     }
 
-    fn entry(&self, key: u64) -> Arc<FunctionCost> {
-        if let Some(cost) = self.0.read().get(&key) {
+    pub(crate) fn of(&self, function: &FunctionVersion) -> Arc<FunctionCost> {
+        // The platform chooses function ids at random, so no tenant can cause a collision.
+        let key = xxh3_64_with_seed(function.function_id.as_bytes(), function.version);
+        self.entry(key, || {
+            self.metering.function(&function.namespace, &function.name)
+        })
+    }
+
+    fn entry(&self, key: u64, account: impl FnOnce() -> FunctionAccount) -> Arc<FunctionCost> {
+        if let Some(cost) = self.costs.read().get(&key) {
             return Arc::clone(cost);
         }
-        let mut table = self.0.write();
+        let mut table = self.costs.write();
         if table.len() >= FUNCTIONS_MAX {
             // A function that is not running learns its cost again from one invocation.
             table.retain(|_, cost| Arc::strong_count(cost) > 1);
         }
-        Arc::clone(table.entry(key).or_default())
+        let new = || FunctionCost {
+            account: account(),
+            ..FunctionCost::default()
+        };
+        Arc::clone(table.entry(key).or_insert_with(|| Arc::new(new())))
     }
 
     pub(super) fn len(&self) -> usize {
-        self.0.read().len()
+        self.costs.read().len()
     }
 }
 
@@ -198,12 +215,13 @@ mod tests {
 
     #[test]
     fn a_full_table_keeps_only_running_functions() {
-        let table = CostTable::default();
-        let running = table.entry(0);
+        let table = CostTable::new(Metering::default());
+        let entry = |key| table.entry(key, FunctionAccount::default);
+        let running = entry(0);
         for key in 1..3 * FUNCTIONS_MAX as u64 {
-            table.entry(key);
+            entry(key);
             assert!(table.len() <= FUNCTIONS_MAX);
         }
-        assert!(Arc::ptr_eq(&running, &table.entry(0)));
+        assert!(Arc::ptr_eq(&running, &entry(0)));
     }
 }

@@ -10,10 +10,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use rustix::time::ClockId;
 use tokio::sync::{Notify, Semaphore};
 
-use super::{Cost, FunctionCost, NodeLoad, Work, cpu_time};
+use super::{Cost, FunctionCost, NodeLoad, Work, thread_cpu_time};
 use crate::runtime::{Activity, Outcome};
 
 /// Invocations of one function that may want the CPU on one thread before the next one waits.
@@ -103,15 +102,17 @@ impl<'a> Meter<'a> {
         let _ = tokio::spawn(async {}).await;
     }
 
-    /// Runs the guest, and records what it cost.
+    /// Runs the guest, and records and bills what it cost.
     pub(crate) async fn measure(mut self, guest: impl Future<Output = Outcome>) -> Outcome {
         let mut guest = pin!(guest);
+        self.function.account.started();
         let outcome = poll_fn(|context| {
-            let (began, before) = (Instant::now(), cpu_time(ClockId::ThreadCPUTime));
+            let (began, before) = (Instant::now(), thread_cpu_time());
             self.set_waiting(None);
             let poll = guest.as_mut().poll(context);
-            let cpu = cpu_time(ClockId::ThreadCPUTime).saturating_sub(before);
+            let cpu = thread_cpu_time().saturating_sub(before);
             self.node.ran(cpu, began.elapsed());
+            self.function.account.used_cpu(cpu);
             self.used.cpu += cpu;
             self.after_poll();
             poll

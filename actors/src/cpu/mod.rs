@@ -1,6 +1,7 @@
 //! CPU accounting: what each function costs, how much work waits for this node's CPU, and the order in which
 //! invocations start. Routing, event dispatch and load shedding decide by these figures. See `OVERVIEW.md`.
 
+mod billing;
 mod cost;
 mod meter;
 mod node_load;
@@ -11,11 +12,13 @@ use std::time::Duration;
 
 use prometheus::{PullingGauge, Registry};
 
+pub(crate) use billing::{billed, thread_cpu_time};
 pub(crate) use cost::{CHEAP, Cost, FunctionCost};
 pub(crate) use meter::Meter;
 pub(crate) use node_load::{NodeLoad, Work};
 pub(crate) use shedding::Shedder;
 
+use crate::metering::Metering;
 use cost::CostTable;
 
 /// The CPU that a node may use, and what it does under overload.
@@ -50,11 +53,12 @@ pub(crate) struct Cpu {
 impl Cpu {
     pub(crate) fn new(
         options: CpuOptions,
+        metering: Metering,
         registry: &Registry,
     ) -> Result<Arc<Self>, prometheus::Error> {
         let cpu = Arc::new(Self {
             node: NodeLoad::new(options.cores, options.threads),
-            costs: CostTable::default(),
+            costs: CostTable::new(metering),
             shedder: options.shed_above.map(Shedder::new),
         });
         let gauge = |name: &str, help: &str, read: fn(&Self) -> f64| {

@@ -12,6 +12,7 @@ use super::queue::{self, NewEvent, Receiver, blob, in_entries};
 use super::{Events, Inner};
 use crate::database::{self, SqlCaller, read_rows};
 use crate::errors;
+use crate::metering::Quantity;
 
 /// Seconds after which a publisher should try again when the queue is full.
 const FULL_RETRY_SECS: f64 = 5.0;
@@ -146,6 +147,7 @@ impl Inner {
         let delivered = self.live.publish(namespace, messages).await;
         delivered.map_err(|error| errors::publish(&error))?;
         self.metrics.published.inc_by(count);
+        self.metering.add(namespace, Quantity::Messages, count);
         Ok(())
     }
 

@@ -179,7 +179,7 @@ impl Journal {
             queue: Queue::new(options.queue, options.batch),
             options,
             metrics: Metrics::register(registry)?,
-            figures: InvocationStats::register(registry)?,
+            figures: InvocationStats::default(),
             uses,
             bytes: AtomicUsize::new(0),
             handled: AtomicU64::new(0),

@@ -9,14 +9,10 @@ use orama_proto::invocation::{InvocationRecord, InvocationStatus};
 use orama_proto::journal::FunctionCalls;
 use orama_proto::{FunctionName, Namespace, Timestamp};
 use parking_lot::Mutex;
-use prometheus::{Histogram, HistogramOpts, HistogramVec, Registry};
 
 const HOURS: usize = 24;
 /// Functions with statistics. Those that nobody called for a day make room for others.
 const FUNCTIONS_MAX: usize = 10_000;
-/// Functions with a label of their own in the metric. The others share `other`, since each label costs the node and
-/// whoever collects its metrics.
-const LABELS_MAX: usize = 100;
 
 /// The statistics of one function in one hour.
 #[derive(Clone, Copy, Default)]
@@ -26,34 +22,19 @@ struct Hour {
     calls: FunctionCalls,
 }
 
+#[derive(Default)]
 struct Function {
     /// Indexed by the hour of the day.
     hours: [Hour; HOURS],
-    succeeded: Histogram,
-    failed: Histogram,
 }
 
 /// The statistics of all functions that ran here.
+#[derive(Default)]
 pub(super) struct InvocationStats {
     functions: Mutex<HashMap<(Namespace, FunctionName), Function>>,
-    seconds: HistogramVec,
 }
 
 impl InvocationStats {
-    pub(super) fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
-        let options = HistogramOpts::new(
-            "orama_function_seconds",
-            "Duration of attempts by function, for the first 100 functions that were invoked.",
-        );
-        let options = options.buckets(vec![0.01, 0.1, 1.0, 10.0]);
-        let seconds = HistogramVec::new(options, &["function", "status"])?;
-        registry.register(Box::new(seconds.clone()))?;
-        Ok(Self {
-            functions: Mutex::default(),
-            seconds,
-        })
-    }
-
     pub(super) fn count(&self, records: &[InvocationRecord]) {
         let mut functions = self.functions.lock();
         for record in records {
@@ -66,21 +47,8 @@ impl InvocationStats {
                 if functions.len() >= FUNCTIONS_MAX {
                     continue;
                 }
-                let name = match functions.len() < LABELS_MAX {
-                    true => format!("{}/{}", key.0, key.1),
-                    false => "other".to_owned(),
-                };
-                let seconds = |status| self.seconds.with_label_values(&[name.as_str(), status]);
-                let function = Function {
-                    hours: [Hour::default(); HOURS],
-                    succeeded: seconds("success"),
-                    failed: seconds("failed"),
-                };
-                functions.insert(key.clone(), function);
             }
-            if let Some(function) = functions.get_mut(&key) {
-                function.count(record, at);
-            }
+            functions.entry(key).or_default().count(record, at);
         }
     }
 
@@ -98,11 +66,6 @@ impl Function {
     fn count(&mut self, record: &InvocationRecord, at: u64) {
         let has_failed = record.status != InvocationStatus::Success;
         let micros = record.completed_at.0.saturating_sub(record.started_at.0);
-        let histogram = match has_failed {
-            true => &self.failed,
-            false => &self.succeeded,
-        };
-        histogram.observe(micros as f64 / 1e6);
         if let Some(hour) = self.hours.get_mut(at as usize % HOURS) {
             if hour.at != at {
                 *hour = Hour {
@@ -138,9 +101,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_day_is_counted_and_labels_are_bounded() {
-        let registry = Registry::new();
-        let figures = InvocationStats::register(&registry).unwrap();
+    fn a_day_is_counted() {
+        let figures = InvocationStats::default();
         let now = Timestamp::now().0;
         let ran = |hours: u64, seconds: u64, status| InvocationRecord {
             started_at: Timestamp(now - hours * 3_600_000_000 - seconds * 1_000_000),
@@ -167,13 +129,11 @@ mod tests {
         );
         assert!(figures.of(&Namespace::parse("other").unwrap()).is_empty());
 
-        let many = (0..3 * LABELS_MAX).map(|n| InvocationRecord {
+        let many = (0..300).map(|n| InvocationRecord {
             function: FunctionName::parse(&format!("f{n}")).unwrap(),
             ..ran(0, 1, InvocationStatus::Success)
         });
         figures.count(&many.collect::<Vec<_>>());
-        assert_eq!(figures.of(&namespace).len(), 3 * LABELS_MAX + 1);
-        let series = registry.gather()[0].get_metric().len();
-        assert_eq!(series, 2 * (LABELS_MAX + 1));
+        assert_eq!(figures.of(&namespace).len(), 301);
     }
 }

@@ -110,6 +110,8 @@ pub struct Outcome {
     pub output_size: u64,
     /// The peak of its linear memory in bytes.
     pub memory_peak: usize,
+    /// How long it waited for SQL calls.
+    pub sql_wait: Duration,
     pub logs: Vec<LogLine>,
     /// Log lines that were dropped because there were too many.
     pub dropped_log_lines: u64,

@@ -82,6 +82,27 @@ impl Notes {
     }
 }
 
+/// Adds up intervals, including one that is cut short by a timeout.
+#[derive(Default)]
+pub(crate) struct Stopwatch {
+    total: Duration,
+    since: Option<Instant>,
+}
+
+impl Stopwatch {
+    pub(crate) fn start(&mut self) {
+        self.since = Some(Instant::now());
+    }
+
+    /// Returns the sum so far.
+    pub(crate) fn stop(&mut self) -> Duration {
+        if let Some(since) = self.since.take() {
+            self.total += since.elapsed();
+        }
+        self.total
+    }
+}
+
 /// The data of a guest's store.
 pub(crate) struct Guest {
     pub(crate) request_id: RequestId,
@@ -120,6 +141,7 @@ pub(crate) struct Guest {
     pub(crate) allocator: Allocator,
     /// The SQL whose result it waits for. If its time ends meanwhile, its log names it.
     pub(crate) waits_for: Option<String>,
+    pub(crate) sql_wait: Stopwatch,
 }
 
 impl Guest {
@@ -191,6 +213,7 @@ impl Guest {
             memory: None,
             allocator,
             waits_for: None,
+            sql_wait: Stopwatch::default(),
         }
     }
 }

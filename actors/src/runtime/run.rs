@@ -236,6 +236,7 @@ pub(super) fn finish(guest: &mut Guest, ended: Result<Option<Vec<u8>>, Failure>)
         duration,
         output_size,
         memory_peak: guest.account.peak,
+        sql_wait: guest.sql_wait.stop(),
         logs: std::mem::take(&mut guest.log.lines),
         dropped_log_lines: guest.log.dropped,
     }

@@ -18,6 +18,7 @@ use wasmtime::Caller;
 
 use super::{Clients, LIVE_STATE_TIMEOUT, client_entries, events};
 use crate::hostfn::bytes::{bytes, give, name, warn};
+use crate::metering::Quantity;
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{Import, import};
 use crate::runtime::slices;
@@ -339,8 +340,12 @@ impl SocketClients for Clients {
             if message.topic.is_reserved() {
                 return Err(client_entries::RESERVED.into());
             }
+            let admitted = self.0.quotas.await_broadcast(namespace.as_str()).await;
+            admitted.map_err(|error| error.message)?;
             let published = self.0.cluster.pubsub().publish(namespace, vec![message]);
-            published.await.map_err(|error| error.to_string())
+            published.await.map_err(|error| error.to_string())?;
+            self.0.metering.add(namespace, Quantity::Messages, 1);
+            Ok(())
         })
     }
 

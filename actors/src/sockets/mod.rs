@@ -32,6 +32,8 @@ use client_entries::ClientEntries;
 pub use host::SocketClients;
 
 use crate::database::Sql;
+use crate::quotas::Quotas;
+use crate::metering::Metering;
 use metrics::Metrics;
 use outbox::{Outbox, OutboxReceiver};
 
@@ -53,6 +55,8 @@ pub struct Clients(Arc<Inner>);
 
 struct Inner {
     cluster: Cluster,
+    metering: Metering,
+    quotas: Quotas,
     sql: Sql,
     /// Distinguishes clients of this process from those before a restart.
     start: u64,
@@ -100,11 +104,15 @@ pub struct Connected {
 impl Clients {
     pub(crate) fn new(
         cluster: Cluster,
+        metering: Metering,
+        quotas: Quotas,
         sql: Sql,
         registry: &Registry,
     ) -> Result<Self, prometheus::Error> {
         let clients = Self(Arc::new(Inner {
             cluster,
+            metering,
+            quotas,
             sql,
             start: Timestamp::now().0,
             next: AtomicU64::new(1),

@@ -16,6 +16,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep, sleep};
 
+use super::traffic::Traffic;
+
 /// A further request head must arrive within this time, or up to twice as long.
 const LATER_HEAD_TIMEOUT: Duration = Duration::from_secs(10);
 /// The same for a client that does not read its response.
@@ -40,6 +42,12 @@ struct Requests {
     under_way: Cell<u64>,
     /// Set when a WebSocket on this connection gets its last frame.
     farewell: Cell<Option<CloseHandshake>>,
+    traffic: Traffic,
+}
+
+/// The traffic of a request's connection.
+pub(super) fn traffic(request: &HttpRequest) -> Option<&Traffic> {
+    Some(&request.conn_data::<Rc<Requests>>()?.traffic)
 }
 
 /// Which of the two close frames of a WebSocket have passed.
@@ -79,6 +87,10 @@ impl ActiveRequest {
         // Tests make requests that have no connection.
         let requests = request.conn_data::<Rc<Requests>>().cloned();
         if let Some(requests) = &requests {
+            // A WebSocket begins within its request.
+            if requests.under_way.get() == 0 {
+                requests.traffic.request_begins();
+            }
             requests.begun.set(requests.begun.get() + 1);
             requests.under_way.set(requests.under_way.get() + 1);
         }
@@ -110,6 +122,7 @@ impl Drop for ActiveRequest {
     fn drop(&mut self) {
         if let Some(requests) = &self.0 {
             requests.under_way.set(requests.under_way.get() - 1);
+            requests.traffic.request_ends();
         }
     }
 }
@@ -138,9 +151,11 @@ impl<S: AsyncRead + Unpin> AsyncRead for Connection<S> {
         }
         let begun = this.requests.begun.get();
         if read.is_ready() {
-            let came = buffer.filled().len() > before;
+            let came = buffer.filled().len() - before;
+            let in_request = this.requests.under_way.get() > 0;
+            this.requests.traffic.received(came, in_request);
             // The library itself waits for the first head.
-            if came && begun > 0 && this.requests.under_way.get() == 0 {
+            if came > 0 && begun > 0 && !in_request {
                 this.next_head = Some(begun);
             }
             return read;
@@ -171,6 +186,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Connection<S> {
             written => {
                 let written = ready!(written)?;
                 this.taken += written as u64;
+                this.requests.traffic.sent(written);
                 if let Some(farewell) = this.requests.farewell.get()
                     && end_with_close(&bytes[..written], false)
                 {

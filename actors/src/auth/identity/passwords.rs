@@ -14,7 +14,9 @@ use orama_proto::limits::{KIB, MIB, PASSWORD_MAX_BYTES};
 use tokio::sync::Semaphore;
 use zeroize::Zeroizing;
 
+use crate::cpu::thread_cpu_time;
 use crate::keyed_semaphore::KeyedSemaphore;
+use crate::metering::{Metering, Quantity};
 
 /// Most memory and passes that a hash may ask for. One that comes from another system has its own.
 const MEMORY_MAX_KIB: u32 = (64 * MIB / KIB) as u32;
@@ -27,19 +29,19 @@ pub(crate) struct Passwords {
     all: Arc<Semaphore>,
     /// One at a time for each, so that nobody waits for the many logins of another one.
     of: KeyedSemaphore<Namespace>,
+    metering: Metering,
 }
 
-impl Default for Passwords {
-    fn default() -> Self {
+impl Passwords {
+    pub(crate) fn new(metering: Metering) -> Self {
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         Self {
             all: Arc::new(Semaphore::new(processors.div_ceil(2))),
             of: KeyedSemaphore::new(1),
+            metering,
         }
     }
-}
 
-impl Passwords {
     /// The hash of a password as a text that holds salt and parameters, too.
     pub(crate) async fn hash(
         &self,
@@ -95,10 +97,17 @@ impl Passwords {
         let own = own.await.map_err(stopping)?;
         let turn = Arc::clone(&self.all).acquire_owned();
         let turn = turn.await.map_err(stopping)?;
+        let account = self.metering.account(namespace.as_str());
         let done = tokio::task::spawn_blocking(move || {
             // The work goes on when its caller has left, and so it keeps its turn until it ends.
             let _turns = (own, turn);
-            work()
+            let before = thread_cpu_time();
+            let result = work();
+            if let Some(account) = account {
+                let used = thread_cpu_time().saturating_sub(before);
+                account.add_time(Quantity::CpuMicros, used);
+            }
+            result
         });
         let done = done.await;
         done.map_err(|_| "the computation was interrupted".to_owned())
@@ -126,9 +135,12 @@ mod tests {
 
     #[tokio::test]
     async fn only_the_same_password_fits() {
-        let (passwords, ns) = (Passwords::default(), Namespace::parse("shop").unwrap());
+        let passwords = Passwords::new(Metering::default());
+        let ns = Namespace::parse("shop").unwrap();
         let text = |text: &str| Zeroizing::new(text.to_owned());
+        let mut billed = passwords.metering.cursor();
         let hash = passwords.hash(&ns, text("correct horse")).await.unwrap();
+        assert!(billed.take()[0].1[Quantity::CpuMicros] > 1_000);
         assert!(
             hash.starts_with("$argon2id$v=19$m=19456,t=2,p=1$"),
             "{hash}"
@@ -154,7 +166,8 @@ mod tests {
 
     #[tokio::test]
     async fn unicode_forms_match_each_other() {
-        let (passwords, ns) = (Passwords::default(), Namespace::parse("shop").unwrap());
+        let passwords = Passwords::new(Metering::default());
+        let ns = Namespace::parse("shop").unwrap();
         let text = |text: &str| Zeroizing::new(text.to_owned());
         let (composed, decomposed, mixed) =
             ("vi\u{1ec7}t", "vie\u{323}\u{302}t", "vi\u{ea}\u{323}t");
@@ -176,7 +189,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_missing_hash_costs_as_much_as_a_real_one() {
-        let (passwords, ns) = (Passwords::default(), Namespace::parse("shop").unwrap());
+        let passwords = Passwords::new(Metering::default());
+        let ns = Namespace::parse("shop").unwrap();
         let password = || Zeroizing::new("correct horse".to_owned());
         let real = passwords.hash(&ns, password()).await.unwrap();
         assert!(real.split('$').take(4).eq(NO_HASH.split('$').take(4)));
@@ -191,7 +205,8 @@ mod tests {
 
     #[tokio::test]
     async fn work_keeps_its_turn_when_its_caller_leaves() {
-        let (passwords, ns) = (Passwords::default(), Namespace::parse("shop").unwrap());
+        let passwords = Passwords::new(Metering::default());
+        let ns = Namespace::parse("shop").unwrap();
         let (begin, begun) = tokio::sync::oneshot::channel();
         let (end, ended) = std::sync::mpsc::channel::<()>();
         let work = move || {

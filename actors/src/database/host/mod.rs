@@ -241,7 +241,9 @@ pub(crate) async fn wait<F: Future>(
         activity.count_sql_call();
     }
     caller.data_mut().waits_for = Some(sql);
+    caller.data_mut().sql_wait.start();
     let answer = slices::wait(caller, answer).await;
+    caller.data_mut().sql_wait.stop();
     caller.data_mut().waits_for = None;
     answer
 }

@@ -1,0 +1,80 @@
+//! Bills the CPU time of guests that no [`Meter`](super::Meter) measures, usually without a system call.
+
+use std::cell::Cell;
+use std::future::{Future, poll_fn};
+use std::pin::Pin;
+use std::time::{Duration, Instant};
+
+use rustix::time::ClockId;
+
+use super::{CHEAP, cpu_time};
+use crate::metering::FunctionAccount;
+
+thread_local! {
+    /// The last value that was read from this thread's CPU clock.
+    static LAST_READING: Cell<Duration> = const { Cell::new(Duration::ZERO) };
+}
+
+/// Reads this thread's CPU clock, which is a system call.
+pub(crate) fn thread_cpu_time() -> Duration {
+    let now = cpu_time(ClockId::ThreadCPUTime);
+    LAST_READING.set(now);
+    now
+}
+
+/// Counts an invocation, and bills the wall time of each poll of its guest. A guest waits between polls.
+pub(crate) fn billed<F: Future>(
+    account: &FunctionAccount,
+    mut guest: Pin<&mut F>,
+) -> impl Future<Output = F::Output> {
+    account.started();
+    poll_fn(move |context| {
+        let began = Instant::now();
+        let poll = guest.as_mut().poll(context);
+        let mut time = began.elapsed();
+        if time > CHEAP {
+            // The thread may have been paused. The poll cannot have used more than the thread since an earlier reading.
+            let before = LAST_READING.get();
+            time = time.min(thread_cpu_time().saturating_sub(before));
+        }
+        account.used_cpu(time);
+        poll
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+
+    use orama_proto::{FunctionName, Namespace};
+
+    use super::*;
+    use crate::metering::{Metering, Quantity};
+
+    const WORK: Duration = Duration::from_millis(10);
+    const PAUSE: Duration = Duration::from_millis(200);
+
+    #[tokio::test]
+    async fn computing_is_billed_at_once_and_waiting_or_a_paused_thread_is_not() {
+        let metering = Metering::default();
+        let (namespace, name) = (Namespace::parse("shop"), FunctionName::parse("f"));
+        let account = metering.function(&namespace.unwrap(), &name.unwrap());
+        let (mut meanwhile, mut finally) = (metering.cursor(), metering.cursor());
+        let now = || cpu_time(ClockId::ThreadCPUTime);
+        let start = thread_cpu_time();
+        let guest = pin!(async {
+            let until = now() + WORK;
+            while now() < until {}
+            tokio::time::sleep(PAUSE).await;
+            let so_far = meanwhile.take()[0].1[Quantity::CpuMicros];
+            std::thread::park_timeout(PAUSE);
+            Duration::from_micros(so_far)
+        });
+        let so_far = billed(&account, guest).await;
+        let totals = finally.take()[0].1;
+        let all = Duration::from_micros(totals[Quantity::CpuMicros]);
+        assert!(so_far >= WORK.mul_f64(0.99), "{so_far:?}");
+        assert!(all <= now() - start + WORK, "{all:?}");
+        assert_eq!(totals[Quantity::Invocations], 1);
+    }
+}

@@ -1,0 +1,195 @@
+//! Counts what each namespace and function uses on this node. Limits, usage and Prometheus read these counters. See
+//! `OVERVIEW.md`.
+
+mod account;
+mod busiest;
+mod metrics;
+mod quantity;
+mod tally;
+#[cfg(test)]
+mod tests;
+
+use std::collections::HashMap;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use orama_cluster::Cluster;
+use orama_proto::{FunctionName, Namespace};
+use parking_lot::{Mutex, MutexGuard};
+use prometheus::Registry;
+use tokio::task::AbortHandle;
+
+pub use account::Account;
+pub(crate) use account::FunctionAccount;
+pub use quantity::{Quantity, Totals};
+
+use busiest::Busiest;
+use tally::Table;
+
+/// How often idle and deleted entries are removed, and the ranking of the busiest decays.
+const PRUNE_INTERVAL: Duration = Duration::from_secs(10);
+
+type FunctionKey = (Namespace, FunctionName);
+/// Whether a namespace exists, or a function of it.
+type Exists = Box<dyn Fn(&Namespace, Option<&FunctionName>) -> bool + Send + Sync>;
+/// The use that a cursor has not taken yet.
+type Unread = Mutex<HashMap<Namespace, Totals>>;
+
+/// The counters of a node. Cheap to clone.
+#[derive(Clone)]
+pub struct Metering(Arc<Inner>);
+
+struct Inner {
+    exists: Exists,
+    namespaces: Table<Namespace>,
+    functions: Table<FunctionKey>,
+    /// Locked while the tables are drained. Code that counts never locks it.
+    readers: Mutex<Readers>,
+}
+
+/// Everything that receives what is drained from the tables.
+struct Readers {
+    cursors: Vec<Weak<Unread>>,
+    namespaces: Busiest<Namespace>,
+    functions: Busiest<FunctionKey>,
+}
+
+/// One reader's position in the counters. Cursors do not affect each other.
+pub struct Cursor {
+    metering: Metering,
+    unread: Arc<Unread>,
+}
+
+impl Metering {
+    /// Registers the metrics, and starts to count the time of the node's databases.
+    pub(crate) fn new(cluster: &Cluster, registry: &Registry) -> Result<Self, prometheus::Error> {
+        let meta = cluster.meta().clone();
+        let metering = Self::of(Box::new(move |namespace, function| match function {
+            Some(function) => meta.function(namespace, function, None).is_some(),
+            None => meta.namespace(namespace).is_some(),
+        }));
+        metrics::register(&metering, registry)?;
+        let listener = metering.clone();
+        cluster.data().on_sql_time(move |database, time| {
+            if !database.is_platform()
+                && let Some(account) = listener.account(database.namespace.as_str())
+            {
+                account.add_time(Quantity::SqlMicros, time);
+            }
+        });
+        Ok(metering)
+    }
+
+    fn of(exists: Exists) -> Self {
+        Self(Arc::new(Inner {
+            exists,
+            namespaces: Table::new(),
+            functions: Table::new(),
+            readers: Mutex::new(Readers {
+                cursors: Vec::new(),
+                namespaces: Busiest::new(),
+                functions: Busiest::new(),
+            }),
+        }))
+    }
+
+    /// Starts the task that prunes the tables.
+    pub(crate) fn start(&self) -> AbortHandle {
+        let inner = Arc::clone(&self.0);
+        let task = tokio::spawn(async move {
+            loop {
+                tokio::time::sleep(PRUNE_INTERVAL).await;
+                let mut readers = inner.prune();
+                readers.namespaces.decay();
+                readers.functions.decay();
+            }
+        });
+        task.abort_handle()
+    }
+
+    /// Counts for a namespace, unless it does not exist.
+    pub fn add(&self, namespace: &Namespace, quantity: Quantity, amount: u64) {
+        if let Some(account) = self.account(namespace.as_str()) {
+            account.add(quantity, amount);
+        }
+    }
+
+    /// The account of an existing namespace.
+    pub fn account(&self, name: &str) -> Option<Account> {
+        let known = self.0.namespaces.get(name);
+        let known = known.map(|(namespace, tally)| Account { namespace, tally });
+        known.filter(|account| account.is_of(name)).or_else(|| {
+            let namespace = Namespace::parse(name).ok()?;
+            (self.0.exists)(&namespace, None).then(|| Account {
+                tally: self.0.namespaces.entry(namespace.clone()),
+                namespace,
+            })
+        })
+    }
+
+    /// The account of a function that the caller has found in the metadata.
+    pub(crate) fn function(&self, namespace: &Namespace, name: &FunctionName) -> FunctionAccount {
+        FunctionAccount {
+            namespace: self.0.namespaces.entry(namespace.clone()),
+            function: self.0.functions.entry((namespace.clone(), name.clone())),
+        }
+    }
+
+    /// A cursor that starts now.
+    pub fn cursor(&self) -> Cursor {
+        let unread = Arc::default();
+        self.0.drain().cursors.push(Arc::downgrade(&unread));
+        Cursor {
+            metering: self.clone(),
+            unread,
+        }
+    }
+}
+
+/// Metering without a cluster, in which every namespace exists.
+#[cfg(test)]
+impl Default for Metering {
+    fn default() -> Self {
+        Self::of(Box::new(|_, _| true))
+    }
+}
+
+impl Cursor {
+    /// The use since the last call, without idle namespaces. A namespace may have been deleted since.
+    pub fn take(&mut self) -> Vec<(Namespace, Totals)> {
+        drop(self.metering.0.drain());
+        self.unread.lock().drain().collect()
+    }
+}
+
+impl Inner {
+    /// Passes the use of the namespaces to all readers.
+    fn drain(&self) -> MutexGuard<'_, Readers> {
+        let mut readers = self.readers.lock();
+        readers.cursors.retain(|cursor| cursor.strong_count() > 0);
+        let cursors: Vec<_> = readers.cursors.iter().filter_map(Weak::upgrade).collect();
+        self.namespaces.drain(|namespace, sample| {
+            readers.namespaces.add(namespace, sample);
+            if sample.totals != Totals::default() {
+                for unread in &cursors {
+                    *unread.lock().entry(namespace.clone()).or_default() += sample.totals;
+                }
+            }
+        });
+        readers
+    }
+
+    /// Drains both tables, and then forgets what is idle or deleted.
+    fn prune(&self) -> MutexGuard<'_, Readers> {
+        let mut readers = self.drain();
+        self.functions
+            .drain(|function, sample| readers.functions.add(function, sample));
+        let has_namespace = |namespace: &Namespace| (self.exists)(namespace, None);
+        let has_function = |(namespace, name): &FunctionKey| (self.exists)(namespace, Some(name));
+        self.namespaces.prune(has_namespace);
+        self.functions.prune(has_function);
+        readers.namespaces.retain(has_namespace);
+        readers.functions.retain(has_function);
+        readers
+    }
+}

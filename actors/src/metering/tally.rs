@@ -1,0 +1,156 @@
+//! The atomic counters of one namespace or function, and the table that holds them.
+
+use std::borrow::Borrow;
+use std::collections::HashMap;
+use std::hash::Hash;
+use std::ops::AddAssign;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+
+use hashlink::DefaultHashBuilder;
+use parking_lot::RwLock;
+
+use super::{Quantity, Totals};
+
+/// The upper bounds of the duration histograms, in microseconds.
+pub(super) const BUCKETS: [u64; 8] = [
+    1_000, 10_000, 30_000, 100_000, 300_000, 1_000_000, 3_000_000, 10_000_000,
+];
+
+/// Times are counted in thousandths of their unit, so that short invocations are not rounded to 0.
+fn parts_per_unit(quantity: Quantity) -> u64 {
+    match quantity {
+        Quantity::CpuMicros | Quantity::MemoryMibMillis | Quantity::SqlMicros => 1_000,
+        _ => 1,
+    }
+}
+
+/// A histogram. The buckets are not cumulative, and the last one has no upper bound.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub(super) struct Durations<T = u64> {
+    pub(super) buckets: [T; BUCKETS.len() + 1],
+    pub(super) micros: T,
+}
+
+/// The values that were taken from a [`Tally`], or a sum of such values.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub(super) struct Sample {
+    pub(super) totals: Totals,
+    /// Of successful attempts, then of failed ones.
+    pub(super) durations: [Durations; 2],
+}
+
+impl AddAssign<&Self> for Sample {
+    fn add_assign(&mut self, other: &Self) {
+        self.totals += other.totals;
+        for (own, other) in self.durations.iter_mut().zip(&other.durations) {
+            own.micros += other.micros;
+            for (own, other) in own.buckets.iter_mut().zip(other.buckets) {
+                *own += other;
+            }
+        }
+    }
+}
+
+/// The use since the last [`Table::drain`].
+#[derive(Default)]
+pub(super) struct Tally {
+    parts: [AtomicU64; Quantity::ALL.len()],
+    durations: [Durations<AtomicU64>; 2],
+    pub(super) is_deleted: AtomicBool,
+}
+
+impl Tally {
+    pub(super) fn add(&self, quantity: Quantity, amount: u64) {
+        self.add_parts(quantity, amount.saturating_mul(parts_per_unit(quantity)));
+    }
+
+    /// Adds nanoseconds of a time, or MiB × microseconds of memory.
+    pub(super) fn add_parts(&self, quantity: Quantity, parts: u64) {
+        self.parts[quantity as usize].fetch_add(parts, Relaxed);
+    }
+
+    pub(super) fn observe(&self, has_failed: bool, micros: u64) {
+        let durations = &self.durations[usize::from(has_failed)];
+        let bucket = BUCKETS.iter().take_while(|bound| micros > **bound).count();
+        durations.buckets[bucket].fetch_add(1, Relaxed);
+        durations.micros.fetch_add(micros, Relaxed);
+    }
+
+    /// Reads every counter in whole units. `read` gets the counter and its parts per unit.
+    fn sample(&self, read: impl Fn(&AtomicU64, u64) -> u64) -> Option<Sample> {
+        let mut totals = Totals::default();
+        for quantity in Quantity::ALL {
+            totals[quantity] = read(&self.parts[quantity as usize], parts_per_unit(quantity));
+        }
+        let durations = self.durations.each_ref().map(|durations| Durations {
+            buckets: durations.buckets.each_ref().map(|count| read(count, 1)),
+            micros: read(&durations.micros, 1),
+        });
+        Some(Sample { totals, durations }).filter(|sample| *sample != Sample::default())
+    }
+
+    fn is_empty(&self) -> bool {
+        self.sample(|counter, unit| counter.load(Relaxed) / unit)
+            .is_none()
+    }
+
+    /// Removes the whole units, and leaves the fractions. Only one thread may take at a time.
+    fn take(&self) -> Option<Sample> {
+        self.sample(|counter, unit| {
+            let whole = counter.load(Relaxed) / unit;
+            if whole > 0 {
+                counter.fetch_sub(whole * unit, Relaxed);
+            }
+            whole
+        })
+    }
+}
+
+/// The tallies that are in use, or hold something.
+pub(super) struct Table<K>(RwLock<HashMap<K, Arc<Tally>, DefaultHashBuilder>>);
+
+impl<K: Hash + Eq + Clone> Table<K> {
+    pub(super) fn new() -> Self {
+        Self(RwLock::default())
+    }
+
+    pub(super) fn get<Q: Hash + Eq + ?Sized>(&self, key: &Q) -> Option<(K, Arc<Tally>)>
+    where
+        K: Borrow<Q>,
+    {
+        let table = self.0.read();
+        let (key, tally) = table.get_key_value(key)?;
+        Some((key.clone(), Arc::clone(tally)))
+    }
+
+    /// The tally of something that is known to exist.
+    pub(super) fn entry(&self, key: K) -> Arc<Tally> {
+        let tally = Arc::clone(self.0.write().entry(key).or_default());
+        tally.is_deleted.store(false, Relaxed);
+        tally
+    }
+
+    /// Takes what was counted since the last call. Calls must not overlap.
+    pub(super) fn drain(&self, mut each: impl FnMut(&K, &Sample)) {
+        for (key, tally) in self.0.read().iter() {
+            if let Some(sample) = tally.take() {
+                each(key, &sample);
+            }
+        }
+    }
+
+    /// Removes the empty tallies that nobody holds, and marks those of deleted things.
+    pub(super) fn prune(&self, exists: impl Fn(&K) -> bool) {
+        self.0
+            .write()
+            .retain(|_, tally| Arc::get_mut(tally).is_none_or(|tally| !tally.is_empty()));
+        for (key, tally) in self.0.read().iter() {
+            tally.is_deleted.store(!exists(key), Relaxed);
+        }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.0.read().len()
+    }
+}

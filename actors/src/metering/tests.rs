@@ -1,0 +1,223 @@
+//! Tests of the counters, the cursors and the series.
+
+use std::collections::{BTreeMap, HashSet};
+
+use orama_proto::limits::MIB;
+use prometheus::TextEncoder;
+use proptest::prelude::*;
+
+use super::busiest::{NAMED_MAX, REPLACED_MAX};
+use super::tally::Sample;
+use super::*;
+
+fn ns(name: &str) -> Namespace {
+    Namespace::parse(name).unwrap()
+}
+
+/// Metering in which everything exists, except for the namespaces and functions in `deleted`.
+struct World {
+    metering: Metering,
+    registry: Registry,
+    deleted: Arc<Mutex<HashSet<&'static str>>>,
+}
+
+impl World {
+    fn new() -> Self {
+        let deleted = Arc::new(Mutex::new(HashSet::new()));
+        let gone = Arc::clone(&deleted);
+        let metering = Metering::of(Box::new(move |namespace, function| {
+            let gone = gone.lock();
+            !gone.contains(namespace.as_str())
+                && function.is_none_or(|f| !gone.contains(f.as_str()))
+        }));
+        let registry = Registry::new();
+        metrics::register(&metering, &registry).unwrap();
+        Self {
+            metering,
+            registry,
+            deleted,
+        }
+    }
+
+    fn function(&self, namespace: &str, name: &str) -> FunctionAccount {
+        let name = FunctionName::parse(name).unwrap();
+        self.metering.function(&ns(namespace), &name)
+    }
+
+    fn scrape(&self) -> String {
+        let families = self.registry.gather();
+        TextEncoder::new().encode_to_string(&families).unwrap()
+    }
+}
+
+fn succeed(account: &FunctionAccount, took: Duration) {
+    account.started();
+    account.ended(false, took, MIB, Duration::ZERO);
+}
+
+#[test]
+fn every_cursor_gets_every_increment_once() {
+    let world = World::new();
+    world.metering.add(&ns("shop"), Quantity::Requests, 7);
+    let (mut often, mut once) = (world.metering.cursor(), world.metering.cursor());
+    let sum = |taken: Vec<(Namespace, Totals)>| -> u64 {
+        taken.iter().map(|(_, it)| it[Quantity::Requests]).sum()
+    };
+    let mut seen = 0;
+    std::thread::scope(|scope| {
+        let add =
+            || (0..5_000).for_each(|_| world.metering.add(&ns("shop"), Quantity::Requests, 1));
+        let writers = [scope.spawn(add), scope.spawn(add)];
+        while !writers.iter().all(|writer| writer.is_finished()) {
+            seen += sum(often.take());
+            drop(world.metering.0.prune());
+        }
+    });
+    assert_eq!(
+        (seen + sum(often.take()), sum(once.take())),
+        (10_000, 10_000)
+    );
+    assert!(often.take().is_empty());
+    assert!(
+        world
+            .scrape()
+            .contains("_requests_total{namespace=\"shop\"} 10007\n")
+    );
+}
+
+#[test]
+fn fractions_of_a_unit_add_up() {
+    let world = World::new();
+    let (account, mut cursor) = (world.function("shop", "f"), world.metering.cursor());
+    let mut totals = Totals::default();
+    for _ in 0..100 {
+        account.used_cpu(Duration::from_nanos(250));
+        account.ended(true, Duration::from_micros(30), MIB + 1, Duration::ZERO);
+        cursor.take().into_iter().for_each(|(_, it)| totals += it);
+    }
+    assert_eq!(totals[Quantity::CpuMicros], 25);
+    assert_eq!(totals[Quantity::MemoryMibMillis], 6);
+    assert_eq!(totals[Quantity::FailedInvocations], 100);
+}
+
+#[test]
+fn deleted_things_lose_their_series_and_entries_but_not_their_last_use() {
+    let world = World::new();
+    let mut cursor = world.metering.cursor();
+    let connection = world.metering.account("shop").unwrap();
+    succeed(&world.function("shop", "cart"), Duration::ZERO);
+    succeed(&world.function("blog", "feed"), Duration::ZERO);
+    let text = world.scrape();
+    assert!(text.contains("\"shop/cart\"") && text.contains("\"blog/feed\""));
+
+    succeed(&world.function("shop", "cart"), Duration::ZERO);
+    world.deleted.lock().extend(["shop", "feed"]);
+    let text = world.scrape();
+    assert!(!text.contains("shop") && !text.contains("feed") && text.contains("\"blog\""));
+    let taken: BTreeMap<_, _> = cursor.take().into_iter().collect();
+    assert_eq!(taken[&ns("shop")][Quantity::Invocations], 2);
+    assert!(!connection.is_of("shop"));
+    assert!(world.metering.account("shop").is_none() && world.metering.account("?").is_none());
+    drop(connection);
+    let text = world.scrape();
+    assert!(text.contains("{of=\"namespaces\"} 0\n") && text.contains("{of=\"functions\"} 0\n"));
+}
+
+#[test]
+fn durations_are_a_cumulative_histogram() {
+    let world = World::new();
+    let account = world.function("shop", "f");
+    for millis in [10, 11, 20_000] {
+        succeed(&account, Duration::from_millis(millis));
+    }
+    account.gave_up(Duration::ZERO);
+    let text = world.scrape();
+    for (series, rest) in [
+        ("bucket", "\"success\",le=\"0.001\"} 0"),
+        ("bucket", "\"success\",le=\"0.01\"} 1"),
+        ("bucket", "\"success\",le=\"10\"} 2"),
+        ("bucket", "\"success\",le=\"+Inf\"} 3"),
+        ("sum", "\"success\"} 20.021"),
+        ("count", "\"failed\"} 1"),
+    ] {
+        let line = format!("orama_function_seconds_{series}{{function=\"shop/f\",status={rest}\n");
+        assert!(text.contains(&line), "{line}{text}");
+    }
+}
+
+#[test]
+fn a_busy_latecomer_replaces_a_quiet_function() {
+    let world = World::new();
+    for number in 0..3 * NAMED_MAX {
+        succeed(
+            &world.function("quiet", &format!("f{number}")),
+            Duration::ZERO,
+        );
+    }
+    let series = |text: &str| text.matches("orama_function_seconds_count{").count();
+    assert_eq!(series(&world.scrape()), 2 * (NAMED_MAX + 1));
+
+    let flood = world.function("loud", "flood");
+    let count = |function: &str, value: usize| {
+        format!("seconds_count{{function=\"{function}\",status=\"success\"}} {value}\n")
+    };
+    (0..50).for_each(|_| succeed(&flood, Duration::ZERO));
+    let text = world.scrape();
+    assert!(text.contains(&count("loud/flood", 0)) && text.contains(&count("other", 250)));
+    (0..50).for_each(|_| succeed(&flood, Duration::ZERO));
+    let text = world.scrape();
+    assert!(text.contains(&count("loud/flood", 50)) && text.contains(&count("other", 250)));
+    assert_eq!(series(&text), 2 * (NAMED_MAX + 1));
+}
+
+fn requests(amount: u64) -> Sample {
+    let mut sample = Sample::default();
+    sample.totals[Quantity::Requests] = amount;
+    sample
+}
+
+#[test]
+fn an_old_flood_is_forgotten() {
+    let mut busiest = Busiest::new();
+    (0..NAMED_MAX).for_each(|key| busiest.add(&key, &requests(1_000_000)));
+    let is_named = |busiest: &mut Busiest<usize>| {
+        busiest.add(&NAMED_MAX, &requests(100));
+        let series = busiest.scrape();
+        series.iter().any(|(key, _)| *key == Some(NAMED_MAX))
+    };
+    assert!(!is_named(&mut busiest));
+    (0..120).for_each(|_| busiest.decay());
+    assert!(is_named(&mut busiest));
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(16))]
+
+    /// Adds up the increases between scrapes, as `rate()` does.
+    #[test]
+    fn the_increases_of_all_series_add_up_to_the_use(
+        rounds in prop::collection::vec(prop::collection::vec((0..300_usize, 1..1_000_u64), 0..60), 1..20),
+    ) {
+        let mut busiest = Busiest::new();
+        (0..NAMED_MAX).for_each(|key| busiest.add(&key, &requests(1)));
+        let mut last: BTreeMap<_, _> = busiest.scrape().into_iter().collect();
+        for round in rounds {
+            round.iter().for_each(|(key, amount)| busiest.add(key, &requests(*amount)));
+            busiest.decay();
+            let now: BTreeMap<_, _> = busiest.scrape().into_iter().collect();
+            prop_assert!(now.len() <= NAMED_MAX + REPLACED_MAX + 1);
+            let mut increase = 0;
+            for (key, sample) in &now {
+                let value = sample.totals[Quantity::Requests];
+                let before = last.get(key).map(|it| it.totals[Quantity::Requests]);
+                // Otherwise the series is new, or starts again.
+                match before.filter(|before| *before <= value) {
+                    Some(before) => increase += value - before,
+                    None => prop_assert_eq!(value, 0),
+                }
+            }
+            prop_assert_eq!(increase, round.iter().map(|(_, amount)| amount).sum::<u64>());
+            last = now;
+        }
+    }
+}
