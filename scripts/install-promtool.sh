@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# Makes promtool available, for testing the alerts.
+# Makes promtool available, for testing the alerts. With the argument `prometheus`, the server instead.
 #
 # Does nothing when one is on PATH. Otherwise takes it out of Debian's package of Prometheus and
 # keeps it in ORAMA_TOOLS_DIR, by default ~/.cache/orama-tools. The package is not installed:
 # that would start a server on port 9090, which is a node's own.
-# Says on stderr what it does; the last line on stdout is the path of `promtool`.
+# Says on stderr what it does; the last line on stdout is the path of the program.
 set -euo pipefail
+tool="${1:-promtool}"
 tools="${ORAMA_TOOLS_DIR:-${HOME:?}/.cache/orama-tools}"
 
 say() { echo "install-promtool: $*" >&2; }
@@ -14,24 +15,24 @@ fail() {
     exit 1
 }
 
-if command -v promtool; then
+if command -v "$tool"; then
     exit 0
 fi
-if [ ! -x "$tools/promtool" ]; then
-    command -v apt-get >/dev/null || fail "no promtool on PATH, and no apt-get: install Prometheus' promtool"
-    say "unpacking promtool from Debian's package into $tools"
+if [ ! -x "$tools/$tool" ]; then
+    command -v apt-get >/dev/null || fail "no $tool on PATH, and no apt-get: install Prometheus"
+    say "unpacking $tool from Debian's package into $tools"
     mkdir -p "$tools"
     # Made beside its place and renamed, so that an interrupted run leaves no half binary.
-    part="$(mktemp -d "$tools/promtool.XXXXXX")"
+    part="$(mktemp -d "$tools/$tool.XXXXXX")"
     trap 'rm -rf "$part"' EXIT
     cd "$part"
     # Downloading needs no root; a machine whose lists of packages are missing does.
     apt-get -qq download prometheus >/dev/null 2>&1 ||
         { apt-get -qq update && apt-get -qq download prometheus; } >&2 ||
         fail "cannot download it: run 'apt-get update' as root, then this again"
-    dpkg-deb --fsys-tarfile prometheus_*.deb | tar -xO ./usr/bin/promtool >promtool
-    chmod +x promtool
-    mv promtool "$tools/promtool"
+    dpkg-deb --fsys-tarfile prometheus_*.deb | tar -xO "./usr/bin/$tool" >"$tool"
+    chmod +x "$tool"
+    mv "$tool" "$tools/$tool"
 fi
-"$tools/promtool" --version >/dev/null 2>&1 || fail "$tools/promtool does not run"
-echo "$tools/promtool"
+"$tools/$tool" --version >/dev/null 2>&1 || fail "$tools/$tool does not run"
+echo "$tools/$tool"

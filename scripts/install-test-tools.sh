@@ -49,6 +49,7 @@ scripts/install-go.sh .build/go >/dev/null
 scripts/install-nextest.sh
 scripts/install-helm.sh >/dev/null
 scripts/install-promtool.sh >/dev/null
+scripts/install-promtool.sh prometheus >/dev/null
 # Packages that functions in JavaScript must be able to use, and the bundler that brings them.
 packages="esbuild@0.28.2 hono@4.13.28 itty-router@5.0.24 jose@6.3.1 zod@4.6.7"
 if [ "$(cat .build/npm/installed 2>/dev/null)" != "$packages" ]; then

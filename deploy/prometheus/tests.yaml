@@ -143,3 +143,87 @@ tests:
               summary: "The last complete backup is 1d 2h 40m 0s old"
               description: >-
                 Later backups did not run, or failed for a namespace. Check the output of `orama backup`.
+
+  # Errors add up over the nodes of a cluster. A low error rate does not alert, nor do the few failures of a function
+  # that rarely runs.
+  - interval: 1m
+    input_series:
+      - series: orama_cluster_members{instance="1",cluster_id="a",state="active"}
+        values: 2x60
+      - series: orama_cluster_members{instance="2",cluster_id="a",state="active"}
+        values: 2x60
+      - series: orama_function_seconds_count{instance="1",function="shop/cart",status="failed"}
+        values: 0+60x60
+      - series: orama_function_seconds_count{instance="2",function="shop/cart",status="success"}
+        values: 0+180x60
+      - series: orama_function_seconds_count{instance="1",function="shop/list",status="failed"}
+        values: 0+60x60
+      - series: orama_function_seconds_count{instance="2",function="shop/list",status="success"}
+        values: 0+6000x60
+      - series: orama_function_seconds_count{instance="1",function="shop/report",status="failed"}
+        values: 0+0.2x60
+    alert_rule_test:
+      - alertname: OramaFunctionErrors
+        eval_time: 10m
+      - alertname: OramaFunctionErrors
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: ticket, cluster_id: a, function: shop/cart}
+            exp_annotations:
+              summary: "25% of the invocations of shop/cart fail"
+              description: >-
+                `orama function logs NAME` shows the errors. If they began with a deploy, roll the function back.
+
+  # Every node reports the usage of the whole cluster, so it is not summed, and a worker raises no second alert. Storage
+  # comes from one node, and is compared only with the limit of its kind.
+  - interval: 1m
+    input_series:
+      - series: orama_cluster_members{instance="1",cluster_id="a",state="active"}
+        values: 2x60
+      - series: orama_cluster_members{instance="2",cluster_id="a",state="active"}
+        values: 2x60
+      - series: orama_cluster_workers{instance="worker"}
+        values: 1x60
+      - series: orama_namespace_limit{instance="1",namespace="shop",limit="requests"}
+        values: 100x60
+      - series: orama_namespace_limit_used{instance="1",namespace="shop",limit="requests"}
+        values: 50x19 90x40
+      - series: orama_namespace_limit{instance="2",namespace="shop",limit="requests"}
+        values: 100x60
+      - series: orama_namespace_limit_used{instance="2",namespace="shop",limit="requests"}
+        values: 50x19 85x40
+      - series: orama_namespace_limit{instance="worker",namespace="shop",limit="requests"}
+        values: 100x60
+      - series: orama_namespace_limit_used{instance="worker",namespace="shop",limit="requests"}
+        values: 50x19 85x40
+      - series: orama_namespace_limit{instance="1",namespace="shop",limit="database_bytes"}
+        values: 10000x60
+      - series: orama_namespace_limit{instance="1",namespace="shop",limit="file_bytes"}
+        values: 1000x60
+      - series: orama_namespace_storage_bytes{instance="2",namespace="shop",kind="database"}
+        values: 5000x60
+      - series: orama_namespace_storage_bytes{instance="2",namespace="shop",kind="files"}
+        values: 950x60
+      - series: orama_namespace_storage_bytes{instance="2",namespace="shop",kind="modules"}
+        values: 50000x60
+    alert_rule_test:
+      - alertname: OramaTenantNearLimit
+        eval_time: 30m
+      - alertname: OramaTenantNearLimit
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {severity: ticket, cluster_id: a, namespace: shop, limit: requests}
+            exp_annotations:
+              summary: "shop uses 90% of its requests limit"
+              description: >-
+                Above the limit, requests get 429 and events wait. Check the tenants dashboard, and raise the limit
+                with `orama namespace limits` if the load is legitimate.
+      - alertname: OramaTenantStorageNearLimit
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: ticket, cluster_id: a, namespace: shop, kind: files}
+            exp_annotations:
+              summary: "shop uses 95% of its files storage"
+              description: >-
+                At the limit, writes that need more space are rejected. Ask the tenant to delete data, or raise the
+                limit with `orama namespace limits`.

@@ -4,7 +4,7 @@
 # hours. For the fixes, see docs/operations/monitoring.md, docs/operations/cluster.md and docs/operations/disk.md.
 #
 # No rule depends on a job name or another scrape label. Any service discovery works, and one Prometheus can monitor
-# several clusters. `promtool test rules tests.yaml` tests the alerts for missing nodes.
+# several clusters. `promtool test rules tests.yaml` runs the unit tests.
 
 groups:
   - name: orama-cluster
@@ -279,6 +279,50 @@ groups:
           description: >-
             Invocations are rejected or aborted for lack of memory. If `orama_memory_reserved_bytes` is near
             `orama_memory_budget_bytes`, add memory or a node. Otherwise one namespace has reached its share.
+      - alert: OramaFunctionErrors
+        expr: >-
+          (sum by (cluster_id, function) (rate(orama_function_seconds_count{status="failed"}[10m])
+          * on (instance) group_left (cluster_id) orama:node) > 0.01)
+          / sum by (cluster_id, function) (rate(orama_function_seconds_count[10m])
+          * on (instance) group_left (cluster_id) orama:node) > 0.05
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the invocations of {{ $labels.function }} fail"
+          description: >-
+            `orama function logs NAME` shows the errors. If they began with a deploy, roll the function back.
+
+  # Only members are asked, because all nodes report the same limits and usage.
+  - name: orama-tenants
+    rules:
+      - record: orama:member
+        expr: group by (cluster_id, instance) (orama_cluster_members)
+      - alert: OramaTenantNearLimit
+        expr: >-
+          max by (cluster_id, namespace, limit) (orama_namespace_limit_used / orama_namespace_limit
+          * on (instance) group_left (cluster_id) orama:member) > 0.8
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.namespace }} uses {{ $value | humanizePercentage }} of its {{ $labels.limit }} limit"
+          description: >-
+            Above the limit, requests get 429 and events wait. Check the tenants dashboard, and raise the limit
+            with `orama namespace limits` if the load is legitimate.
+      - alert: OramaTenantStorageNearLimit
+        expr: >-
+          max by (cluster_id, namespace, kind) (orama_namespace_storage_bytes
+          * on (instance) group_left (cluster_id) orama:member)
+          / max by (cluster_id, namespace, kind) ((
+          label_replace(orama_namespace_limit{limit="database_bytes"}, "kind", "database", "", "")
+          or label_replace(orama_namespace_limit{limit="file_bytes"}, "kind", "files", "", ""))
+          * on (instance) group_left (cluster_id) orama:member) > 0.9
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.namespace }} uses {{ $value | humanizePercentage }} of its {{ $labels.kind }} storage"
+          description: >-
+            At the limit, writes that need more space are rejected. Ask the tenant to delete data, or raise the
+            limit with `orama namespace limits`.
 
   - name: orama-events
     rules:

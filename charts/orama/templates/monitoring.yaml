@@ -15,6 +15,8 @@ spec:
       {{- include "orama.selectorLabels" . | nindent 6 }}
   podMetricsEndpoints:
     - port: metrics
+      # Keeps the label `namespace` of tenants' metrics, which the pod's namespace would replace.
+      honorLabels: true
 {{- end }}
 {{- if .Values.metrics.rules.enabled }}
 ---

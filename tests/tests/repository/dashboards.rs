@@ -138,6 +138,15 @@ fn missing(selector: &Selector, series: &[&str]) -> Option<String> {
     left.is_empty().then(|| format!("{name} {conditions:?}"))
 }
 
+/// Metrics that have series only for namespaces with limits or data. `prometheus.rs` tests their panels and alerts.
+const OF_TENANTS: [&str; 5] = [
+    "orama_namespace_limit",
+    "orama_namespace_limit_used",
+    "orama_namespace_limited_total",
+    "orama_namespace_storage_bytes",
+    "orama_namespace_suspended",
+];
+
 /// A panel is empty, and a first fault is no increase, while its series is not there.
 #[tokio::test(flavor = "multi_thread")]
 async fn panels_and_alerts_have_their_series_from_the_start() {
@@ -158,6 +167,9 @@ async fn panels_and_alerts_have_their_series_from_the_start() {
             _ => continue,
         };
         for selector in selectors(&asked) {
+            if OF_TENANTS.contains(&selector.0.as_str()) {
+                continue;
+            }
             seen += 1;
             let missing = missing(&selector, &series);
             wrong.extend(missing.map(|what| format!("{}: {what}", file.display())));

@@ -1,0 +1,185 @@
+//! A real Prometheus scrapes a node, and evaluates the queries of the dashboards and the alerts.
+
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use orama_tests::sql::Database;
+use orama_tests::{Deploy, Node, Orama, guests, http_client};
+use reqwest::Method;
+use serde_json::{Value, json};
+
+/// The dashboards whose panels all have series under this test's load. The queries of the others must be valid.
+const FILLED: [&str; 2] = ["tenants.json", "functions.json"];
+const ALERTS: [&str; 3] = [
+    "OramaFunctionErrors",
+    "OramaTenantNearLimit",
+    "OramaTenantStorageNearLimit",
+];
+const TIMEOUT: Duration = Duration::from_secs(120);
+
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
+}
+
+struct Prometheus {
+    url: String,
+    http: reqwest::Client,
+    _process: tokio::process::Child,
+}
+
+impl Prometheus {
+    async fn start(node: &Node) -> Self {
+        let mut install = Command::new(root().join("scripts/install-promtool.sh"));
+        let installed = install.arg("prometheus").output().unwrap();
+        assert!(installed.status.success(), "{installed:?}");
+        let program = String::from_utf8(installed.stdout).unwrap();
+
+        let dir = node.scratch();
+        let target = node.metrics_url().trim_start_matches("http://");
+        let config = json!({
+            "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
+            "rule_files": [root().join("deploy/prometheus/rules.yaml")],
+            "scrape_configs": [{"job_name": "any", "static_configs": [{"targets": [target]}]}],
+        });
+        std::fs::write(dir.join("prometheus.yaml"), config.to_string()).unwrap();
+        let log = dir.join("prometheus.log");
+        let process = tokio::process::Command::new(program.trim())
+            .current_dir(dir)
+            .args([
+                "--config.file=prometheus.yaml",
+                "--storage.tsdb.path=prometheus",
+                "--web.listen-address=127.0.0.1:0",
+            ])
+            .stdout(Stdio::null())
+            .stderr(std::fs::File::create(&log).unwrap())
+            .kill_on_drop(true)
+            .spawn()
+            .unwrap();
+        let deadline = Instant::now() + TIMEOUT;
+        loop {
+            let log = std::fs::read_to_string(&log).unwrap();
+            let listening = log.lines().find(|line| line.contains("\"Listening on\""));
+            if let Some((_, address)) = listening.and_then(|line| line.split_once("address="))
+                && log.contains("Server is ready")
+            {
+                return Self {
+                    url: format!("http://{address}/api/v1/query"),
+                    http: http_client(),
+                    _process: process,
+                };
+            }
+            assert!(Instant::now() < deadline, "{log}");
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    }
+
+    /// The series of a valid query.
+    async fn query(&self, query: &str) -> Vec<Value> {
+        let url = reqwest::Url::parse_with_params(&self.url, [("query", query)]).unwrap();
+        let response = self.http.get(url).send().await.unwrap();
+        let body: Value = response.json().await.unwrap();
+        assert_eq!(body["status"], "success", "{query}: {body}");
+        body["data"]["result"].as_array().unwrap().clone()
+    }
+}
+
+/// The queries of a dashboard's panels and variables, with all nodes and namespaces selected.
+fn queries(dashboard: &Path, cluster: &str) -> Vec<String> {
+    let dashboard: Value = serde_json::from_slice(&std::fs::read(dashboard).unwrap()).unwrap();
+    let panels = dashboard["panels"].as_array().unwrap().iter();
+    let targets = panels.filter_map(|panel| panel["targets"].as_array());
+    let of_panels = targets.flatten().map(|it| it["expr"].as_str().unwrap());
+    let variables = dashboard["templating"]["list"].as_array().unwrap().iter();
+    let variables = variables.filter_map(|variable| variable["query"]["query"].as_str());
+    // Grafana itself evaluates the outer function of these.
+    let of_variables = variables.map(|query| match query.split_once('(').unwrap() {
+        ("label_values", rest) => rest.rsplit_once(',').unwrap().0,
+        (_, rest) => rest.strip_suffix(')').unwrap(),
+    });
+    let values = [
+        ("$cluster", cluster),
+        ("$instance", ".+"),
+        ("$namespace", ".+"),
+        ("$__rate_interval", "1m"),
+        ("$__range", "1h"),
+    ];
+    let fill = |query: &str| {
+        let values = values.iter();
+        values.fold(query.to_owned(), |it, (name, value)| {
+            it.replace(name, value)
+        })
+    };
+    of_panels.chain(of_variables).map(fill).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_flooding_tenant_fills_the_panels_and_raises_the_alerts() {
+    let node = Node::builder()
+        .env("ORAMA_CLUSTER_SECRET", "cluster-secret-of-this-test-9a31")
+        .env("ORAMA_MESH_LISTEN", "/ip4/127.0.0.1/tcp/0")
+        .start()
+        .await;
+    let prometheus = Prometheus::start(&node).await;
+    let (shop, blog) = (node.tenant("shop").await, node.tenant("blog").await);
+    node.tenant("suspended").await;
+    let fails = guests::wat(
+        r#"(module (memory (export "memory") 1) (func (export "_start") unreachable))"#,
+    );
+    blog.deploy(Deploy::new("fails", &fails)).await;
+    shop.deploy(Deploy::new("echo", &guests::echo())).await;
+    Database::of(&shop)
+        .exec("CREATE TABLE t (n)", vec![])
+        .await
+        .done();
+    let operator = Orama::of(&shop).env("ORAMA_ADMIN_TOKEN", node.admin_token());
+    for command in [
+        "namespace limits shop --requests 2/s --database-bytes 4KiB --file-bytes 1MiB --force",
+        "namespace suspend suspended",
+    ] {
+        operator.ok(&command.split(' ').collect::<Vec<_>>()).await;
+    }
+
+    let load = async {
+        loop {
+            for _ in 0..4 {
+                shop.invoke("echo", "1").await;
+            }
+            blog.invoke("fails", "").await.expect(500);
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    let check = async {
+        let status = node.admin(Method::GET, "/v1/admin/cluster", None).await;
+        let status = status.expect(200).json();
+        let cluster = status["cluster_id"].as_str().unwrap();
+        let mut empty = ALERTS
+            .map(|name| format!("ALERTS{{alertname=\"{name}\"}}"))
+            .to_vec();
+        for file in std::fs::read_dir(root().join("deploy/grafana")).unwrap() {
+            let file = file.unwrap().path();
+            for query in queries(&file, cluster) {
+                prometheus.query(&query).await;
+                empty.extend(FILLED.iter().any(|it| file.ends_with(it)).then_some(query));
+            }
+        }
+        assert!(empty.len() > 30, "{empty:#?}");
+        let deadline = Instant::now() + TIMEOUT;
+        while let Some(query) = empty.last() {
+            let series = prometheus.query(query).await;
+            if series.iter().any(|it| it["value"][1] != "NaN") {
+                empty.pop();
+                continue;
+            }
+            assert!(Instant::now() < deadline, "no series for {query}");
+            tokio::time::sleep(Duration::from_millis(250)).await;
+        }
+        let first = &queries(&root().join("deploy/grafana/tenants.json"), cluster)[0];
+        let busiest = prometheus.query(first).await;
+        assert_eq!(busiest[0]["metric"]["namespace"], "shop", "{busiest:?}");
+    };
+    tokio::select! {
+        () = load => {}
+        () = check => {}
+    }
+}
