@@ -4,6 +4,7 @@
 
 pub mod admin;
 pub mod assets;
+pub mod audit;
 pub mod auth;
 pub mod budget;
 pub mod cache;
@@ -24,12 +25,18 @@ mod last_uses;
 mod log_limiter;
 pub mod media_type;
 pub mod metadata;
+pub mod metering;
 pub mod outbound;
 pub mod platform;
+mod platform_db;
 pub mod push;
+pub mod quotas;
+pub mod rate_limit;
 pub mod runtime;
 pub mod secrets;
 pub mod sockets;
 pub mod storage;
+pub mod telemetry;
+pub mod usage;
 
 pub use platform::{Platform, PlatformOptions};

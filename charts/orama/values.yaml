@@ -99,6 +99,10 @@ log: info
 # Makes the host ns-NAME.DOMAIN select namespace NAME.
 baseDomain: ""
 
+# The addresses or networks of the ingress controller and of proxies in front of it, such as [10.244.0.0/16]. Nodes take
+# the client's address and scheme from their X-Forwarded-For and X-Forwarded-Proto. Rate limits by address need this.
+trustedProxies: []
+
 # Other node settings, by their snake_case name. Examples are `max_running: 512`, `database_max_bytes: 4GiB` and
 # `egress_allow: "10.96.0.0/12,db.example"` (destinations that functions may reach besides the public Internet). See
 # docs/reference/configuration.md.
@@ -214,6 +218,20 @@ metrics:
   dashboards:
     enabled: false
     labels: {grafana_dashboard: "1"}
+
+# Exports traces and function logs by OTLP/HTTP, from members and workers. Other OTEL_* variables go in extraEnv. See
+# docs/operations/opentelemetry.md.
+openTelemetry:
+  # Base URL of the collector, such as http://collector.monitoring:4318. Nothing is exported when empty.
+  endpoint: ""
+  # An existing Secret whose key `headers` holds the request headers, as name=value,name=value.
+  existingSecret: ""
+  traces: true
+  logs: true
+  # traceidratio, or parentbased_traceidratio, which lets a client's `traceparent` header decide.
+  sampler: traceidratio
+  # The share of requests that is traced, from 0 to 1.
+  sampleRatio: 0.1
 
 # Restricts port 4001 to Orama's own pods, if the cluster's network plugin enforces policies.
 networkPolicy:

@@ -10,8 +10,10 @@ pub mod events;
 pub mod host_call;
 pub mod node;
 pub mod push;
+pub mod quotas;
 pub mod sites;
 pub mod storage;
+pub mod usage;
 
 use std::collections::BTreeMap;
 

@@ -6,7 +6,9 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::audit::AuditRecord;
 use crate::function::{FunctionOptions, FunctionSpec, FunctionStatus, FunctionVersion};
+use crate::quotas::{LIMITS_SETTING, SUSPENDED_SETTING};
 use crate::sealed::{SealedValue, WrappedKey};
 use crate::topology::{ClusterId, Member, NodeState, Placement, Release};
 use crate::trigger::{NewTrigger, TriggerRecord};
@@ -200,6 +202,22 @@ pub enum MetaCommand {
     PutWorker { worker: Member },
     /// Removes a worker. Returns `Unchanged` when there is none.
     RemoveWorker { node: NodeId },
+    /// Applies a command and, if it changes anything, adds its records to the audit outbox.
+    Audited {
+        command: Box<MetaCommand>,
+        /// See [`AuditRecord::for_response`].
+        record: Box<AuditRecord>,
+    },
+    /// Removes records from the audit outbox after they were stored. Returns `Unchanged` when they are gone already.
+    DrainAuditOutbox {
+        /// The position of the last record to remove.
+        through: u64,
+    },
+    /// Replaces the limits of namespaces that do not override them.
+    SetDefaultLimits {
+        /// See [`crate::quotas::NamespaceLimits::text`].
+        limits: String,
+    },
 }
 
 impl MetaCommand {
@@ -209,17 +227,30 @@ impl MetaCommand {
         name.max(self.kind_since())
     }
 
-    /// Whether workers must run the release of [`Self::since`] too, because an older one would ignore an access rule.
+    /// Whether workers must run the release of [`Self::since`] too, because an older one would ignore an access rule
+    /// or fail to decode the command.
     pub fn needs_upgraded_workers(&self) -> bool {
         match self {
+            _ if self.sets_limits() => true,
+            Self::Audited { .. } | Self::DrainAuditOutbox { .. } => true,
             Self::PublishTogether { versions, .. } => {
                 versions.iter().any(Self::needs_upgraded_workers)
             }
             Self::DeployFunctionWith { options, .. } | Self::RestoreVersion { options, .. } => {
                 let options = FunctionOptions::read(options.clone());
-                !options.invocable_by.is_empty()
+                !options.invocable_by.is_empty() || options.rate_limit.is_set()
             }
             _ => false,
+        }
+    }
+
+    /// Whether the command limits or suspends namespaces.
+    fn sets_limits(&self) -> bool {
+        match self {
+            Self::PutSetting { name, .. } => {
+                [LIMITS_SETTING, SUSPENDED_SETTING].contains(&name.as_str())
+            }
+            _ => matches!(self, Self::SetDefaultLimits { .. }),
         }
     }
 
@@ -241,6 +272,7 @@ impl MetaCommand {
 
     fn kind_since(&self) -> Release {
         match self {
+            _ if self.sets_limits() => Release::NAMESPACE_LIMITS,
             Self::PublishTogether { versions, .. } => {
                 let of_versions = versions.iter().map(Self::since).max();
                 of_versions
@@ -266,6 +298,8 @@ impl MetaCommand {
                 Release::EVENTS
             }
             Self::PauseFunction { .. } => Release::EVENT_COUNTS,
+            Self::Audited { command, .. } => command.since().max(Release::PLATFORM_DATABASE),
+            Self::DrainAuditOutbox { .. } => Release::PLATFORM_DATABASE,
             Self::PutWorker { .. } | Self::RemoveWorker { .. } => Release::WORKERS,
             Self::RestoreVersion {
                 version, options, ..

@@ -13,6 +13,7 @@
 pub mod api;
 pub mod asset_archive;
 pub mod asset_rules;
+pub mod audit;
 pub mod backup;
 pub mod blob;
 pub mod client;
@@ -38,6 +39,8 @@ pub mod limits;
 pub mod load;
 pub mod manifest;
 pub mod name;
+pub mod quotas;
+pub mod rate_limit;
 pub mod record;
 pub mod sealed;
 pub mod sql;

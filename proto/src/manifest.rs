@@ -6,6 +6,7 @@
 use crate::api::DeployMetadata;
 use crate::function::settings::{NOT_OFFERED, Range};
 use crate::function::{FunctionSpec, KnownOptions};
+use crate::rate_limit::{self, RateLimit, RateLimitRule};
 use crate::trigger::TriggerSource;
 use crate::yaml::{self, Mapping, Yaml};
 use crate::{FunctionName, TopicPattern};
@@ -359,6 +360,49 @@ impl FromYaml for Vec<String> {
             single => Ok(vec![name(single)?]),
         }
     }
+}
+
+impl FromYaml for RateLimit {
+    fn from_yaml(key: &str, value: &Yaml, _: Range) -> Result<Self, ManifestError> {
+        if matches!(value.text(), Some("" | "false")) {
+            return Ok(Self::default());
+        }
+        let rules = mapping(key, value)?;
+        known(rules.keys(), &["per_caller", "per_ip"], &format!("{key}."))?;
+        let rule = |name: &str| {
+            let rule = present(rules, name);
+            rule.map(|rule| rate_limit_rule(&format!("{key}.{name}"), rule))
+        };
+        Ok(Self {
+            per_caller: rule("per_caller").transpose()?,
+            per_ip: rule("per_ip").transpose()?,
+        })
+    }
+}
+
+/// Also accepts `window_seconds`, which the API and `orama function download` write.
+fn rate_limit_rule(key: &str, value: &Yaml) -> Result<RateLimitRule, ManifestError> {
+    const FIELDS: [&str; 3] = ["requests", "window", "window_seconds"];
+    let (rule, at) = (mapping(key, value)?, |field: &str| format!("{key}.{field}"));
+    known(rule.keys(), &FIELDS, &at(""))?;
+    let (requests, window_seconds) = match FIELDS.map(|field| present(rule, field)) {
+        [Some(requests), Some(window), None] => {
+            let problem =
+                format!("must be whole seconds from 1s to 24h, such as 30s or 1m (got {window})");
+            let seconds = window.text().and_then(rate_limit::parse_window);
+            let seconds = seconds.ok_or_else(|| wrong(&at("window"), problem))?;
+            (requests, seconds)
+        }
+        [Some(requests), None, Some(seconds)] => {
+            let seconds = u32::from_yaml(&at("window_seconds"), seconds, rate_limit::WINDOW)?;
+            (requests, seconds)
+        }
+        _ => return Err(wrong(key, "must have 'requests' and one 'window'".into())),
+    };
+    Ok(RateLimitRule {
+        requests: u32::from_yaml(&at("requests"), requests, rate_limit::REQUESTS)?,
+        window_seconds,
+    })
 }
 
 impl<T: FromYaml> FromYaml for Option<T> {

@@ -219,7 +219,8 @@ fn every_option_survives_the_deploy_form_and_keeps_its_stored_text() {
         r#""ws_idle_timeout_sec":1,"ws_max_frame_bytes":2,"ws_max_inflight_per_conn":4,"ws_protocols":["chat"],"#,
         r#""site":true,"stream":true,"own_cors":true,"#,
         r#""invocable_by":["router"],"#,
-        r#""spa":true,"asset_rules":true}"#
+        r#""spa":true,"asset_rules":true,"#,
+        r#""rate_limit":{"per_caller":{"requests":5,"window_seconds":60},"per_ip":{"requests":2,"window_seconds":1}}}"#
     );
     let manifest = Manifest::parse(&stored.replacen('{', r#"{"name":"f","#, 1)).unwrap();
     assert_eq!(manifest.spec.options.text(), stored);
@@ -245,10 +246,7 @@ fn keys_of_orama_network_are_accepted_or_rejected_with_a_reason() {
             "open_to_pending_devices: true",
             "'open_to_pending_devices' is not offered",
         ),
-        (
-            "rate_limit: {per_ip: {requests: 2, window: 1h}}",
-            "'rate_limit' is not offered",
-        ),
+        ("rate_limit: true", "'rate_limit' must be a mapping"),
         (
             "stages: {prod: {ws_auth: capability}}",
             "'stages.prod.ws_auth' is not offered",

@@ -10,6 +10,7 @@
 //! - [`Subscriber`]: a WebSocket that hears a topic.
 //! - [`Socket`]: a WebSocket to a function.
 //! - [`Upstream`]: a server of the outside world.
+//! - [`collector`]: an OpenTelemetry collector.
 //! - [`browser`]: a headless Chromium.
 //! - [`raw`]: requests no decent client would send.
 
@@ -18,6 +19,7 @@ mod check;
 pub mod cli;
 mod client;
 pub mod cluster;
+pub mod collector;
 pub mod documented;
 pub mod gate;
 pub mod guests;

@@ -16,6 +16,8 @@ pub struct Asked {
     pub headers: Vec<(String, String)>,
     /// The body.
     pub body: String,
+    /// The body, also if it is not text.
+    pub bytes: Vec<u8>,
 }
 
 impl Asked {
@@ -36,6 +38,7 @@ impl Asked {
             line: line.trim_end_matches(" HTTP/1.1").to_owned(),
             headers: lines.filter_map(pair).collect(),
             body: String::new(),
+            bytes: Vec::new(),
         }
     }
 }
@@ -105,7 +108,8 @@ async fn serve(
             return Ok(());
         }
     }
-    asked.body = String::from_utf8_lossy(&bytes[head + 4..]).into_owned();
+    asked.bytes = bytes.split_off(head + 4);
+    asked.body = String::from_utf8_lossy(&asked.bytes).into_owned();
     let (status, body) = answer(&asked);
     seen.lock().push(asked);
     let length = body.len();

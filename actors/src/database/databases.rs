@@ -4,12 +4,18 @@ use std::time::Instant;
 
 use futures::future::BoxFuture;
 use orama_cluster::{DataError, DataGroups, Export, MetaStore, QueryResponse, SqlQuery, Written};
+use orama_proto::quotas::Limit;
 use orama_proto::sql::{DatabaseId, ReadOptions, SqlTransaction};
 use orama_proto::{Namespace, Timestamp};
 
 pub(super) trait Databases: Send + Sync + 'static {
     /// When the namespace was created, as this node knows it.
     fn born(&self, namespace: &Namespace) -> Option<Timestamp>;
+
+    /// See [`MetaStore::size_limit`].
+    fn max_bytes(&self, _namespace: &Namespace, ceiling: u64) -> u64 {
+        ceiling
+    }
 
     /// See [`MetaStore::confirm`]; the text is for the log.
     fn confirm(&self, deadline: Instant) -> BoxFuture<'_, Result<(), String>>;
@@ -55,6 +61,11 @@ pub(super) struct Node {
 }
 
 impl Databases for Node {
+    fn max_bytes(&self, namespace: &Namespace, ceiling: u64) -> u64 {
+        self.meta
+            .size_limit(namespace, Limit::DatabaseBytes, ceiling)
+    }
+
     fn born(&self, namespace: &Namespace) -> Option<Timestamp> {
         self.meta.namespace(namespace).map(|entry| entry.created_at)
     }

@@ -37,9 +37,10 @@ pub use json::{
 };
 pub(crate) use json::{cut, only, published_envelope};
 
+use crate::telemetry::Span;
 use check::Statement;
 use databases::{Databases, Node};
-use failure::{read_failed, write_failed};
+pub(crate) use failure::{read_failed, write_failed};
 use metrics::{Kind, Metrics};
 pub(crate) use platform_tables::{platform_op, platform_query, read_rows};
 
@@ -112,7 +113,7 @@ impl Sql {
         let began = Instant::now();
         let limits = SqlLimits {
             steps: check::steps(&ops),
-            ..self.0.limits
+            ..self.limits_of(caller.namespace)
         };
         let deadline = deadline.min(began + limits.time());
         let statements = ops.len();
@@ -142,13 +143,17 @@ impl Sql {
     ) -> Result<Written, SqlError> {
         check::statements(ops.iter().map(Statement::from))?;
         let database = self.database(caller.namespace, deadline).await?;
+        let statements = ops.iter().map(|op| &op.sql);
+        let span = Span::sql(caller.request_id, caller.namespace, statements);
         let transaction = SqlTransaction {
             database,
             request_id: caller.request_id.clone(),
             limits,
             ops,
         };
-        self.make(transaction, deadline).await
+        let result = self.make(transaction, deadline).await;
+        span.end_write(&result);
+        result
     }
 
     async fn make(
@@ -178,7 +183,10 @@ impl Sql {
         let began = Instant::now();
         let deadline = deadline.min(began + Duration::from_secs(SQL_READ_MAX_SECS));
         let statements = queries.len();
+        let texts = queries.iter().map(|query| &query.sql);
+        let span = Span::sql(caller.request_id, caller.namespace, texts);
         let result = self.read(caller, queries, read, deadline).await;
+        span.end_read(&result);
         let outcome = match &result {
             Ok(answer) if answer.results.iter().all(Result::is_ok) => "answered",
             Ok(_) => "refused",

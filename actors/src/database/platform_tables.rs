@@ -5,10 +5,10 @@
 use std::time::Instant;
 
 use orama_cluster::{SqlQuery, Written};
-use orama_proto::RequestId;
 use orama_proto::sql::{
-    DatabaseId, OpKind, ReadOptions, Rows, SqlError, SqlOp, SqlTransaction, SqlValue,
+    DatabaseId, OpKind, ReadOptions, Rows, SqlError, SqlLimits, SqlOp, SqlTransaction, SqlValue,
 };
+use orama_proto::{Namespace, RequestId};
 use serde::de::DeserializeOwned;
 
 use super::failure::{read_failed, read_late};
@@ -39,9 +39,22 @@ pub(crate) fn platform_query(sql: &'static str, args: Vec<SqlValue>) -> SqlQuery
 }
 
 impl Sql {
-    /// The size to which the database of a namespace may grow.
+    /// The size to which any database may grow.
     pub(crate) fn max_bytes(&self) -> u64 {
         u64::from(self.0.limits.pages) * PAGE_BYTES
+    }
+
+    /// The same for a namespace, which may have a lower limit.
+    pub(crate) fn max_bytes_of(&self, namespace: &Namespace) -> u64 {
+        self.0.databases.max_bytes(namespace, self.max_bytes())
+    }
+
+    pub(super) fn limits_of(&self, namespace: &Namespace) -> SqlLimits {
+        let pages = u32::try_from(self.max_bytes_of(namespace) / PAGE_BYTES);
+        SqlLimits {
+            pages: pages.unwrap_or(u32::MAX).max(1),
+            ..self.0.limits
+        }
     }
 
     /// Like [`Self::execute`], for statements of which some are the platform's own. It is not counted as a
@@ -52,7 +65,8 @@ impl Sql {
         ops: Vec<SqlOp>,
         deadline: Instant,
     ) -> Result<Written, SqlError> {
-        self.write(caller, ops, self.0.limits, deadline).await
+        let limits = self.limits_of(caller.namespace);
+        self.write(caller, ops, limits, deadline).await
     }
 
     /// Commits a transaction in exactly this database, and not in a later one of the same name. With `spare`,
@@ -65,9 +79,11 @@ impl Sql {
         spare: bool,
         deadline: Instant,
     ) -> Result<Written, SqlError> {
-        let mut limits = self.0.limits;
-        let more = if spare { SPARE_PAGES } else { 0 };
-        limits.pages = limits.pages.saturating_add(more);
+        let mut limits = self.limits_of(&database.namespace);
+        if spare {
+            // The database may be far larger than the namespace's own limit, if that was lowered.
+            limits.pages = self.0.limits.pages.saturating_add(SPARE_PAGES);
+        }
         let transaction = SqlTransaction {
             database: database.clone(),
             request_id: request_id.clone(),

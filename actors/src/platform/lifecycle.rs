@@ -27,15 +27,20 @@ impl Platform {
         let namespaces = admin::namespaces::forget_deleted(Arc::downgrade(&services.admin));
         let credentials = auth::credentials::follow(Arc::downgrade(&services.auth));
         let receipts = push::api::follow_receipts(Arc::clone(&services.push));
+        let (quotas, metering) = (self.quotas().clone(), self.metering().clone());
         let mut tasks = services.tasks.lock();
         tasks.extend([
             tokio::spawn(namespaces).abort_handle(),
             tokio::spawn(credentials).abort_handle(),
             tokio::spawn(receipts).abort_handle(),
+            tokio::spawn(Arc::clone(&services.audit).run()).abort_handle(),
+            tokio::spawn(quotas.run(services.cluster.clone(), metering)).abort_handle(),
             services.events.start(),
+            services.metering.start(),
         ]);
         tasks.extend(services.deployer.start());
         tasks.extend(services.storage.start());
+        tasks.extend(services.usage.start(&services.admin));
         tasks.extend(services.clients.start());
     }
 
@@ -52,6 +57,7 @@ impl Platform {
     /// leads. Requests of clients are still served.
     pub async fn step_down(&self) {
         self.0.invoker.router.leave();
+        self.0.usage.flush_before_stop().await;
         self.0.cluster.step_down().await;
     }
 
@@ -73,6 +79,7 @@ impl Platform {
         for task in self.0.tasks.lock().drain(..) {
             task.abort();
         }
+        self.0.usage.flush_at_stop().await;
         if !self.0.invoker.journal.flush(LAST_FLUSH_TIMEOUT).await {
             tracing::error!("the journal could not be flushed before shutdown");
         }
@@ -84,7 +91,7 @@ impl Platform {
         self.0.invoker.journal.stop();
         self.0.secrets.vaults.stop();
         // This comes last, because the node leads groups and answers its peers until here.
-        self.0.cluster.shutdown().await;
+        tokio::join!(self.0.cluster.shutdown(), self.telemetry().stop());
         left
     }
 }

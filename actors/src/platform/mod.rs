@@ -18,6 +18,7 @@ pub use test_host::HostForTests;
 
 use crate::admin::Admin;
 use crate::assets::AssetCache;
+use crate::audit::AuditLog;
 use crate::auth::Auth;
 use crate::cache::Cache;
 use crate::database::Sql;
@@ -26,18 +27,25 @@ use crate::events::Events;
 use crate::invoke::{BodyMemory, Invoker};
 use crate::journal::LogReader;
 use crate::metadata::Metadata;
+use crate::metering::Metering;
 use crate::push::Push;
+use crate::quotas::Quotas;
+use crate::rate_limit::RateLimiter;
 use crate::secrets::Secrets;
 use crate::sockets::Clients;
 use crate::storage::Storage;
+use crate::usage::Usage;
+use crate::telemetry::Telemetry;
 
 struct Services {
     cluster: Cluster,
     meta: Metadata,
+    metering: Metering,
     invoker: Arc<Invoker>,
     deployer: Arc<Deployer>,
     auth: Arc<Auth>,
     admin: Arc<Admin>,
+    audit: Arc<AuditLog>,
     events: Events,
     sql: Sql,
     cache: Cache,
@@ -46,7 +54,9 @@ struct Services {
     clients: Clients,
     secrets: Arc<Secrets>,
     push: Arc<Push>,
+    rate_limiter: Arc<RateLimiter>,
     logs: LogReader,
+    usage: Arc<Usage>,
     host_for_tests: HostForTests,
     /// Background tasks, which a drain ends.
     tasks: Mutex<Vec<AbortHandle>>,
@@ -65,6 +75,10 @@ impl Platform {
         &self.0.meta
     }
 
+    pub fn metering(&self) -> &Metering {
+        &self.0.metering
+    }
+
     pub fn invoker(&self) -> &Arc<Invoker> {
         &self.0.invoker
     }
@@ -79,6 +93,10 @@ impl Platform {
 
     pub fn admin(&self) -> &Admin {
         &self.0.admin
+    }
+
+    pub fn audit(&self) -> &AuditLog {
+        &self.0.audit
     }
 
     pub fn events(&self) -> &Events {
@@ -113,8 +131,24 @@ impl Platform {
         &self.0.push
     }
 
+    pub fn rate_limiter(&self) -> &RateLimiter {
+        &self.0.rate_limiter
+    }
+
+    pub fn quotas(&self) -> &Quotas {
+        &self.0.invoker.quotas
+    }
+
     pub fn logs(&self) -> &LogReader {
         &self.0.logs
+    }
+
+    pub fn telemetry(&self) -> &Telemetry {
+        &self.0.invoker.telemetry
+    }
+
+    pub fn usage(&self) -> &Usage {
+        &self.0.usage
     }
 
     pub fn host_for_tests(&self) -> &HostForTests {

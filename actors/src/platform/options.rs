@@ -40,6 +40,7 @@ pub struct PlatformOptions {
     pub push: crate::push::PushDefaults,
     /// How long the records of invocations are kept.
     pub logs_kept: Duration,
+    pub telemetry: crate::telemetry::TelemetryOptions,
 }
 
 /// The platform cannot start. The text is for the operator.

@@ -14,6 +14,7 @@ use super::{
     HostForTests, HostServices, Platform, PlatformOptions, Services, StartError, host_functions,
 };
 use crate::admin::{Admin, master_keys};
+use crate::audit::AuditLog;
 use crate::auth::Auth;
 use crate::auth::credentials::Credentials;
 use crate::auth::identity::{Passwords, PlatformKeys};
@@ -30,13 +31,19 @@ use crate::invoke::worker::{self, Admission, Confirmations, Invoker, Limits, Mod
 use crate::journal::{Gather, Journal, JournalOptions, LogReader};
 use crate::last_uses::Uses;
 use crate::metadata::Metadata;
+use crate::metering::Metering;
 use crate::outbound::{Egress, Outbound};
+use crate::platform_db::PlatformDb;
 use crate::push::{Push, Sender};
+use crate::quotas::Quotas;
+use crate::rate_limit::RateLimiter;
 use crate::runtime::{self, Runtime, RuntimeOptions};
 use crate::secrets::vault::{VaultError, VaultOptions, Vaults};
 use crate::secrets::{MasterKeys, Secrets};
 use crate::sockets::Clients;
 use crate::storage::Storage;
+use crate::usage::Usage;
+use crate::telemetry::Telemetry;
 
 /// Functions that other functions may call at once on the smallest node.
 const CALLED_MIN: usize = 16;
@@ -69,7 +76,9 @@ impl Platform {
         journal_store: JournalStore,
         registry: &Registry,
     ) -> Result<Self, StartError> {
+        let metering = Metering::new(&cluster, registry)?;
         let meta = Metadata::new(&cluster, registry)?;
+        let platform_db = PlatformDb::new(cluster.clone());
         if actix::System::try_current().is_none() {
             let text = "the platform must be started within an actix system";
             return Err(StartError::Other(text.to_owned()));
@@ -105,10 +114,14 @@ impl Platform {
             options.database_max_bytes,
             registry,
         )?;
-        let cpu = Cpu::new(options.cpu, registry)?;
+        let telemetry = Telemetry::start(options.telemetry, cluster.name(), registry)?;
+        let quotas = Quotas::new(cluster.meta().clone(), registry)?;
+        let cpu = Cpu::new(options.cpu, metering.clone(), registry)?;
         let router = Router::new(&cluster, &cpu, registry)?;
         let places = options.max_running_per_namespace.min(options.max_running);
-        let events = Events::new(&cluster, &meta, &sql, &router, places, registry)?;
+        let events = Events::new(
+            &cluster, &metering, &meta, &sql, &router, &quotas, &telemetry, places, registry,
+        )?;
         let egress = Egress::new(options.egress_allow);
         let members = cluster.meta().clone();
         let outbound = Outbound::new(egress, Arc::new(move || members.topology()), registry)?;
@@ -138,7 +151,7 @@ impl Platform {
             options.storage_max_bytes,
             registry,
         )?;
-        let clients = Clients::new(cluster.clone(), sql.clone(), registry)?;
+        let clients = Clients::new(cluster.clone(), metering.clone(), quotas.clone(), sql.clone(), registry)?;
         let secrets = Arc::new(Secrets {
             meta: meta.clone(),
             vaults: vaults.clone(),
@@ -157,7 +170,7 @@ impl Platform {
             end_users: Arc::new(NodeEndUsers {
                 credentials: Arc::clone(&credentials),
                 meta: cluster.meta().clone(),
-                passwords: Passwords::default(),
+                passwords: Passwords::new(metering.clone()),
             }),
         };
         let host_for_tests = HostForTests::of(&services);
@@ -214,7 +227,9 @@ impl Platform {
                 registry,
             )?),
             cpu,
+            quotas: quotas.clone(),
             workers: Workers::new(),
+            telemetry,
             journal: journal.clone(),
             metrics,
             router: router.clone(),
@@ -241,7 +256,9 @@ impl Platform {
             "Keys re-wrapped under another master key.",
         )?;
         registry.register(Box::new(rewrapped_total.clone()))?;
+        let usage = Usage::new(&cluster, &meta, &platform_db, &metering, registry)?;
         let admin = Arc::new(Admin {
+            platform_db: platform_db.clone(),
             cluster: cluster.clone(),
             meta: meta.clone(),
             auth: Arc::clone(&auth),
@@ -253,9 +270,17 @@ impl Platform {
             journal,
             journal_store,
             gather: Arc::clone(&gather),
+            quotas,
             rotation: Semaphore::new(1),
             rewrapped_total,
         });
+        let rate_limiter = RateLimiter::start(&cluster, registry)?;
+        let audit = AuditLog::new(
+            cluster.node_id(),
+            meta.clone(),
+            platform_db.clone(),
+            registry,
+        )?;
         let logs = LogReader {
             cluster: cluster.clone(),
             meta: meta.clone(),
@@ -264,10 +289,12 @@ impl Platform {
         let platform = Self(Arc::new(Services {
             cluster,
             meta,
+            metering,
             invoker,
             deployer,
             auth,
             admin,
+            audit: Arc::new(audit),
             events,
             sql,
             cache,
@@ -277,6 +304,8 @@ impl Platform {
             secrets,
             push,
             logs,
+            rate_limiter,
+            usage,
             host_for_tests,
             tasks: parking_lot::Mutex::default(),
         }));

@@ -132,6 +132,7 @@ impl Node {
             storage_max_bytes: 10 << 30,
             egress_allow: AllowRule::loopback().into(),
             push: settings.push.clone(),
+            telemetry: Default::default(),
             logs_kept: Duration::from_secs(3600),
         };
         match Platform::start(options, cluster.clone(), blobs, journal, &registry).await {

@@ -105,6 +105,10 @@ spec:
         {{- end }}
         {{- end }}
         {{- end }}
+        {{- with .Values.trustedProxies }}
+        - name: ORAMA_TRUSTED_PROXIES
+          value: {{ join "," . | quote }}
+        {{- end }}
         {{- with .Values.baseDomain }}
         - name: ORAMA_BASE_DOMAIN
           value: {{ . | quote }}
@@ -113,6 +117,27 @@ spec:
         - name: ORAMA_{{ upper $name }}
           {{- /* YAML numbers arrive as floats; a large one must not become 1e+06. */}}
           value: {{ if kindIs "float64" $value }}{{ if eq $value (floor $value) }}{{ printf "%.0f" $value | quote }}{{ else }}{{ $value | toString | quote }}{{ end }}{{ else }}{{ $value | toString | quote }}{{ end }}
+        {{- end }}
+        {{- with .Values.openTelemetry }}
+        {{- if .endpoint }}
+        - name: OTEL_EXPORTER_OTLP_ENDPOINT
+          value: {{ .endpoint | quote }}
+        {{- with .existingSecret }}
+        - name: OTEL_EXPORTER_OTLP_HEADERS
+          valueFrom:
+            secretKeyRef:
+              name: {{ . | quote }}
+              key: headers
+        {{- end }}
+        - name: OTEL_TRACES_EXPORTER
+          value: {{ .traces | ternary "otlp" "none" }}
+        - name: OTEL_LOGS_EXPORTER
+          value: {{ .logs | ternary "otlp" "none" }}
+        - name: OTEL_TRACES_SAMPLER
+          value: {{ .sampler | quote }}
+        - name: OTEL_TRACES_SAMPLER_ARG
+          value: {{ .sampleRatio | toString | quote }}
+        {{- end }}
         {{- end }}
         {{- with .Values.extraEnv }}
         {{- toYaml . | nindent 8 }}

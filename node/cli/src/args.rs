@@ -16,6 +16,7 @@ pub use self::function::{
     InvokeArgs, LogsArgs, SecretsCommand, TriggersCommand,
 };
 pub use self::operator::{ClusterCommand, KeyCommand, NamespaceCommand};
+use super::audit::AuditArgs;
 use super::auth_providers::{IssuersCommand, WalletsCommand};
 use super::backup::{BackupArgs, RestoreArgs};
 use super::cache::CacheCommand;
@@ -104,6 +105,11 @@ pub enum Command {
     Logs(LogsCommand),
     /// Show the trace of a request: its invocations, the events they published, and the functions those triggered
     Trace(TraceArgs),
+    /// Show who changed what: the audit log, oldest first
+    ///
+    /// An API key with the scope `admin` reads the records of its namespace. The admin token reads all records, and is
+    /// used with --all or when there is no API key.
+    Audit(AuditArgs),
     /// Manage the secrets of a namespace (same as `orama function secrets`)
     #[command(subcommand, arg_required_else_help = true)]
     Secrets(SecretsCommand),
@@ -165,7 +171,8 @@ impl Command {
     pub fn credential_variable(&self) -> Option<&'static str> {
         match self {
             Self::Auth(AuthCommand::Login { .. }) | Self::Db(DbCommand::Copy(_)) => None,
-            Self::Namespace(_)
+            Self::Audit(AuditArgs { all: true, .. })
+            | Self::Namespace(_)
             | Self::Key(_)
             | Self::Domain(_)
             | Self::Cluster(_)

@@ -6,6 +6,7 @@
 
 mod admin;
 mod args;
+mod audit;
 mod auth;
 mod auth_providers;
 mod backup;
@@ -13,6 +14,7 @@ mod cache;
 mod client;
 mod cluster;
 mod credentials;
+mod csv_cell;
 mod db;
 pub mod development;
 mod domain;
@@ -33,6 +35,7 @@ mod prompt;
 mod pubsub;
 mod push;
 pub mod quantities;
+mod quotas;
 #[cfg(test)]
 mod scripted;
 mod secrets;
@@ -41,6 +44,7 @@ mod storage;
 mod table;
 mod target;
 pub mod text;
+mod usage;
 
 use std::process::ExitCode;
 
@@ -196,6 +200,7 @@ async fn dispatch(app: &mut App, command: Command) -> Result<(), CliError> {
         Command::Function(command) => function::run(app, command).await,
         Command::Logs(command) => logs::run(app, command).await,
         Command::Trace(args) => logs::trace(app, args).await,
+        Command::Audit(args) => audit::run(app, args).await,
         Command::Secrets(command) => secrets::run(app, command).await,
         Command::Push(command) => push::run(app, command).await,
         Command::Namespace(command) => admin::namespace(app, command).await,

@@ -262,5 +262,9 @@ setting_args! {
         /// repeated [env: ORAMA_EGRESS_ALLOW, comma-separated] [default: none, dev: this machine]
         #[arg(long, value_name = "NETWORK|HOST")]
         egress_allow,
+        /// The address or network of a reverse proxy whose X-Forwarded-For and X-Forwarded-Proto are believed; may be
+        /// repeated [env: ORAMA_TRUSTED_PROXIES, comma-separated] [default: none]
+        #[arg(long, value_name = "NETWORK")]
+        trusted_proxies,
     }
 }

@@ -15,6 +15,7 @@ use anyhow::Context;
 use orama_actors::cpu::CpuOptions;
 use orama_actors::runtime::Compiler;
 use orama_actors::secrets::MasterKeys;
+use orama_actors::telemetry::TelemetryOptions;
 use orama_actors::{Platform, PlatformOptions};
 use orama_cluster::{BlobStore, Cluster, ClusterOptions, DataDir, JournalStore};
 use orama_proto::RequestId;
@@ -267,6 +268,7 @@ async fn start(mut config: Config, watched: Option<PathBuf>) -> anyhow::Result<R
         egress_allow: std::mem::take(&mut config.egress_allow),
         push: std::mem::take(&mut config.push),
         logs_kept: config.logs_max_age,
+        telemetry: TelemetryOptions::from_environment(&super::environment),
     };
     let platform = Platform::start(options, cluster, blobs, journal, &registry)
         .await
@@ -280,6 +282,7 @@ async fn start(mut config: Config, watched: Option<PathBuf>) -> anyhow::Result<R
             rebalance_connections: config.rebalance_connections,
             base_domain: config.base_domain.clone(),
             isolate_cookies: config.isolate_cookies,
+            trusted_proxies: config.trusted_proxies.clone(),
             body_max_bytes: config.body_max_bytes,
             drain_timeout: config.drain_timeout,
             reload: watched.as_ref().map(|(_, pages)| Arc::clone(pages)),

@@ -20,6 +20,7 @@ use super::{
     ADMIN_TOKEN, ConfigError, Environment, MASTER_KEY, Secret, cluster, memory, outbound,
     resources, secrets,
 };
+use crate::gateway::TrustedProxies;
 
 /// The data directory of a node in production.
 const DATA_DIR: &str = "/var/lib/orama";
@@ -63,6 +64,7 @@ pub struct Config {
     pub base_domain: Option<String>,
     /// Whether responses are kept from setting or clearing the cookies of other namespaces.
     pub isolate_cookies: bool,
+    pub trusted_proxies: TrustedProxies,
     /// How long clients are still accepted after readiness became false.
     pub drain_delay: Duration,
     /// How long running requests may take to finish at shutdown.
@@ -202,6 +204,7 @@ impl Config {
             )?,
             base_domain: domain(&layers)?,
             isolate_cookies: switch(&layers, "isolate_cookies", false)?,
+            trusted_proxies: trusted_proxies(&layers)?,
             drain_delay: duration(&layers, "drain_delay", drain_delay)?,
             drain_timeout,
             log: text(&layers, "log")?.unwrap_or_else(|| if dev { "warn" } else { "info" }.into()),
@@ -430,6 +433,13 @@ fn address(layers: &Layers<'_>, name: &str, default: &str) -> Result<SocketAddr,
 /// Whether this machine's kernel supports IPv6. A socket on `[::]` then accepts IPv4 as well.
 pub(super) fn has_ipv6() -> bool {
     std::net::UdpSocket::bind((std::net::Ipv6Addr::UNSPECIFIED, 0)).is_ok()
+}
+
+fn trusted_proxies(layers: &Layers<'_>) -> Result<TrustedProxies, ConfigError> {
+    let Some(FoundValue { text, origin }) = layers.find("trusted_proxies") else {
+        return Ok(TrustedProxies::default());
+    };
+    TrustedProxies::parse(&text).map_err(|problem| ConfigError::Value { origin, problem })
 }
 
 fn domain(layers: &Layers<'_>) -> Result<Option<String>, ConfigError> {

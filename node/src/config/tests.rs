@@ -63,6 +63,20 @@ fn shedding_is_off_and_rebalancing_is_on_unless_set() {
 }
 
 #[test]
+fn trusted_proxies_are_addresses_or_networks() {
+    let error = |value: &str| {
+        let config = Config::for_node(&with(&[("trusted_proxies", value)]), &environment);
+        config.err().map(|error| error.to_string())
+    };
+    assert_eq!(error(&"10.1.0.0/16, ::1,".repeat(128)), None);
+    assert!(error(&"::1,".repeat(257)).unwrap().contains("at most 256"));
+    for wrong in ["10.1.0.0/99", "proxy.example", "*"] {
+        let expected = format!("--trusted-proxies: {wrong:?} is neither an IP address nor");
+        assert!(error(wrong).unwrap().starts_with(&expected), "{wrong}");
+    }
+}
+
+#[test]
 fn functions_reach_what_the_operator_opens() {
     let open = |value: &str| {
         let args = with(&[("egress_allow", value)]);

@@ -4,8 +4,10 @@
 //! endpoints), which calls the platform.
 
 mod api;
+mod audit;
 mod batching;
 mod body;
+mod client_address;
 mod connection;
 mod cookies;
 mod credential;
@@ -28,6 +30,7 @@ mod socket_tests;
 mod sockets;
 #[cfg(test)]
 mod tests;
+mod traffic;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -42,6 +45,7 @@ use prometheus::Registry;
 use health::Health;
 use pipeline::{Pipeline, PipelineOptions};
 
+pub use client_address::TrustedProxies;
 pub use orama_proto::api::node::NodeFacts;
 pub use reload::Reload;
 pub use sockets::Sockets;
@@ -62,6 +66,7 @@ pub struct GatewayOptions {
     pub base_domain: Option<String>,
     /// Whether responses are kept from setting or clearing the cookies of other namespaces.
     pub isolate_cookies: bool,
+    pub trusted_proxies: TrustedProxies,
     /// Largest body of an invocation.
     pub body_max_bytes: usize,
     /// How long a stop may take.
@@ -130,6 +135,7 @@ pub fn start(
     let front_options = PipelineOptions {
         base_domain: options.base_domain.clone(),
         isolate_cookies: options.isolate_cookies,
+        trusted_proxies: options.trusted_proxies.clone(),
         rebalance_connections: options.rebalance_connections,
     };
     let front = Pipeline::new(front_options, api, health, metrics);

@@ -14,17 +14,20 @@ use actix_web::{HttpRequest, HttpResponse};
 use futures::FutureExt;
 use orama_actors::auth::is_expiry;
 use orama_actors::invoke::{Bodies, Share};
+use orama_actors::metering::Metering;
+use orama_actors::telemetry::Span;
 use orama_proto::invocation::Principal;
 use orama_proto::traceparent::TraceParent;
 use orama_proto::{ApiError, ErrorCode, Namespace, RequestId};
 
+use super::client_address::{ClientAddress, TrustedProxies};
 use super::credential::{self, Credentials, forbidden, unauthorized};
 use super::headers::{ALLOW, TRACEPARENT, X_REQUEST_ID};
 use super::health::Health;
 use super::metrics::Metrics;
 use super::path::{self, FunctionRef};
 use super::routes::{Endpoint, Policy, ROUTES, Route, RouteMatch, Table, UNMATCHED};
-use super::{body, cookies, respond, sockets};
+use super::{body, cookies, respond, sockets, traffic};
 
 /// How much of a client's own request id is logged.
 const CLIENT_ID_LOGGED: usize = 64;
@@ -39,6 +42,7 @@ pub(crate) struct Call {
     /// The unread body, or the messages of a WebSocket client.
     pub(crate) body: Payload,
     pub(crate) request_id: RequestId,
+    pub(crate) client: ClientAddress,
     /// The caller.
     pub(crate) principal: Arc<Principal>,
     /// The namespace that the host name selects. It agrees with the principal's.
@@ -103,9 +107,19 @@ pub(crate) trait Backend: 'static {
     fn handles_options(&self, _namespace: &Namespace, _function: Option<FunctionRef>) -> bool {
         false
     }
+    /// Notes a request that its route's policy did not admit.
+    fn rejected(&self, _: &HttpRequest, _: &Route, _: ClientAddress, _: &RequestId, _: ErrorCode) {}
+    /// Where requests and their bytes are counted.
+    fn metering(&self) -> Option<&Metering> {
+        None
+    }
     /// Whether the connection of the response at hand should move to a less busy node.
     fn sheds_connection(&self) -> bool {
         false
+    }
+    /// Starts the span of a request, if it is sampled.
+    fn trace(&self, _request_id: &mut RequestId, _method: &Method) -> Span {
+        Span::default()
     }
     async fn call(&self, call: Call) -> Result<HttpResponse, ApiError>;
 }
@@ -115,6 +129,7 @@ pub(crate) struct PipelineOptions {
     pub(crate) base_domain: Option<String>,
     /// Whether responses are kept from setting or clearing the cookies of other namespaces.
     pub(crate) isolate_cookies: bool,
+    pub(crate) trusted_proxies: TrustedProxies,
     /// Whether keep-alive connections are closed when the backend asks for that.
     pub(crate) rebalance_connections: bool,
 }
@@ -155,7 +170,9 @@ impl<B: Backend> Pipeline<B> {
     pub(crate) async fn handle(&self, request: HttpRequest, body: Payload) -> HttpResponse {
         let start = Instant::now();
         let in_flight = InFlight::enter(&self.metrics);
-        let request_id = request_id(&request);
+        let mut request_id = request_id(&request);
+        let span = self.backend.trace(&mut request_id, request.method());
+        let client = ClientAddress::of(&request, &self.options.trusted_proxies);
         // The request's parts that are needed after it has been handed on.
         let head = request.clone();
         let mut place = MatchedRoute {
@@ -166,7 +183,7 @@ impl<B: Backend> Pipeline<B> {
         {
             respond::preflight(request.headers())
         } else {
-            let routed = self.route(request, body, &request_id, &mut place);
+            let routed = self.route(request, body, client, &request_id, &mut place);
             // A panic becomes an error response to this request, and does not affect others.
             match AssertUnwindSafe(routed).catch_unwind().await {
                 Ok(Ok(response)) => response,
@@ -198,8 +215,10 @@ impl<B: Backend> Pipeline<B> {
         self.metrics
             .completed(place.route, place.pattern, head.method(), status, took);
         if tracing::enabled!(tracing::Level::DEBUG) {
-            log(&head, &request_id, place.pattern, status.as_u16(), took);
+            let status = status.as_u16();
+            log(&head, client, &request_id, place.pattern, status, took);
         }
+        span.end_request(place.pattern, status.as_u16());
         in_flight.completed();
         response
     }
@@ -208,6 +227,7 @@ impl<B: Backend> Pipeline<B> {
         &self,
         request: HttpRequest,
         mut body: Payload,
+        client: ClientAddress,
         request_id: &RequestId,
         place: &mut MatchedRoute,
     ) -> Result<HttpResponse, ApiError> {
@@ -252,6 +272,16 @@ impl<B: Backend> Pipeline<B> {
             .admit(&request, route)
             .await
             .and_then(|admitted| captures.map(|captures| (admitted, captures)));
+        if admitted.is_err()
+            && let Some(metering) = self.backend.metering()
+            && let Some(namespace) = self.named_namespace(&request, route)
+        {
+            traffic::count(metering, &request, namespace.as_str());
+        }
+        if let Err(error) = &admitted {
+            self.backend
+                .rejected(&request, route, client, request_id, error.code);
+        }
         let ((principal, host_namespace), captures) = match admitted {
             Ok(found) => found,
             Err(error) if route.endpoint.is_socket() && is_expiry(&error) => {
@@ -275,9 +305,13 @@ impl<B: Backend> Pipeline<B> {
             request,
             body,
             request_id: request_id.clone(),
+            client,
             principal,
             host_namespace,
         };
+        if let Some(metering) = self.backend.metering() {
+            traffic::count_call(metering, &call);
+        }
         self.backend.call(call).await
     }
 
@@ -463,6 +497,7 @@ impl Drop for InFlight<'_> {
 /// and escaped.
 fn log(
     head: &HttpRequest,
+    client: ClientAddress,
     request_id: &RequestId,
     pattern: &str,
     status: u16,
@@ -481,6 +516,8 @@ fn log(
         route = pattern,
         status,
         request_id = %request_id,
+        client = client.ip.map(tracing::field::display),
+        https = client.https,
         client_request_id = ?client_id,
         micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX),
         "request"

@@ -14,16 +14,13 @@ use serde_json::{Value, json};
 use super::Origin;
 use crate::asset_archive::AssetArchive;
 use crate::manifest::{self, ManifestError};
+use crate::rate_limit::RateLimit;
 use crate::topology::Release;
 use crate::yaml::Mapping;
 use crate::{ApiError, FunctionName, Topic, limits};
 
 /// Settings of Orama Network that are rejected rather than ignored, each with the reason.
-pub(crate) const NOT_OFFERED: [(&str, &str); 3] = [
-    (
-        "rate_limit",
-        "is not offered by this platform: limit requests in a reverse proxy, or with a cache counter",
-    ),
+pub(crate) const NOT_OFFERED: [(&str, &str); 2] = [
     (
         "ws_auth",
         "is not offered by this platform: a WebSocket client authenticates with a token or an API key",
@@ -108,10 +105,7 @@ macro_rules! settings {
             /// list removes them.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub cron_expressions: Option<Vec<String>>,
-            /// This and the next two fields are read only to be rejected.
-            #[serde(skip_serializing)]
-            #[schemars(skip)]
-            pub rate_limit: Option<Value>,
+            /// This and the next field are read only to be rejected.
             #[serde(skip_serializing)]
             #[schemars(skip)]
             pub ws_auth: Option<Value>,
@@ -155,6 +149,7 @@ macro_rules! settings {
             /// Validates the values. An error message starts with the setting's key.
             pub fn validate(&self) -> Result<(), ApiError> {
                 $($($range.check(stringify!($key), self.$key)?;)?)+
+                self.rate_limit.validate()?;
                 self.validate_names()
             }
         }
@@ -218,16 +213,14 @@ settings! {
     spa: bool, since ASSET_RULES;
     /// Whether the static assets `_headers` and `_redirects` are applied as rules instead of being served.
     asset_rules: bool, since ASSET_RULES;
+    /// Limits on the requests of each caller and each client address, counted across the cluster.
+    rate_limit: RateLimit, since RATE_LIMITS;
 }
 
 impl DeployMetadata {
     /// Rejects the settings of Orama Network that this platform does not offer, unless they are switched off.
     pub fn check_offered(&self) -> Result<(), ApiError> {
-        let values = [
-            &self.rate_limit,
-            &self.ws_auth,
-            &self.open_to_pending_devices,
-        ];
+        let values = [&self.ws_auth, &self.open_to_pending_devices];
         let is_on = |value: &Value| value.as_str() != Some("") && value.as_bool() != Some(false);
         let mut settings = NOT_OFFERED.into_iter().zip(values);
         match settings.find(|(_, value)| value.as_ref().is_some_and(is_on)) {

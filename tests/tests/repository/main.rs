@@ -12,6 +12,7 @@ mod installation;
 mod metrics_page;
 mod openapi;
 mod packages;
+mod prometheus;
 mod quickstart;
 mod shopping_list;
 mod three_nodes;

@@ -18,7 +18,9 @@ use super::metrics::Metrics;
 use super::rejection::Rejection;
 use super::retry;
 use crate::budget::Reservation;
+use crate::metering::FunctionAccount;
 use crate::runtime::{GuestError, HttpExchange, Outcome, PartialOutcome};
+use crate::telemetry::Span;
 
 /// Longest error in a record.
 const ERROR_MAX_BYTES: usize = 8 * 1024;
@@ -124,6 +126,7 @@ pub(super) struct Attempts<'a> {
     pub(super) request: &'a Request,
     pub(super) admission: &'a Arc<Admission>,
     pub(super) metrics: &'a Metrics,
+    pub(super) account: &'a FunctionAccount,
     /// Where guests leave their outcome when they are dropped.
     pub(super) left: &'a PartialOutcome,
     /// Receives a record; must not wait.
@@ -141,7 +144,7 @@ impl Attempts<'_> {
         mut attempt: F,
     ) -> Result<AttemptOutput, Failure>
     where
-        F: FnMut(Option<Arc<Reservation>>) -> A,
+        F: FnMut(RequestId, Option<Arc<Reservation>>) -> A,
         A: Future<Output = Result<Outcome, ApiError>>,
     {
         let Request {
@@ -158,9 +161,7 @@ impl Attempts<'_> {
             let place = match place.take() {
                 Some(place) => Some(place),
                 None if self.request.in_callers_slot => None,
-                None => match Box::pin(self.admission.acquire_slot(&function.namespace, *memory))
-                    .await
-                {
+                None => match Box::pin(self.wait_for_slot()).await {
                     Ok(place) => Some(place),
                     // The guest's error is more useful than the one for the missing room.
                     Err(refusal) => {
@@ -177,7 +178,7 @@ impl Attempts<'_> {
                 }
             };
             let open = OpenAttempt::new(self, number);
-            let ended = attempt(memory).await;
+            let ended = attempt(open.span.id_within(&self.request.id), memory).await;
             drop(place);
             let error = match ended {
                 Err(unavailable) => {
@@ -206,6 +207,13 @@ impl Attempts<'_> {
         // This is never reached, because the last round returns.
         Err(failed.map_or(Failure::Refused(Rejection::Draining), Failure::Guest))
     }
+
+    async fn wait_for_slot(&self) -> Result<Slot, Rejection> {
+        let request = self.request;
+        let _span = Span::wait(&request.id, "wait for slot");
+        let namespace = &request.function.namespace;
+        self.admission.acquire_slot(namespace, request.memory).await
+    }
 }
 
 /// An attempt that has begun and has no record yet. If it is dropped without an end, it records why nobody
@@ -215,6 +223,7 @@ struct OpenAttempt<'a, 'b> {
     number: u32,
     started_at: Timestamp,
     clock: Instant,
+    span: Span,
     done: bool,
 }
 
@@ -232,11 +241,13 @@ struct AttemptEnd {
 
 impl<'a, 'b> OpenAttempt<'a, 'b> {
     fn new(attempts: &'a Attempts<'b>, number: u32) -> Self {
+        let request = attempts.request;
         Self {
             attempts,
             number,
             started_at: Timestamp::now(),
             clock: Instant::now(),
+            span: Span::attempt(&request.id, &request.function, request.trigger),
             done: false,
         }
     }
@@ -258,6 +269,12 @@ impl<'a, 'b> OpenAttempt<'a, 'b> {
         error: String,
         outcome: Outcome,
     ) -> Result<Bytes, GuestError> {
+        self.attempts.account.ended(
+            status != InvocationStatus::Success,
+            outcome.duration,
+            outcome.memory_peak,
+            outcome.sql_wait,
+        );
         self.write(AttemptEnd {
             status,
             error,
@@ -276,6 +293,7 @@ impl<'a, 'b> OpenAttempt<'a, 'b> {
     }
 
     fn without_guest(&mut self, error: String) {
+        self.attempts.account.gave_up(self.clock.elapsed());
         self.write(AttemptEnd {
             status: InvocationStatus::Error,
             error,
@@ -297,7 +315,9 @@ impl<'a, 'b> OpenAttempt<'a, 'b> {
             ..
         } = self.attempts;
         metrics.ended(end.status, request.trigger, end.took);
-        record(request.record(self.number, end));
+        let mut ended = request.record(self.number, end);
+        std::mem::take(&mut self.span).end_attempt(&mut ended);
+        record(ended);
     }
 }
 

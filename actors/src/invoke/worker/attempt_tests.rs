@@ -75,10 +75,11 @@ impl World {
             request: &self.request,
             admission: &self.admission,
             metrics: &self.metrics,
+            account: &FunctionAccount::default(),
             left: &self.left,
             record: &|record| self.records.lock().push(record),
         };
-        let answer = attempts.run(None, |_| attempt()).await?;
+        let answer = attempts.run(None, |_, _| attempt()).await?;
         Ok((answer.output, answer.took))
     }
 
@@ -98,6 +99,7 @@ fn outcome(result: Result<Bytes, GuestError>) -> Result<Outcome, ApiError> {
         duration: Duration::from_micros(2_500),
         output_size: 3,
         memory_peak: MIB + 1,
+        sql_wait: Duration::ZERO,
         logs: Vec::new(),
         dropped_log_lines: 5,
     })
@@ -141,11 +143,12 @@ async fn a_place_that_was_taken_before_is_used_and_given_back() {
         request: &world.request,
         admission: &world.admission,
         metrics: &world.metrics,
+        account: &FunctionAccount::default(),
         left: &world.left,
         record: &|_| (),
     };
     // There is no other slot: taking one again would wait for ever.
-    let ran = attempts.run(place, |_| async { outcome(Ok(Bytes::new())) });
+    let ran = attempts.run(place, |_, _| async { outcome(Ok(Bytes::new())) });
     assert!(ran.await.is_ok());
     assert_eq!(world.admission.load(), (0, 0));
 }

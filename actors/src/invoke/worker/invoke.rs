@@ -2,12 +2,13 @@
 //! node, answer.
 
 use std::ops::ControlFlow;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
 use orama_proto::function::FunctionVersion;
-use orama_proto::invocation::Principal;
+use orama_proto::invocation::{InvocationRecord, Principal};
 use orama_proto::load::LoadReport;
 use orama_proto::{ApiError, FunctionName, Namespace};
 
@@ -22,12 +23,14 @@ use super::modules::Modules;
 use super::resolve::{self, Catalog};
 use super::thread::Workers;
 use crate::budget::MemoryBudget;
-use crate::cpu::{Cpu, FunctionCost, Meter};
+use crate::cpu::{Cpu, FunctionCost, Meter, billed};
 use crate::errors;
 use crate::invoke::router::{OfferResult, Router};
 use crate::invoke::{Completed, Invoke};
 use crate::journal::Journal;
+use crate::quotas::Quotas;
 use crate::runtime::{Call, PartialOutcome, Runtime};
+use crate::telemetry::Telemetry;
 
 /// Everything that invocations use. All threads share it, and nothing in it is locked while a guest runs.
 pub struct Invoker {
@@ -38,8 +41,10 @@ pub struct Invoker {
     pub(crate) admission: Arc<Admission>,
     pub(crate) cpu: Arc<Cpu>,
     pub(crate) bodies: Arc<BodyMemory>,
+    pub(crate) quotas: Quotas,
     pub(crate) workers: Workers,
     pub(crate) journal: Journal,
+    pub(crate) telemetry: Telemetry,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) router: Router,
 }
@@ -135,6 +140,11 @@ impl Invoker {
             0 => self.target(principal, namespace, name, *version).await?,
             // Permission was checked before it was queued.
             _ => self.found(namespace, name, *version).await?,
+        };
+        // It counts on this node until it ends, wherever it runs.
+        let _running = match **principal {
+            Principal::Admin => None,
+            _ => self.quotas.start_invocation(namespace.as_str()).await?,
         };
         let request = Request {
             principal: resolve::seen_by_guest(&invoke.principal, &function.namespace),
@@ -249,10 +259,11 @@ impl Invoker {
             request,
             admission: &self.admission,
             metrics: &self.metrics,
+            account: &cost.account,
             left: &left,
-            record: &|record| self.journal.record(record),
+            record: &|record| self.record(record),
         };
-        let attempt = async |memory, turn| {
+        let attempt = async |request_id, memory, turn| {
             let _busy = worker.busy();
             let function = &request.function;
             let module = self.modules.get(function.wasm_cid).await.map_err(|error| {
@@ -260,7 +271,7 @@ impl Invoker {
                 errors::module_at_invoke(&error, &request.id, function)
             })?;
             let call = Call {
-                request_id: request.id.clone(),
+                request_id,
                 function: Arc::clone(function),
                 principal: Arc::clone(&request.principal),
                 trigger: request.trigger,
@@ -275,7 +286,8 @@ impl Invoker {
                 activity: None,
             };
             let mut outcome = if !cost.wants_sample() && !worker.takes_sample() {
-                let outcome = self.runtime.run_cancellable(&module, call, &left).await;
+                let guest = pin!(self.runtime.run_cancellable(&module, call, &left));
+                let outcome = billed(&cost.account, guest).await;
                 if outcome.duration > SUSPICIOUS_DURATION {
                     cost.measure_next();
                 }
@@ -289,7 +301,7 @@ impl Invoker {
             Ok(outcome)
         };
         match attempts
-            .run(place, |memory| attempt(memory, turn.take()))
+            .run(place, |id, memory| attempt(id, memory, turn.take()))
             .await
         {
             Ok(answer) => Ok(Completed {
@@ -300,6 +312,12 @@ impl Invoker {
             }),
             Err(failure) => Err(self.client_error(failure, request)),
         }
+    }
+
+    /// Hands the record of an attempt to the log export and the journal.
+    pub(super) fn record(&self, record: InvocationRecord) {
+        self.telemetry.log(&record);
+        self.journal.record(record);
     }
 
     /// The error that the client gets for a failure.

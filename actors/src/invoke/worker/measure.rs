@@ -16,6 +16,7 @@ use crate::cpu::{FunctionCost, Meter, Shedder, Work};
 use crate::invoke::Completed;
 use crate::log_limiter::LogLimiter;
 use crate::runtime::{Call, Outcome, PartialOutcome, PreparedModule};
+use crate::telemetry::Span;
 
 /// After an invocation that was not measured and took longer than this, the next one is measured.
 pub(super) const SUSPICIOUS_DURATION: Duration = Duration::from_millis(2);
@@ -38,6 +39,7 @@ impl Invoker {
         let mut pause = FIRST_OFFER_PAUSE;
         loop {
             let mut meter = Box::new(Meter::new(&self.cpu.node, cost));
+            let waiting = Span::wait(&request.id, "wait for CPU");
             let faster_peer = async {
                 loop {
                     tokio::time::sleep(pause).await;
@@ -53,7 +55,7 @@ impl Invoker {
                 () = tokio::time::sleep_until(deadline) => {
                     return ControlFlow::Break(Err(self.reject(late, request)));
                 }
-                () = faster_peer => drop(meter),
+                () = faster_peer => drop((meter, waiting)),
             }
             let offered = self.offer_by_load(request, cost, input, repeatable);
             if let Some(result) = offered.await.ended() {
@@ -78,6 +80,7 @@ impl Invoker {
         let waits = turn.is_none() && !request.in_callers_slot && !cost.is_cheap();
         let mut meter = turn.map_or_else(|| Meter::new(&self.cpu.node, cost), |meter| *meter);
         if waits {
+            let _span = Span::wait(&call.request_id, "wait for CPU");
             let (deadline, late) = self.cpu_deadline(request);
             let turn = tokio::time::timeout_at(deadline, meter.wait_for_turn());
             turn.await.map_err(|_| self.reject(late, request))?;

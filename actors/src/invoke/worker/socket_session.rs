@@ -1,6 +1,7 @@
 //! A function's WebSocket session: it has its own instance while the client is connected. The instance counts as
 //! running only during its calls.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
 
@@ -16,13 +17,16 @@ use super::attempt::{Attempts, Request};
 use super::invoke::Invoker;
 use super::resolve::seen_by_guest;
 use crate::budget::Reservation;
+use crate::cpu::billed;
 use crate::errors;
+use crate::metering::FunctionAccount;
 use crate::runtime::{Call, ClientEvent, Outcome, PartialOutcome, PreparedModule, Session};
 
 /// An instance with its client.
 pub struct SocketSession {
     invoker: Arc<Invoker>,
     function: Arc<FunctionVersion>,
+    account: FunctionAccount,
     client: ClientId,
     session: Mutex<Session>,
     /// Keeps the namespace's entry, since it may have no other invocation.
@@ -46,22 +50,25 @@ impl SocketSession {
             "protocol": protocol,
         });
         let hello = Bytes::from(hello.to_string());
-        let mut request = request(&function, principal, client, hello.len(), false);
+        let mut request = request(invoker, &function, principal, client, hello.len(), false);
         request.memory = invoker.runtime.memory_needed(&function.wasm_cid);
         let ticket = invoker.admission.pin_namespace(&function.namespace);
+        let account = invoker.cpu.costs.of(&function).account.clone();
         let opened = Mutex::new(None);
-        let open = |memory| async {
+        let open = |id, memory| async {
             let module = module(invoker, &request).await?;
-            let mut call = call(invoker, &request, &hello);
+            let mut call = call(invoker, id, &request, &hello);
             call.memory = memory;
-            let (session, outcome) = invoker.runtime.open_session(&module, call).await;
+            let guest = pin!(invoker.runtime.open_session(&module, call));
+            let (session, outcome) = billed(&account, guest).await;
             *opened.lock().await = session;
             Ok(outcome)
         };
-        run_once(invoker, &request, open).await?;
+        run_once(invoker, &request, &account, open).await?;
         Ok(opened.into_inner().map(|session| Self {
             invoker: Arc::clone(invoker),
             function,
+            account,
             client,
             session: Mutex::new(session),
             _ticket: ticket,
@@ -98,27 +105,29 @@ impl SocketSession {
         input: Bytes,
         without_place: bool,
     ) -> Result<bool, ApiError> {
-        let (function, client) = (&self.function, self.client);
-        let request = request(function, principal, client, input.len(), without_place);
+        let (invoker, function) = (&self.invoker, &self.function);
+        let (client, size) = (self.client, input.len());
+        let request = request(invoker, function, principal, client, size, without_place);
         let said = AtomicI32::new(0);
         // The instance already has its memory.
-        let tell = |_| async {
-            let call = call(&self.invoker, &request, &input);
+        let tell = |id, _| async {
+            let call = call(invoker, id, &request, &input);
             let mut session = self.session.lock().await;
             let told = self
                 .invoker
                 .runtime
                 .send_to_session(&mut session, word, call);
-            let (answer, outcome) = told.await;
+            let (answer, outcome) = billed(&self.account, pin!(told)).await;
             said.store(answer, Ordering::Relaxed);
             Ok(outcome)
         };
-        run_once(&self.invoker, &request, tell).await?;
+        run_once(&self.invoker, &request, &self.account, tell).await?;
         Ok(said.into_inner() == 0)
     }
 }
 
 fn request(
+    invoker: &Invoker,
     function: &Arc<FunctionVersion>,
     principal: &Arc<Principal>,
     client: ClientId,
@@ -126,7 +135,7 @@ fn request(
     without_place: bool,
 ) -> Request {
     Request {
-        id: RequestId::random(),
+        id: invoker.telemetry.resume(RequestId::random()),
         function: Arc::clone(function),
         principal: seen_by_guest(principal, &function.namespace),
         trigger: Trigger::Websocket,
@@ -149,9 +158,9 @@ async fn module(invoker: &Invoker, request: &Request) -> Result<Arc<PreparedModu
     module.map_err(|error| errors::module_at_invoke(&error, &request.id, function))
 }
 
-fn call(invoker: &Invoker, request: &Request, input: &Bytes) -> Call {
+fn call(invoker: &Invoker, request_id: RequestId, request: &Request, input: &Bytes) -> Call {
     Call {
-        request_id: request.id.clone(),
+        request_id,
         function: Arc::clone(&request.function),
         principal: Arc::clone(&request.principal),
         trigger: request.trigger,
@@ -165,19 +174,32 @@ fn call(invoker: &Invoker, request: &Request, input: &Bytes) -> Call {
 }
 
 /// Runs one call within the node's limits, and leaves a record of it.
-async fn run_once<F, A>(invoker: &Invoker, request: &Request, attempt: F) -> Result<(), ApiError>
+async fn run_once<F, A>(
+    invoker: &Invoker,
+    request: &Request,
+    account: &FunctionAccount,
+    attempt: F,
+) -> Result<(), ApiError>
 where
-    F: FnMut(Option<Arc<Reservation>>) -> A,
+    F: FnMut(RequestId, Option<Arc<Reservation>>) -> A,
     A: Future<Output = Result<Outcome, ApiError>>,
 {
+    let _running = match request.in_callers_slot || *request.principal == Principal::Admin {
+        true => None,
+        false => {
+            let namespace = request.function.namespace.as_str();
+            invoker.quotas.await_invocation(namespace).await?
+        }
+    };
     let _request = invoker.admission.begin();
     let left = PartialOutcome::default();
     let attempts = Attempts {
         request,
         admission: &invoker.admission,
         metrics: &invoker.metrics,
+        account,
         left: &left,
-        record: &|record| invoker.journal.record(record),
+        record: &|record| invoker.record(record),
     };
     let ended = attempts.run(None, attempt).await;
     ended

@@ -13,8 +13,10 @@ mod instructions;
 mod invocation;
 mod javascript;
 mod languages;
+mod limits;
 mod log_engine;
 mod logins;
+mod overhead;
 mod pubsub;
 mod request;
 mod scaling;
@@ -75,6 +77,8 @@ const PAGE: &[Benchmark] = &[
     }),
     ("cluster/writes", || Box::pin(cluster::writes::section())),
     ("cluster/idle", || Box::pin(cluster::idle::section())),
+    ("limits", || Box::pin(limits::section())),
+    ("overhead", || Box::pin(overhead::section())),
     ("scaling/sizes", || Box::pin(scaling::throughput::sizes())),
     ("scaling/unequal", || {
         Box::pin(scaling::throughput::unequal())

@@ -324,6 +324,9 @@ pub struct LogsArgs {
     /// Show only this request
     #[arg(long, value_name = "ID")]
     pub request_id: Option<String>,
+    /// Show only this trace: a trace id, a request id, an event id or a `traceparent` value
+    #[arg(long, value_name = "ID")]
+    pub trace: Option<String>,
 }
 
 /// `orama function secrets …`

@@ -21,8 +21,26 @@ pub enum NamespaceCommand {
     /// List all namespaces
     #[command(visible_alias = "ls")]
     List,
-    /// Show the disk usage of each namespace: database, files, modules and invocation logs
-    Usage,
+    /// Show the disk usage of each namespace, or with --month, its invocations, CPU time, traffic and storage
+    ///
+    /// A monthly report covers all namespaces, or the one given by --namespace. Without the admin token, it covers the
+    /// namespace of the API key.
+    Usage(crate::usage::UsageArgs),
+    /// Show or change the limits of a namespace, or the defaults
+    ///
+    /// Limits apply to the whole cluster. The value `unlimited` exempts a namespace from a default, and `default`
+    /// removes a setting.
+    Limits(Box<crate::quotas::LimitsArgs>),
+    /// Stop all traffic of a namespace, and keep its data
+    Suspend {
+        /// The namespace
+        name: String,
+    },
+    /// Lift the suspension of a namespace
+    Unsuspend {
+        /// The namespace
+        name: String,
+    },
     /// Stop schedules, triggers and events from invoking functions; events stay queued
     Pause {
         /// The namespace

@@ -1,6 +1,8 @@
 //! The handlers of all endpoints. They run after the pipeline has authorized a request.
 
 mod admin;
+mod audit;
+mod audited;
 mod backup;
 mod cache;
 mod cluster;
@@ -17,6 +19,7 @@ mod invoke;
 mod logs;
 mod public_files;
 mod push;
+mod quotas;
 mod read_consistency;
 mod secrets;
 mod static_assets;
@@ -24,22 +27,26 @@ mod status;
 mod storage;
 mod streams;
 mod subscribe;
+mod usage;
 
 use std::sync::Arc;
 
-use actix_web::HttpResponse;
-use actix_web::http::StatusCode;
+use actix_web::{HttpRequest, HttpResponse};
+use actix_web::http::{Method, StatusCode};
 use orama_actors::Platform;
 use orama_actors::invoke::BodyMemory;
+use orama_actors::metering::Metering;
+use orama_actors::telemetry::Span;
 use orama_proto::api::node::NodeFacts;
 use orama_proto::invocation::Principal;
-use orama_proto::{ApiError, Namespace};
+use orama_proto::{ApiError, ErrorCode, Namespace, RequestId};
 
+use super::client_address::ClientAddress;
 use super::health::Health;
 use super::path::FunctionRef;
 use super::pipeline::{Backend, Call};
 use super::respond;
-use super::routes::openapi;
+use super::routes::{Route, openapi};
 use super::sockets::Sockets;
 
 /// Serves the platform over HTTP.
@@ -98,6 +105,26 @@ impl Backend for Api {
         self.has_own_cors(namespace, function)
     }
 
+    fn metering(&self) -> Option<&Metering> {
+        Some(self.platform.metering())
+    }
+
+    fn trace(&self, request_id: &mut RequestId, method: &Method) -> Span {
+        let telemetry = self.platform.telemetry();
+        telemetry.request(request_id, method.as_str())
+    }
+
+    fn rejected(
+        &self,
+        request: &HttpRequest,
+        route: &Route,
+        client: ClientAddress,
+        request_id: &RequestId,
+        code: ErrorCode,
+    ) {
+        self.audit_rejection(request, route, client, request_id, code);
+    }
+
     fn sheds_connection(&self) -> bool {
         self.platform.invoker().sheds_connection()
     }
@@ -109,10 +136,14 @@ impl Backend for Api {
             }
             return Err(error);
         }
+        if let Err(error) = self.check_limits(&call) {
+            quotas::drain_small_body(&mut call).await;
+            return Err(error);
+        }
         match call.endpoint {
             Endpoint::Invoke | Endpoint::InvokeIn | Endpoint::Site => self.invoke(call).await,
-            // Boxed, since its future is as large as that of the largest handler, and every call would copy it.
-            _ => Box::pin(handle(self, call)).await,
+            // Boxed, since every invocation would copy its future.
+            _ => Box::pin(self.handle_audited(call)).await,
         }
     }
 }
@@ -158,6 +189,7 @@ endpoints! { |api, call|
 
     SearchLogs => api.search_logs(&call).await,
     DeleteLogs => api.delete_logs(&call).await,
+    AuditLog => api.audit_log(&call).await,
 
     Publish => api.publish(call).await,
     PublishBatch => api.publish_batch(call).await,
@@ -206,10 +238,18 @@ endpoints! { |api, call|
 
     ListNamespaces => api.list_namespaces(&call).await,
     Usage => api.usage(&call).await,
+    MonthlyUsage => api.monthly_usage(&call).await,
+    OwnUsage => api.own_usage(&call).await,
     CreateNamespace => api.create_namespace(call).await,
     DeleteNamespace => api.delete_namespace(&call).await,
     PauseNamespace => api.pause(&call).await,
     ResumeNamespace => api.resume(&call).await,
+    SuspendNamespace => api.set_suspended(&call, true).await,
+    UnsuspendNamespace => api.set_suspended(&call, false).await,
+    Limits => api.limits(&call).await,
+    SetLimits => api.set_limits(call).await,
+    OwnLimits => api.own_limits(&call).await,
+    RequestRateLimit => api.request_rate_limit(&call),
     ListKeys => api.list_keys(&call).await,
     CreateKey => api.create_key(call).await,
     RevokeKey => api.revoke_key(&call).await,
@@ -222,12 +262,14 @@ endpoints! { |api, call|
     Actors => api.actors().await,
 
     BackupKeys => api.backup_keys(&call).await,
+    BackupPlatform => api.backup_platform().await,
     BackupModule => api.backup_module(&call).await,
     BackupNamespace => api.backup_namespace(&call).await,
     BackupDatabase => api.backup_database(&call).await,
     BackupFiles => api.list_files(&api.as_owner(call).await?).await,
     BackupFile => api.download(&api.as_owner(call).await?, false).await,
     RestoreKeys => api.restore_keys(call).await,
+    RestorePlatform => api.restore_platform(call).await,
     RestoreModule => api.restore_module(call).await,
     RestoreNamespace => api.restore_namespace(call).await,
     RestoreTransaction => api.db_transaction(api.as_restorer(call).await?).await,

@@ -7,6 +7,7 @@ use orama_proto::Scope;
 use serde_json::Value;
 
 use super::{Policy, ROUTES, Route, openapi};
+use crate::gateway::audit::Audit;
 
 const HEAD: &str = "\
 # HTTP API
@@ -43,6 +44,7 @@ fn who(policy: Policy) -> String {
             format!("key with {}", names.join(" or "))
         }
         Policy::Topic(scope) => format!("key with `{scope}`; user, if the topic allows end users"),
+        Policy::OwnerOrAdmin => "key with `admin`; operator".into(),
         Policy::User => "user".into(),
         Policy::Admin => "operator".into(),
     }
@@ -100,6 +102,9 @@ fn write_route(page: &mut String, route: &Route, operation: &Value) {
         route.pattern, route.summary
     );
     let _ = writeln!(page, "- Access: {}", who(route.policy));
+    if let Some(audit) = Audit::of(route.endpoint).description() {
+        let _ = writeln!(page, "- Audit log: {audit}");
+    }
     for parameter in operation["parameters"].as_array().into_iter().flatten() {
         if parameter["in"] != "path" {
             let place = &parameter["in"];

@@ -132,6 +132,18 @@ pub(super) const OF_PUBLIC_FILE: &[Parameter] = &[
     ),
 ];
 pub(super) const USED: Parameter = query("used", "`1` includes when each item was last used.");
+pub(super) const USAGE_PERIOD: Parameter = query(
+    "by",
+    "The time that one row covers: `month`, `day` or `hour`. Default: `month`.",
+);
+pub(super) const OF_USAGE: &[Parameter] = &[
+    USAGE_PERIOD,
+    query("namespace", "Only namespaces with this name."),
+    query(
+        "after",
+        "Pagination cursor: `next` from the previous response.",
+    ),
+];
 pub(super) const BACKUP_KEY: Parameter = Parameter {
     place: "header",
     name: "Orama-Backup-Key",
@@ -166,4 +178,32 @@ pub(super) const OF_FUNCTION_SOCKET: &[Parameter] = &[
     ),
     API_KEY,
     TOKEN,
+];
+pub(super) const OF_AUDIT: &[Parameter] = &[
+    query("namespace", "Only this namespace."),
+    query(
+        "action",
+        "Only this action, such as `secret.delete`, or its part before the dot.",
+    ),
+    query(
+        "principal",
+        "Only this actor: the id or label of an API key, or `operator`.",
+    ),
+    query("resource", "Only this resource."),
+    query("result", "`success` or `failure`."),
+    query("request_id", "Only this request."),
+    query(
+        "since",
+        "Only records since this time: a timestamp (`2026-01-31T18:00:00Z`) or an age (`12h`).",
+    ),
+    query("until", "Only records before this time."),
+    query("before", "Only records with a lower `sequence`."),
+    query(
+        "after",
+        "Only records with a higher `sequence`, oldest first.",
+    ),
+    query(
+        "limit",
+        "Maximum number of records, 1 to 200. Default: 50.",
+    ),
 ];

@@ -25,11 +25,13 @@ use orama_proto::api::push::{
     DeviceList, PushConfig, PushStatus, RegisterDeviceRequest, RegisterDeviceResponse,
     SendPushRequest, SetPushConfigRequest,
 };
+use orama_proto::api::quotas::{LimitList, RequestRateLimit, SetLimitsRequest};
 use orama_proto::api::sites::{DomainInfo, DomainList, PagesStored};
 use orama_proto::api::storage::{
     FileList, FileStatus, FileUrl, FileUrlRequest, PinRequest, Pinned, Unpinned, UploadForm,
     Uploaded,
 };
+use orama_proto::api::usage::UsageReport;
 use orama_proto::api::{
     ActorList, ClusterStatus, CreateKeyRequest, CreateKeyResponse, CreateNamespaceRequest,
     CreateNamespaceResponse, CreateTokenRequest, DeployForm, DeployResponse, DrainRequest,
@@ -39,12 +41,15 @@ use orama_proto::api::{
     RollbackRequest, RollbackResponse, SecretList, SecretResponse, SetSecretRequest, TokenResponse,
     TopicList, TransferRequest, UsageList, VersionList, WhoAmI,
 };
+use orama_proto::audit::AuditPage;
 use orama_proto::function::FunctionInfo;
 use serde_json::Value;
 
 use super::Policy::{self, Admin, AnyCredential, Key, Optional, Owner, Public, Topic, User};
+use super::parameters::OF_AUDIT;
 use super::contents::{archive, content, database, form, input, json, module, output, socket};
 use super::parameters::{
+    OF_USAGE, USAGE_PERIOD,
     AFTER, BACKUP_KEY, CALLS, IF_VERSION, LATER, OF_DEAD_LETTERS, OF_DELETION, OF_FUNCTION_SOCKET,
     OF_INVOKE, OF_LOGS, OF_PUBLIC_FILE, OF_READS, OF_SEARCH, OF_SUBSCRIBE, REPEATABLE, SETTINGS,
     USED,
@@ -157,6 +162,9 @@ pub(crate) const ROUTES: &[Route] = &[
     on(POST, "/v1/host-calls", Owner, Endpoint::HostCall)
         .takes(json::<HostCall>)
         .returns("Calls a database, cache, file storage, pub/sub or authentication host function, for `go test` and `cargo test`.", &[(200, json::<HostAnswer>)]),
+    on(GET, "/v1/usage/{month}", READ, Endpoint::OwnUsage)
+        .with(&[USAGE_PERIOD])
+        .returns("Reports what the namespace used in a month.", &[(200, json::<UsageReport>)]),
     on(GET, "/v1/logs", READ, Endpoint::SearchLogs)
         .with(OF_SEARCH)
         .returns("Searches the invocation logs of all functions in the namespace.", &[(200, json::<LogsPage>)]),
@@ -337,10 +345,22 @@ pub(crate) const ROUTES: &[Route] = &[
         .takes(json::<SendPushRequest>)
         .returns("Sends a push notification to the devices of a user.", &[(200, json::<PushStatus>)]),
 
+    on(GET, "/v1/audit", Policy::OwnerOrAdmin, Endpoint::AuditLog)
+        .with(OF_AUDIT)
+        .returns("Lists audit records, newest first: those of the key's namespace, or all of them for the operator.", &[(200, json::<AuditPage>)]),
+
+    on(GET, "/v1/namespace/limits", ANY_KEY, Endpoint::OwnLimits)
+        .returns("Returns the namespace's limits and their current use, even while it is suspended.", &[(200, json::<LimitList>)]),
+    on(GET, "/v1/namespace/rate-limit", ANY_KEY, Endpoint::RequestRateLimit)
+        .returns("Returns the namespace's request limit. Only the operator can change it.", &[(200, json::<RequestRateLimit>)]),
+
     on(GET, "/v1/admin/namespaces", Admin, Endpoint::ListNamespaces)
         .returns("Lists all namespaces.", &[(200, json::<NamespaceList>)]),
     on(GET, "/v1/admin/usage", Admin, Endpoint::Usage)
         .returns("Returns the disk usage of each namespace.", &[(200, json::<UsageList>)]),
+    on(GET, "/v1/admin/usage/{month}", Admin, Endpoint::MonthlyUsage)
+        .with(OF_USAGE)
+        .returns("Reports what namespaces used in a month, including deleted namespaces.", &[(200, json::<UsageReport>)]),
     on(POST, "/v1/admin/namespaces", Admin, Endpoint::CreateNamespace)
         .takes(json::<CreateNamespaceRequest>)
         .returns("Creates a namespace and its first API key.", &[(201, json::<CreateNamespaceResponse>)]),
@@ -350,6 +370,20 @@ pub(crate) const ROUTES: &[Route] = &[
         .returns("Pauses a namespace: schedules, triggers and events stop invoking functions, and events are queued.", &[(200, json::<Message>)]),
     on(POST, "/v1/admin/namespaces/{namespace}/resume", Admin, Endpoint::ResumeNamespace)
         .returns("Resumes a paused namespace, and brings a restored copy online.", &[(200, json::<Message>)]),
+    on(POST, "/v1/admin/namespaces/{namespace}/suspend", Admin, Endpoint::SuspendNamespace)
+        .returns("Suspends a namespace: stops its requests, WebSockets, events and schedules, and keeps its data.", &[(200, json::<Message>)]),
+    on(POST, "/v1/admin/namespaces/{namespace}/unsuspend", Admin, Endpoint::UnsuspendNamespace)
+        .returns("Lifts the suspension of a namespace.", &[(200, json::<Message>)]),
+    on(GET, "/v1/admin/namespaces/{namespace}/limits", Admin, Endpoint::Limits)
+        .returns("Returns the limits of a namespace and their current use.", &[(200, json::<LimitList>)]),
+    on(PATCH, "/v1/admin/namespaces/{namespace}/limits", Admin, Endpoint::SetLimits)
+        .takes(json::<SetLimitsRequest>)
+        .returns("Changes limits of a namespace, which override the defaults.", &[(200, json::<LimitList>)]),
+    on(GET, "/v1/admin/limits", Admin, Endpoint::Limits)
+        .returns("Returns the default limits of namespaces.", &[(200, json::<LimitList>)]),
+    on(PATCH, "/v1/admin/limits", Admin, Endpoint::SetLimits)
+        .takes(json::<SetLimitsRequest>)
+        .returns("Changes default limits. Each applies to every namespace separately.", &[(200, json::<LimitList>)]),
     on(GET, "/v1/admin/namespaces/{namespace}/keys", Admin, Endpoint::ListKeys)
         .returns("Lists the API keys of a namespace, without their secret values.", &[(200, json::<KeyList>)]),
     on(POST, "/v1/admin/namespaces/{namespace}/keys", Admin, Endpoint::CreateKey)
@@ -375,6 +409,8 @@ pub(crate) const ROUTES: &[Route] = &[
     on(GET, "/v1/admin/backup/keys", Admin, Endpoint::BackupKeys)
         .with(&[BACKUP_KEY])
         .returns("Exports the keys that hash API keys, encrypted with the backup key.", &[(200, content)]),
+    on(GET, "/v1/admin/backup/platform", Admin, Endpoint::BackupPlatform)
+        .returns("Exports the platform's database, which holds usage and the audit log.", &[(200, database)]),
     on(GET, "/v1/admin/backup/modules/{cid}", Admin, Endpoint::BackupModule)
         .returns("Exports the module of a function.", &[(200, content)]),
     on(GET, "/v1/admin/backup/namespaces/{namespace}", Admin, Endpoint::BackupNamespace)
@@ -391,6 +427,9 @@ pub(crate) const ROUTES: &[Route] = &[
         .with(&[BACKUP_KEY])
         .takes(content)
         .returns("Makes an empty cluster accept the API keys of the cluster that was backed up.", &[(200, json::<RestoredKeys>)]),
+    on(POST, "/v1/admin/restore/platform", Admin, Endpoint::RestorePlatform)
+        .takes(content)
+        .returns("Adds usage and audit records from a backup. Existing records stay unchanged.", &[(200, json::<Message>)]),
     on(POST, "/v1/admin/restore/modules", Admin, Endpoint::RestoreModule)
         .takes(content)
         .returns("Uploads the module of a function, which must be restored within an hour.", &[(200, json::<RestoredModule>)]),
