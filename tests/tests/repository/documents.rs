@@ -267,6 +267,7 @@ const OF_THE_CHART: &[&str] = &[
     "NODE_NAME",
     "REPLACE_AFTER",
     "STATEFULSET",
+    "TRUSTED_PROXIES",
     "WORKER",
     "ZONE",
 ];
