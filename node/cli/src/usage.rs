@@ -180,7 +180,9 @@ mod tests {
                 namespace: namespace.to_owned(),
                 ..UsageRow::default()
             };
-            let page = serde_json::json!({"month": "2026-12", "by": "day", "rows": [row], "next": next, "silent": ["n2"]});
+            let page = serde_json::json!({
+                "month": "2026-12", "by": "day", "rows": [row], "next": next, "silent": ["n2"],
+            });
             page.to_string()
         };
         let (first, second) = (page("blog", Some("blog")), page("shop", None));
