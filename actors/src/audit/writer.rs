@@ -24,7 +24,7 @@ impl AuditLog {
     pub(crate) async fn run(self: Arc<Self>) {
         let mut next_prune = Instant::now() + FIRST_PRUNE_DELAY;
         loop {
-            tokio::time::sleep(WRITE_INTERVAL).await;
+            let _ = tokio::time::timeout(WRITE_INTERVAL, self.burst()).await;
             let (in_outbox, buffered) = (self.meta.audit_outbox_len(), self.buffer.lock().len());
             self.metrics.waiting(in_outbox, buffered);
             if !self.db.is_available() {
@@ -46,6 +46,18 @@ impl AuditLog {
                 }
             }
         }
+    }
+
+    /// Returns when a change leaves a whole batch in the outbox, so that a burst does not fill it between two rounds.
+    async fn burst(&self) {
+        let mut changes = self.meta.changes();
+        changes.mark_unchanged();
+        while changes.changed().await.is_ok() {
+            if self.meta.audit_outbox_len() >= BATCH && self.is_writable() {
+                return;
+            }
+        }
+        std::future::pending().await
     }
 
     /// Stores the outbox and the buffer. Any node may, also concurrently, and a cancelled call loses nothing.

@@ -45,7 +45,8 @@ pub struct AuditArgs {
     #[arg(long, value_name = "TIME", conflicts_with = "follow")]
     until: Option<String>,
     /// Show at most the N most recent records
-    #[arg(long, default_value_t = PAGE_DEFAULT, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    #[arg(long, default_value_t = PAGE_DEFAULT, value_name = "N")]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     limit: u32,
     /// Keep printing new records until interrupted; with --json, one object per line
     #[arg(long, short)]

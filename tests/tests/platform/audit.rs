@@ -268,7 +268,10 @@ async fn readers_see_their_own_records_as_plain_text_and_floods_are_sampled() {
     let count = sampled["count"].as_u64().unwrap();
     assert!((10..=20).contains(&count), "{sampled}");
     assert!(!sampled.to_string().contains(HIDDEN), "{sampled}");
-    assert_eq!(records(&shop, "principal=anonymous").await, []);
+    let both = Orama::of(&shop).env("ORAMA_ADMIN_TOKEN", node.admin_token());
+    assert_eq!(both.json(&anonymous).await["count"], 0);
+    let all = ["audit", "--all", "--principal", "anonymous"];
+    assert_eq!(both.json(&all).await, sampled);
 }
 
 #[tokio::test(flavor = "multi_thread")]
