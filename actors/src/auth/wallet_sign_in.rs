@@ -239,6 +239,8 @@ impl Auth {
 
     /// The settings, if wallets are on. The refusal does not tell whether the namespace exists.
     fn enabled_wallets(&self, namespace: &Namespace) -> Result<WalletSettings, ApiError> {
+        // These requests name their namespace in the body, where the gateway does not see it.
+        self.invoker.quotas.check_suspended(namespace.as_str())?;
         let settings = Some(self.wallet_settings(namespace));
         settings.filter(|settings| settings.enabled).ok_or_else(|| {
             let text = format!(

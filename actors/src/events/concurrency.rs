@@ -72,6 +72,10 @@ impl Running {
         }
     }
 
+    pub(super) fn total(&self) -> usize {
+        self.counts.values().sum()
+    }
+
     /// The functions whose events are not to be read now.
     pub(super) fn limited(&self) -> &[FunctionName] {
         &self.limited

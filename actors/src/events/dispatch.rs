@@ -92,9 +92,10 @@ impl Inner {
             && self.exists(database)
     }
 
-    /// Whether a namespace's events may start functions: those of one that is paused wait.
+    /// Whether a namespace's events may start functions: those of one that is paused or suspended wait.
     pub(super) fn is_active(&self, namespace: &Namespace) -> bool {
         self.meta.namespace_state(namespace) == NamespaceState::Active
+            && !self.meta.is_suspended(namespace)
     }
 
     /// Whether the database still belongs to a namespace.

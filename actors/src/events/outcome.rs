@@ -93,7 +93,8 @@ impl Inner {
                 Some(op) if event.kind == Trigger::Function => {
                     let has_output = matches!(result, Some(Ok(done)) if !done.output.is_empty());
                     ops.push(op);
-                    ops.extend(has_output.then(|| self.limit_output(event)).flatten());
+                    let limited = has_output.then(|| self.limit_output(&database.namespace, event));
+                    ops.extend(limited.flatten());
                 }
                 Some(op) => drop(last_runs.insert(&event.source, op)),
                 None => {}

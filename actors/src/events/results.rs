@@ -73,8 +73,8 @@ impl Inner {
     }
 
     /// The quotas of anonymous callers and of all others in bytes, once every member counts the usage.
-    fn result_quotas(&self) -> Option<(u64, u64)> {
-        let anonymous = self.queue.sql.max_bytes() / ANONYMOUS_CALLS_SHARE;
+    fn result_quotas(&self, namespace: &Namespace) -> Option<(u64, u64)> {
+        let anonymous = self.queue.sql.max_bytes_of(namespace) / ANONYMOUS_CALLS_SHARE;
         let is_counted = self.meta.topology().all_know(Release::RESULT_QUOTAS);
         is_counted.then(|| (anonymous, self.share()))
     }
@@ -88,7 +88,7 @@ impl Inner {
             integer(call.version.unwrap_or(0)),
             integer(now.0),
         ];
-        let Some((anonymous, others)) = self.result_quotas() else {
+        let Some((anonymous, others)) = self.result_quotas(call.namespace) else {
             return vec![platform_op(RECORD, args)];
         };
         if call.lineage.call_depth > 0 {
@@ -107,8 +107,8 @@ impl Inner {
 
     /// The statement that follows the recording of an output. The size of an output is unknown when its invocation is
     /// accepted, so a burst can exceed the quota. Beyond twice the quota, outputs are dropped.
-    pub(super) fn limit_output(&self, event: &Event) -> Option<SqlOp> {
-        let (anonymous, others) = self.result_quotas()?;
+    pub(super) fn limit_output(&self, namespace: &Namespace, event: &Event) -> Option<SqlOp> {
+        let (anonymous, others) = self.result_quotas(namespace)?;
         // The input still counts for an anonymous caller, but is about to be deleted.
         let anonymous = 2 * anonymous + event.input.len() as u64;
         let args = vec![text(&event.event), integer(anonymous), integer(2 * others)];

@@ -23,6 +23,7 @@ use orama_cluster::{Cluster, FileError, Files, ProposeError};
 use orama_proto::file::FileId;
 use orama_proto::journal::Used;
 use orama_proto::limits::{FILE_COPIES, FILE_MAX_BYTES, FILE_NAME_MAX_BYTES};
+use orama_proto::quotas::Limit;
 use orama_proto::sql::SqlError;
 use orama_proto::topology::{NodeState, Release};
 use orama_proto::{Namespace, NodeId};
@@ -125,6 +126,11 @@ impl Storage {
         })))
     }
 
+    /// The quota of a namespace that has no lower limit.
+    pub(crate) fn max_bytes(&self) -> u64 {
+        self.0.max_bytes
+    }
+
     /// The bytes of all files of a namespace.
     pub(crate) async fn used(&self, caller: SqlCaller<'_>) -> Result<u64, StorageError> {
         self.0.used(caller).await
@@ -149,11 +155,12 @@ impl Storage {
             return Err(StorageError::Busy);
         };
         let used = inner.used(caller).await?;
-        let left = inner.max_bytes.saturating_sub(used);
+        let limit = inner.quota(caller.namespace);
         let upload = Upload {
             storage: self.clone(),
             writer: inner.files.write()?,
-            left,
+            limit,
+            left: limit.saturating_sub(used),
             _place: place,
         };
         upload.check(announced.unwrap_or(0))?;
@@ -251,6 +258,7 @@ fn checked_name(name: &str) -> Result<(), StorageError> {
 pub struct Upload {
     storage: Storage,
     writer: Writer,
+    limit: u64,
     /// Bytes that the namespace may still store.
     left: u64,
     _place: OwnedSemaphorePermit,
@@ -262,9 +270,7 @@ impl Upload {
             return Err(StorageError::TooLarge);
         }
         match bytes > self.left {
-            true => Err(StorageError::Quota {
-                limit: self.storage.0.max_bytes,
-            }),
+            true => Err(StorageError::Quota { limit: self.limit }),
             false => Ok(()),
         }
     }
@@ -322,6 +328,11 @@ impl Upload {
 }
 
 impl Inner {
+    fn quota(&self, namespace: &Namespace) -> u64 {
+        let meta = self.cluster.meta();
+        meta.size_limit(namespace, Limit::FileBytes, self.max_bytes)
+    }
+
     /// Members that are not lost and do not leave.
     fn staying(&self) -> BTreeSet<NodeId> {
         let (topology, lost) = (self.cluster.topology(), self.cluster.lost());

@@ -170,6 +170,7 @@ impl Inner {
         caller: SqlCaller<'_>,
         record: &FileRecord,
     ) -> Result<(), StorageError> {
+        let limit = self.quota(caller.namespace);
         let args = vec![
             text(&record.cid),
             text(&record.name),
@@ -177,13 +178,11 @@ impl Inner {
             number(record.at),
             record.ends.map_or(SqlValue::Null, number),
             text(&record.holders),
-            number(self.max_bytes),
+            number(limit),
         ];
         let done = self.change(caller, vec![platform_op(PUT, args)]).await?;
         match done.first().map_or(0, |done| done.rows_affected) {
-            0 => Err(StorageError::Quota {
-                limit: self.max_bytes,
-            }),
+            0 => Err(StorageError::Quota { limit }),
             _ => Ok(()),
         }
     }

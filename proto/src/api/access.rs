@@ -39,6 +39,9 @@ pub struct NamespaceInfo {
     /// Whether cron schedules, triggers and queued events invoke its functions.
     #[serde(default)]
     pub state: NamespaceState,
+    /// Whether the operator has stopped all of its traffic.
+    #[serde(default)]
+    pub suspended: bool,
 }
 
 /// The response to `GET /v1/admin/usage`.

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use orama_cluster::pubsub::Message;
 use orama_proto::invocation::{Lineage, Trigger};
-use orama_proto::sql::{SqlError, SqlOp};
+use orama_proto::sql::{SqlCode, SqlError, SqlOp};
 use orama_proto::{ApiError, FunctionName, Topic};
 
 use super::{AsyncCall, Events, Functions, Messages, Published, Publisher};
@@ -35,6 +35,15 @@ fn callee_lineage(context: &CallerContext) -> Lineage {
     }
 }
 
+impl Events {
+    async fn await_messages(&self, context: &CallerContext, count: usize) -> Result<(), ApiError> {
+        let (quotas, namespace) = (&self.0.quotas, context.namespace().as_str());
+        quotas
+            .await_messages(namespace, count, context.deadline)
+            .await
+    }
+}
+
 impl Messages for Events {
     fn publish<'a>(
         &'a self,
@@ -42,6 +51,8 @@ impl Messages for Events {
         messages: Vec<Message>,
     ) -> BoxFuture<'a, Result<(), String>> {
         Box::pin(async move {
+            let admitted = self.await_messages(context, messages.len()).await;
+            admitted.map_err(|error| error.message)?;
             let published = Events::publish(self, publisher(context), messages).await;
             published.map_err(|error| error.message)
         })
@@ -55,6 +66,8 @@ impl Messages for Events {
         template: &'a str,
     ) -> BoxFuture<'a, Result<Published, SqlError>> {
         Box::pin(async move {
+            let admitted = self.await_messages(context, 1).await;
+            admitted.map_err(|error| SqlError::new(SqlCode::Unavailable, error.message))?;
             let by = publisher(context);
             let done =
                 Events::execute_and_publish(self, by, ops, topic, template, context.deadline);

@@ -47,6 +47,8 @@ impl Api {
         self.platform
             .auth()
             .check_topic(&call.principal, &topic, TopicUse::Publish)?;
+        let quotas = self.platform.quotas();
+        quotas.admit_messages(namespace.as_str(), 1)?;
         let message = vec![(topic, data)];
         self.platform
             .events()
@@ -70,6 +72,8 @@ impl Api {
                 "messages must have 1 to {MESSAGES_PER_BATCH} entries (got {count})"
             )));
         }
+        let quotas = self.platform.quotas();
+        quotas.admit_messages(namespace.as_str(), count)?;
         let messages = asked.messages.iter().enumerate();
         let mut failed = Vec::new();
         if asked.best_effort {

@@ -118,7 +118,7 @@ impl Api {
             && *call.principal != Principal::Admin
             && let Err(error) = self.platform.quotas().check_invocation(namespace.as_str())
         {
-            body::drain(&mut call.body).await;
+            super::quotas::drain_small_body(call).await;
             return Err(error);
         }
         // Meanwhile actix reads the body, so that a small one needs no timer.

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use futures::stream;
 use orama_actors::invoke::{Completed, Invoke, Share};
 use orama_actors::runtime::{HttpExchange, ResponsePart};
+use orama_proto::invocation::Principal;
 use orama_proto::{ApiError, ErrorCode};
 use tokio::sync::mpsc;
 
@@ -68,7 +69,12 @@ impl Api {
         let (platform, request_id) = (self.platform.clone(), invoke.request_id.clone());
         let task = actix_web::rt::spawn(async move {
             let _share = share;
-            platform.invoker().invoke(invoke).await
+            let namespace = invoke.namespace.clone();
+            let is_tenants = *invoke.principal != Principal::Admin;
+            tokio::select! {
+                ended = platform.invoker().invoke(invoke) => ended,
+                error = platform.quotas().until_suspended(namespace.as_str()), if is_tenants => Err(error),
+            }
         });
         let mut running = Running { task, parts };
         let Some(ResponsePart::Head(head)) = running.parts.recv().await else {

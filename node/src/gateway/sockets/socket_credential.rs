@@ -1,6 +1,6 @@
 //! The credential behind a WebSocket: closes the socket when it expires or is revoked, when its OIDC provider no longer
-//! verifies it, or when its namespace is deleted. After a token has expired, its client still has a moment to send the
-//! next one.
+//! verifies it, or when its namespace is deleted or suspended. After a token has expired, its client still has a moment
+//! to send the next one.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -238,6 +238,10 @@ impl SocketCredential {
         loop {
             if self.born.is_none() || born(&self.platform, &self.namespace) != self.born {
                 return close_reason(REVOKED, "the namespace was deleted");
+            }
+            let is_operator = *current.principal == Principal::Admin;
+            if !is_operator && self.platform.meta().is_suspended(&self.namespace) {
+                return close_reason(REVOKED, "the namespace is suspended");
             }
             let has_key = |id| self.platform.meta().has_api_key(&self.namespace, id);
             if current.key_id.as_deref().is_some_and(|id| !has_key(id)) {

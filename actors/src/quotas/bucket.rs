@@ -1,0 +1,122 @@
+//! One node's copy of a token bucket that the whole cluster shares. See `OVERVIEW.md`.
+
+use std::time::{Duration, Instant};
+
+use orama_proto::quotas::Quota;
+
+/// A node reports to its peers as soon as it has used this fraction of the amount.
+const REPORTED_FRACTION: u64 = 64;
+/// A period whose use exceeds the amount by this fraction is flooded, and admits no more. Otherwise a flood that finds
+/// the bucket full would get the amount twice.
+const FLOOD_MARGIN: f64 = 0.05;
+/// Debt is limited to the amount of this many periods.
+const DEBT_PERIODS_MAX: f64 = 60.0;
+
+pub(super) struct Bucket {
+    pub(super) quota: Quota,
+    /// Negative when more was used than the bucket had.
+    tokens: f64,
+    updated: Instant,
+    period_start: Instant,
+    /// The cluster's use in the current period, and in the previous one.
+    used: f64,
+    used_before: f64,
+    is_flooded: bool,
+    /// This node's use that its peers do not know yet.
+    unreported: i64,
+}
+
+impl Bucket {
+    pub(super) fn new(quota: Quota, now: Instant) -> Self {
+        Self {
+            quota,
+            tokens: quota.amount as f64,
+            updated: now,
+            period_start: now,
+            used: 0.0,
+            used_before: 0.0,
+            is_flooded: false,
+            unreported: 0,
+        }
+    }
+
+    /// How long until `cost` may be spent; `None` if it may be now. A cost above the amount needs a full bucket.
+    pub(super) fn wait(&mut self, cost: u64, now: Instant) -> Option<Duration> {
+        self.advance(now);
+        let missing = cost.min(self.quota.amount) as f64 - self.tokens;
+        let refilled = (missing > 0.0).then(|| self.period().mul_f64(missing / self.amount()));
+        let next_period = self
+            .is_flooded
+            .then(|| self.period_start + self.period() - self.updated);
+        refilled.max(next_period)
+    }
+
+    /// Counts use on this node; a negative cost is a refund. Returns whether the peers should be told at once.
+    pub(super) fn spend(&mut self, cost: i64, now: Instant) -> bool {
+        self.spent_by_peer(cost, now);
+        self.unreported = self.unreported.saturating_add(cost);
+        self.unreported.unsigned_abs() > self.quota.amount / REPORTED_FRACTION
+    }
+
+    pub(super) fn spent_by_peer(&mut self, cost: i64, now: Instant) {
+        self.advance(now);
+        self.tokens = (self.tokens - cost as f64).max(-DEBT_PERIODS_MAX * self.amount());
+        self.used = (self.used + cost as f64).max(0.0);
+        // Use at the very end of a period is no flood: it may be a client's next batch, which came slightly early.
+        self.is_flooded |= self.used >= (1.0 + FLOOD_MARGIN) * self.amount()
+            && self.elapsed() < 1.0 - FLOOD_MARGIN;
+    }
+
+    pub(super) fn take_unreported(&mut self) -> i64 {
+        std::mem::take(&mut self.unreported)
+    }
+
+    /// An estimate of the cluster's use during one period up to now.
+    pub(super) fn recent_use(&mut self, now: Instant) -> f64 {
+        self.advance(now);
+        self.used + self.used_before * (1.0 - self.elapsed())
+    }
+
+    fn amount(&self) -> f64 {
+        self.quota.amount as f64
+    }
+
+    fn period(&self) -> Duration {
+        Duration::from_secs(self.quota.period_secs)
+    }
+
+    /// The fraction of the current period that has passed.
+    fn elapsed(&self) -> f64 {
+        (self.updated - self.period_start).div_duration_f64(self.period())
+    }
+
+    fn advance(&mut self, now: Instant) {
+        // Threads read the clock before they take the lock.
+        let now = now.max(self.updated);
+        let end = self.period_start + self.period();
+        if now >= end {
+            self.refill(end);
+            let is_next = now < end + self.period();
+            self.used_before = if is_next { self.used } else { 0.0 };
+            self.used = 0.0;
+            self.is_flooded = false;
+            self.period_start = end;
+        }
+        self.refill(now);
+        if self.used + self.used_before == 0.0 {
+            // After a pause, the first use begins a period.
+            self.period_start = now;
+        }
+    }
+
+    fn refill(&mut self, until: Instant) {
+        let capacity = match self.is_flooded {
+            // So that the next period does not begin with another burst.
+            true => (FLOOD_MARGIN * self.amount()).max(1.0),
+            false => self.amount(),
+        };
+        let periods = (until - self.updated).div_duration_f64(self.period());
+        self.tokens = (self.tokens + periods * self.amount()).min(capacity);
+        self.updated = until;
+    }
+}

@@ -1,0 +1,292 @@
+//! Enforces the limits that the operator sets for namespaces, and their suspension. See `OVERVIEW.md`.
+
+mod bucket;
+mod gossip;
+mod metrics;
+mod tenant;
+#[cfg(test)]
+mod tests;
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use arc_swap::{ArcSwap, Guard};
+use orama_cluster::MetaStore;
+use orama_cluster::meta::LimitedNamespace;
+use orama_proto::quotas::Limit;
+use orama_proto::{ApiError, ErrorCode, Namespace};
+use parking_lot::Mutex;
+use prometheus::Registry;
+use tokio::sync::Notify;
+use tokio::time::sleep;
+
+use tenant::Tenant;
+pub(crate) use tenant::{LimitUse, Running};
+
+/// The shortest and the longest pause of a caller that waits for a limit. A limit may be raised meanwhile.
+const WAIT_STEPS: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(250));
+/// How long a broadcast or a frame of a persistent WebSocket waits for a limit. Such a socket has no error frame.
+const FRAME_WAIT: Duration = Duration::from_secs(10);
+/// The pause between two looks at a suspension while the metadata changes.
+const SUSPENSION_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The limits of all namespaces on this node. Cheap to clone. The default has no limits.
+#[derive(Clone, Default)]
+pub struct Quotas(Arc<Inner>);
+
+#[derive(Default)]
+struct Inner {
+    meta: Option<MetaStore>,
+    table: ArcSwap<Table>,
+    /// Held while the table is rebuilt.
+    rebuilding: Mutex<()>,
+    /// Wakes the task that reports to the peers.
+    report: Arc<Notify>,
+}
+
+/// The namespaces that have a limit or are suspended.
+#[derive(Default)]
+struct Table {
+    /// The index of the metadata that the table was built from.
+    applied: u64,
+    tenants: HashMap<Namespace, Arc<Tenant>>,
+    /// Whether any namespace has a limit of CPU time or SQL time.
+    limits_time: bool,
+}
+
+impl Inner {
+    /// The first reader after a change of the metadata rebuilds the table, so a change applies once it is acknowledged.
+    fn table(&self) -> Guard<Arc<Table>> {
+        let table = self.table.load();
+        match &self.meta {
+            Some(meta) if meta.applied_index() != table.applied => {
+                let _rebuilding = self.rebuilding.lock();
+                let applied = meta.applied_index();
+                if applied != self.table.load().applied {
+                    self.rebuild(applied, meta.limited_namespaces());
+                }
+                self.table.load()
+            }
+            _ => table,
+        }
+    }
+
+    fn rebuild(&self, applied: u64, namespaces: Vec<LimitedNamespace>) {
+        let before = self.table.load();
+        let mut table = Table {
+            applied,
+            ..Table::default()
+        };
+        for namespace in namespaces {
+            let (name, born) = (&namespace.entry.name, namespace.entry.created_at);
+            let tenant = match before.tenants.get(name) {
+                Some(tenant) if tenant.born == born => Arc::clone(tenant),
+                _ => Arc::new(Tenant::new(name.clone(), born, Arc::clone(&self.report))),
+            };
+            tenant.configure(namespace.limits, namespace.suspended);
+            let is_set = |limit| namespace.limits.quota(limit).is_some();
+            table.limits_time |= is_set(Limit::Cpu) || is_set(Limit::Sql);
+            table.tenants.insert(name.clone(), tenant);
+        }
+        self.table.store(Arc::new(table));
+    }
+}
+
+/// The error for all traffic of a suspended namespace.
+fn suspended(namespace: &str) -> ApiError {
+    let message = format!("namespace {namespace} is suspended: contact the operator");
+    ApiError::new(ErrorCode::Forbidden, message)
+}
+
+impl Quotas {
+    /// Peers hear nothing before [`Self::run`].
+    pub(crate) fn new(meta: MetaStore, registry: &Registry) -> Result<Self, prometheus::Error> {
+        let inner = Arc::new(Inner {
+            meta: Some(meta),
+            ..Inner::default()
+        });
+        metrics::register(&inner, registry)?;
+        Ok(Self(inner))
+    }
+
+    /// Whether no namespace has a limit or is suspended.
+    pub fn is_empty(&self) -> bool {
+        self.0.table().tenants.is_empty()
+    }
+
+    fn tenant(&self, namespace: &str) -> Option<Arc<Tenant>> {
+        self.0.table().tenants.get(namespace).cloned()
+    }
+
+    fn check(
+        &self,
+        namespace: &str,
+        check: impl FnOnce(&Tenant) -> Result<(), (Limit, Duration)>,
+    ) -> Result<(), ApiError> {
+        match self.0.table().tenants.get(namespace) {
+            Some(tenant) => check(tenant).map_err(|exceeded| tenant.reject(exceeded)),
+            None => Ok(()),
+        }
+    }
+
+    pub fn check_suspended(&self, namespace: &str) -> Result<(), ApiError> {
+        match self.0.table().tenants.get(namespace) {
+            Some(tenant) if tenant.is_suspended() => Err(suspended(namespace)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Waits until the namespace is suspended.
+    pub async fn until_suspended(&self, namespace: &str) -> ApiError {
+        if let Some(mut changes) = self.0.meta.as_ref().map(MetaStore::changes) {
+            loop {
+                if let Err(error) = self.check_suspended(namespace) {
+                    return error;
+                }
+                sleep(SUSPENSION_CHECK_INTERVAL).await;
+                if changes.changed().await.is_err() {
+                    break;
+                }
+            }
+        }
+        std::future::pending().await
+    }
+
+    /// Counts a request. Over the limit, one that `manages` the namespace is admitted from a reserve.
+    pub fn admit_request(&self, namespace: &str, manages: bool) -> Result<(), ApiError> {
+        self.check(namespace, |tenant| match tenant.take(Limit::Requests, 1) {
+            Err(_) if manages && tenant.take_reserve() => Ok(()),
+            taken => taken,
+        })
+    }
+
+    /// Takes back a request that a function's rate limit rejected, so that one client cannot use up the namespace's.
+    pub fn refund_request(&self, namespace: &str) {
+        if let Some(tenant) = self.tenant(namespace) {
+            tenant.charge(Limit::Requests, -1);
+        }
+    }
+
+    /// Counts a frame of a WebSocket as a request.
+    pub fn admit_frame(&self, namespace: &str) -> Result<(), ApiError> {
+        self.check_suspended(namespace)?;
+        self.admit_request(namespace, false)
+    }
+
+    /// Like [`Self::admit_frame`], but waits for the limit.
+    pub async fn await_frame(&self, namespace: &str) -> Result<(), ApiError> {
+        self.check_suspended(namespace)?;
+        let deadline = Instant::now() + FRAME_WAIT;
+        self.take_by(namespace, Limit::Requests, 1, deadline).await
+    }
+
+    /// Counts messages of a client.
+    pub fn admit_messages(&self, namespace: &str, count: usize) -> Result<(), ApiError> {
+        self.check(namespace, |tenant| {
+            tenant.take(Limit::Messages, count as u64)
+        })
+    }
+
+    /// Counts messages of a function. It waits for the limit, because a failure would use up a retry of its event.
+    pub(crate) async fn await_messages(
+        &self,
+        namespace: &str,
+        count: usize,
+        deadline: Instant,
+    ) -> Result<(), ApiError> {
+        self.take_by(namespace, Limit::Messages, count as u64, deadline)
+            .await
+    }
+
+    /// The same for a function's broadcast to WebSockets.
+    pub(crate) async fn await_broadcast(&self, namespace: &str) -> Result<(), ApiError> {
+        self.await_messages(namespace, 1, Instant::now() + FRAME_WAIT)
+            .await
+    }
+
+    async fn take_by(
+        &self,
+        namespace: &str,
+        limit: Limit,
+        cost: u64,
+        deadline: Instant,
+    ) -> Result<(), ApiError> {
+        while let Some(tenant) = self.tenant(namespace) {
+            match tenant.take(limit, cost) {
+                Ok(()) => break,
+                Err(exceeded) => pause(&tenant, exceeded, deadline).await?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails while the namespace is over its SQL time.
+    pub fn check_sql(&self, namespace: &str) -> Result<(), ApiError> {
+        self.check(namespace, Tenant::check_sql)
+    }
+
+    /// Fails if [`Self::start_invocation`] would certainly fail, which saves reading the request's body.
+    pub fn check_invocation(&self, namespace: &str) -> Result<(), ApiError> {
+        self.check(namespace, Tenant::check_invocation)
+    }
+
+    /// Takes one of the namespace's concurrency slots in the cluster, unless it is over its CPU time or SQL time.
+    pub(crate) async fn start_invocation(
+        &self,
+        namespace: &str,
+    ) -> Result<Option<Running>, ApiError> {
+        let Some(tenant) = self.tenant(namespace) else {
+            return Ok(None);
+        };
+        // Boxed, so that the future of an invocation without limits stays small.
+        let started = Box::pin(tenant.start()).await;
+        started
+            .map(Some)
+            .map_err(|exceeded| tenant.reject(exceeded))
+    }
+
+    /// Like [`Self::start_invocation`], for a frame of a persistent WebSocket, which waits for the limits.
+    pub(crate) async fn await_invocation(
+        &self,
+        namespace: &str,
+    ) -> Result<Option<Running>, ApiError> {
+        let deadline = Instant::now() + FRAME_WAIT;
+        while let Some(tenant) = self.tenant(namespace) {
+            match tenant.start().await {
+                Ok(running) => return Ok(Some(running)),
+                Err(exceeded) => pause(&tenant, exceeded, deadline).await?,
+            }
+        }
+        Ok(None)
+    }
+
+    /// How many more events may start their functions, when `started` of them run already.
+    pub(crate) fn room_for_events(&self, namespace: &str, started: usize) -> usize {
+        let free = self
+            .tenant(namespace)
+            .map(|tenant| tenant.free_slots(started as u64));
+        free.and_then(|free| free.try_into().ok())
+            .unwrap_or(usize::MAX)
+    }
+
+    /// The limits of a namespace that are set, with their use.
+    pub(crate) fn uses(&self, namespace: &str) -> Vec<LimitUse> {
+        self.tenant(namespace)
+            .map_or_else(Vec::new, |tenant| tenant.uses())
+    }
+}
+
+/// Sleeps before the next try, or rejects if the limit admits nothing before the deadline.
+async fn pause(
+    tenant: &Tenant,
+    exceeded: (Limit, Duration),
+    deadline: Instant,
+) -> Result<(), ApiError> {
+    let (_, wait) = exceeded;
+    if Instant::now() + wait >= deadline {
+        return Err(tenant.reject(exceeded));
+    }
+    sleep(wait.clamp(WAIT_STEPS.0, WAIT_STEPS.1)).await;
+    Ok(())
+}

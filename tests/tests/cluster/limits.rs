@@ -1,0 +1,123 @@
+//! The limits of a namespace hold for all members and workers together.
+
+use std::time::{Duration, Instant};
+
+use orama_proto::error::ErrorCode::{Forbidden, RateLimited, ServiceUnavailable};
+use orama_tests::cluster::{Cluster, Options};
+use orama_tests::{Deploy, Node, Reply, gate, guests, orama_binary};
+use reqwest::Method;
+use serde_json::{Value, json};
+
+const LIMITS: &str = "/v1/admin/namespaces/shop/limits";
+const SUSPEND: &str = "/v1/admin/namespaces/shop/suspend";
+
+async fn set(node: &Node, path: &str, limits: Value) -> Reply {
+    node.admin(Method::PATCH, path, Some(json!({"limits": limits})))
+        .await
+}
+
+/// Waits until every node shows this use of a limit.
+async fn until_used(cluster: &Cluster, name: &str, used: &str) {
+    let began = Instant::now();
+    for node in cluster.running() {
+        loop {
+            let list = cluster
+                .node(node)
+                .admin(Method::GET, LIMITS, None)
+                .await
+                .json();
+            let mut limits = list["limits"].as_array().into_iter().flatten();
+            if limits.any(|limit| limit["name"] == name && limit["used"] == used) {
+                break;
+            }
+            assert!(
+                began.elapsed() < Duration::from_secs(30),
+                "node {node}: {list}"
+            );
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn members_and_workers_share_one_limit() {
+    let mut cluster = Cluster::start(1, Options::default()).await;
+    cluster.add().await;
+    let worker = cluster.add_worker().await;
+    let shop = cluster.node(0).tenant("shop").await;
+    shop.deploy(Deploy::new("echo", &guests::echo())).await;
+    shop.deploy(gate::function("waits", "")).await;
+    let shops = [0, 1, worker].map(|node| cluster.node(node).tenant_of(&shop));
+
+    set(cluster.node(1), LIMITS, json!({"requests": "3/h"}))
+        .await
+        .expect(200);
+    for (count, shop) in shops.iter().enumerate() {
+        until_used(&cluster, "requests", &format!("{count}/h")).await;
+        shop.invoke("echo", "1").await.expect(200);
+    }
+    until_used(&cluster, "requests", "3/h").await;
+    for shop in &shops {
+        shop.invoke("echo", "1")
+            .await
+            .expect_error(RateLimited, &["requests"]);
+    }
+
+    let limits = json!({"requests": "default", "concurrency": "1"});
+    set(cluster.node(worker), LIMITS, limits).await.expect(200);
+    until_used(&cluster, "concurrency", "0").await;
+    let (held, ()) = tokio::join!(shops[worker].invoke("waits", ""), async {
+        gate::await_guests(&shop, 1).await;
+        until_used(&cluster, "concurrency", "1").await;
+        shop.invoke("echo", "1")
+            .await
+            .expect_error(RateLimited, &["concurrency"]);
+        gate::release(&shop).await;
+    });
+    held.expect(200);
+    until_used(&cluster, "concurrency", "0").await;
+    shop.invoke("echo", "1").await.expect(200);
+
+    cluster
+        .node(0)
+        .admin(Method::POST, SUSPEND, None)
+        .await
+        .expect(200);
+    for (node, shop) in shops.iter().enumerate() {
+        // A loaded node may apply the change late. This read waits for it.
+        let caught_up = cluster.node(node).admin(Method::GET, LIMITS, None).await;
+        assert_eq!(caught_up.json()["suspended"], true);
+        shop.invoke("echo", "1")
+            .await
+            .expect_error(Forbidden, &["suspended"]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs release 0.2.9; `./check --full` runs it"]
+async fn limits_wait_for_the_last_older_member_and_worker() {
+    let options = Options {
+        program: Some(orama_tests::older_release("0.2.9")),
+        ..Options::default()
+    };
+    let mut cluster = Cluster::start(3, options).await;
+    let worker = cluster.add_worker().await;
+    cluster.node(0).tenant("shop").await;
+    for upgraded in [0, 1, 2, worker] {
+        cluster.stop(upgraded).await;
+        let node = cluster.node_mut(upgraded);
+        node.reconfigure(|builder| builder.binary(orama_binary()));
+        cluster.start_node(upgraded).await;
+        let node = cluster.node(upgraded);
+        for reply in [
+            set(node, LIMITS, json!({"requests": "1/s"})).await,
+            set(node, "/v1/admin/limits", json!({"requests": "1/s"})).await,
+            node.admin(Method::POST, SUSPEND, None).await,
+        ] {
+            match upgraded == worker {
+                true => drop(reply.expect(200)),
+                false => drop(reply.expect_error(ServiceUnavailable, &["older"])),
+            }
+        }
+    }
+}
