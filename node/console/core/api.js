@@ -1,0 +1,118 @@
+// The client of the public API.
+import { credential, events, signOut } from "./session.js";
+
+/** An error response, or `UNREACHABLE` if there was no response. */
+export class ApiError extends Error {
+  /** @param {number} status @param {{ error?: string | Partial<Schemas["ErrorEnvelope"]["error"]> }} body */
+  constructor(status, body) {
+    const error = typeof body.error === "string" ? { message: body.error } : body.error;
+    super(error?.message ?? `The node responded with status ${status}.`);
+    this.status = status;
+    /** @type {string} */
+    this.code = error?.code ?? (status ? "" : "UNREACHABLE");
+    this.body = body;
+  }
+}
+
+/** Like `JSON.parse`, but an integer beyond 2^53 becomes a `bigint`. @param {string} text */
+export function parseJson(text) {
+  /** @param {string} _ @param {unknown} value @param {{ source?: string }} [context] */
+  const exact = (_, value, { source = "" } = {}) =>
+    /^-?\d{16,}$/.test(source) && !Number.isSafeInteger(value) ? BigInt(source) : value;
+  return JSON.parse(text, /\d{16}/.test(text) ? exact : undefined);
+}
+
+/** Like `JSON.stringify`, but a `bigint` becomes a number. @param {unknown} value @param {number} [indent] */
+export const toJson = (value, indent) =>
+  JSON.stringify(value, (_, one) => (typeof one === "bigint" ? JSON.rawJSON(String(one)) : one), indent);
+
+/** Fills the `{captures}` of a path, and appends the other parameters as a query. @param {string} path @param {Query} params */
+export function url(path, params = {}) {
+  const isQuery = (/** @type {[string, unknown]} */ [name, value]) =>
+    (value ?? "") !== "" && !path.includes(`{${name}}`);
+  const pairs = Object.entries(params).filter(isQuery);
+  const query = String(new URLSearchParams(pairs.map(([name, value]) => [name, String(value)])));
+  return path.replace(/\{(\w+)\}/g, (_, name) => encodeURIComponent(String(params[name]))) + (query && `?${query}`);
+}
+
+/** @param {number} millis */
+export const sleep = (millis) => new Promise((done) => setTimeout(done, millis));
+
+/** @type {Promise<void> | undefined} */
+let outage;
+
+/** Announces an outage, and resolves when the node is healthy again. */
+function recovery() {
+  return (outage ??= (async () => {
+    events.dispatchEvent(new CustomEvent("connection", { detail: false }));
+    do await sleep(1000);
+    while (!(await fetch("/v1/health", { signal: AbortSignal.timeout(5000) }).catch(() => undefined))?.ok);
+    outage = undefined;
+    events.dispatchEvent(new CustomEvent("connection", { detail: true }));
+  })());
+}
+
+/**
+ * Reads are cancelled with the signal, and repeated after an outage. Writes are neither, so that they run once and
+ * their outcome is known.
+ * @param {AbortSignal} signal @param {import("./session.js").Kind} [only] @returns {Api}
+ */
+export function client(signal, only) {
+  /** @type {Api["send"]} */
+  async function send(method, path, options = {}) {
+    const kind = only ?? (path.startsWith("/v1/admin/") ? "admin" : "key");
+    const secret = credential(kind);
+    const isRead = method === "GET" || path === "/v1/rqlite/query";
+    const headers = { ...options.headers, ...(secret && { authorization: `Bearer ${secret}` }) };
+    const request = new Request(url(path, options.params), {
+      method,
+      headers,
+      body: options.body,
+      signal: isRead ? signal : null,
+    });
+    const response = await fetch(request).catch(() => undefined);
+    if (!response) {
+      if (isRead) signal.throwIfAborted();
+      const recovered = recovery();
+      if (isRead) return recovered.then(() => send(method, path, options));
+      throw new ApiError(0, {
+        error: "The node did not respond. Check whether the request took effect before you repeat it.",
+      });
+    }
+    if (response.ok || options.anyStatus) return response;
+    if (response.status === 401 && secret && secret === credential(kind)) {
+      signOut(
+        [kind],
+        `The ${kind === "key" ? "API key was revoked or has expired" : "admin token has changed"}. Sign in again.`,
+      );
+    }
+    throw new ApiError(response.status, await response.json().catch(() => ({})));
+  }
+
+  const call =
+    (/** @type {string} */ method) =>
+    /** @param {Parameters<Api["send"]>[1]} path @param {object} [params] @param {unknown} [json] */
+    async (path, params, json) => {
+      const body = json === undefined ? {} : { body: toJson(json), headers: { "content-type": "application/json" } };
+      return parseJson(await (await send(method, path, { params: { ...params }, ...body })).text());
+    };
+
+  /** @type {Api["socket"]} */
+  function socket(path, params) {
+    const opened = new WebSocket(
+      location.origin.replace("http", "ws") + url(path, { ...params, api_key: credential("key") }),
+    );
+    signal.addEventListener("abort", () => opened.close());
+    return opened;
+  }
+
+  return {
+    get: call("GET"),
+    post: call("POST"),
+    put: call("PUT"),
+    patch: call("PATCH"),
+    delete: call("DELETE"),
+    send,
+    socket,
+  };
+}

@@ -1,0 +1,74 @@
+// Builds DOM nodes. Strings always become text nodes, never markup.
+
+/**
+ * Creates an element, as in `h("a.button", { href }, "Open")`. Attributes named `on…` are listeners, and `false`,
+ * `null` and `undefined` are omitted, both as attributes and as children.
+ * @template {string} S
+ * @param {S} tag the element's name, followed by classes
+ * @param {Attributes | Child} [first]
+ * @param {Child[]} children
+ */
+export function h(tag, first, ...children) {
+  const [name, ...classes] = tag.split(".");
+  const element = build(document.createElement(name), first, children);
+  element.classList.add(...classes);
+  return /** @type {ElementOf<S>} */ (element);
+}
+
+/** Like `h`, for SVG. @param {string} name @param {Attributes} attributes @param {Child[]} children */
+export const svg = (name, attributes, ...children) =>
+  build(document.createElementNS("http://www.w3.org/2000/svg", name), attributes, children);
+
+/** @param {HTMLElement | SVGElement} element @param {Attributes | Child} first @param {Child[]} children */
+function build(element, first, children) {
+  const hasAttributes = first?.constructor === Object;
+  for (const [name, value] of Object.entries(hasAttributes ? first : {})) {
+    if (value === false || value == null) continue;
+    if (name.startsWith("on")) element.addEventListener(name.slice(2), value);
+    else if (name !== "style") element.setAttribute(name, value === true ? "" : value);
+    // The Content Security Policy forbids the style attribute.
+    else for (const [property, setting] of Object.entries(value)) element.style.setProperty(property, setting);
+  }
+  element.append(...nodes(hasAttributes ? children : [/** @type {Child} */ (first), children]));
+  return element;
+}
+
+/** @param {Child} child @returns {(Node | string)[]} */
+function nodes(child) {
+  if (Array.isArray(child)) return child.flatMap(nodes);
+  if (child == null || typeof child === "boolean") return [];
+  return [child instanceof Node ? child : String(child)];
+}
+
+/**
+ * Replaces the children of an element. Keyboard focus and horizontal scrolling keep their position.
+ * @template {Element} E
+ * @param {E} element @param {Child[]} children
+ */
+export function fill(element, ...children) {
+  const stops = () => [...element.querySelectorAll("a, button, input, select, textarea, [tabindex]")];
+  const focused = stops().indexOf(/** @type {Element} */ (document.activeElement));
+  const scrolled = [...element.querySelectorAll(".scroll")].map((one) => one.scrollLeft);
+  element.replaceChildren(...nodes(children));
+  /** @type {HTMLElement | undefined} */ (stops()[focused])?.focus({ preventScroll: true });
+  for (const [at, one] of element.querySelectorAll(".scroll").entries())
+    if (scrolled[at]) one.scrollLeft = scrolled[at];
+  return element;
+}
+
+/** Loads the styles of a page: `await stylesheet(import.meta.resolve("./page.css"))`. @param {string} href */
+export const stylesheet = (href) =>
+  new Promise((done) => document.head.append(h("link", { rel: "stylesheet", href, onload: done, onerror: done })));
+
+/** Offers data as a download. @param {string} name @param {BlobPart} data */
+export function saveFile(name, data) {
+  const href = URL.createObjectURL(new Blob([data], { type: "application/octet-stream" }));
+  h("a", { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+}
+
+/** Whether the user has selected text in an element, which a refresh would undo. @param {Element} element */
+export function hasSelection(element) {
+  const selection = getSelection();
+  return selection?.type === "Range" && element.contains(selection.anchorNode);
+}

@@ -1,0 +1,62 @@
+// What surrounds every page: the sidebar and the banner of an outage.
+import { button } from "../ui/form.js";
+import { icon } from "../ui/icons.js";
+import { fill, h } from "./dom.js";
+import { ROUTES, SECTIONS } from "./routes.js";
+import { can, credential, events, namespace, scopes, signOut } from "./session.js";
+import { link } from "./view.js";
+
+const root = document.documentElement;
+for (const name of ["theme", "sidebar"]) root.dataset[name] = localStorage.getItem(name) ?? "";
+
+/** @param {string} name @param {string} value */
+const prefer = (name, value) => localStorage.setItem(name, (root.dataset[name] = value));
+
+function switchTheme() {
+  const system = matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light";
+  // Switching back follows the system again.
+  prefer("theme", (root.dataset.theme || system) !== system ? "" : system === "dark" ? "light" : "dark");
+}
+
+export const brand = () => h("div.brand", h("img", { src: "/console/icon.svg", alt: "" }), h("span", "Orama"));
+
+export const main = h("main", { tabindex: -1 });
+const banner = h("div.banner.warn", { role: "alert" });
+const sidebar = h("nav.sidebar", { "aria-label": "Pages" });
+const menu = button("Menu", () => openMenu(menu.ariaExpanded !== "true"), { icon: "menu", kind: "icon" });
+const openMenu = (/** @type {boolean} */ open) => (menu.ariaExpanded = String(open));
+const skip = button("Skip to content", () => main.focus(), { kind: "skip" });
+export const frame = h("div.frame", h("header", skip, brand(), menu), sidebar, h("div.content", banner, main));
+
+events.addEventListener("connection", (event) => {
+  const isBack = /** @type {CustomEvent} */ (event).detail;
+  fill(banner, !isBack && [icon("warning"), "The node is not responding. This page will continue when it is back."]);
+});
+
+/** @param {import("./routes.js").Route} [current] */
+export function drawSidebar(current) {
+  /** @param {string} path @param {string} title */
+  const entry = (path, title) => {
+    const isCurrent = path === current?.path || path === current?.place;
+    return h("a", { href: link(path), title, "aria-current": isCurrent && "page" }, icon(path), h("span", title));
+  };
+  const sections = SECTIONS.map((section) => {
+    const routes = ROUTES.filter((route) => route.place === section && can(...route.needs));
+    const entries = routes.map((route) => entry(route.path, route.title));
+    return routes.length > 0 && h("div", { role: "group", "aria-label": section }, h("small", section), entries);
+  });
+  const missing = !credential("key") ? "Add an API key" : !credential("admin") && "Add the admin token";
+  const tools = h(
+    "div.tools",
+    button("Collapse or expand the sidebar", () => prefer("sidebar", root.dataset.sidebar ? "" : "narrow"), {
+      icon: "sidebar",
+      kind: "icon collapse",
+    }),
+    button("Switch between light and dark", switchTheme, { icon: "theme", kind: "icon" }),
+    button("Sign out", () => signOut(["key", "admin"]), { icon: "sign-out", kind: "icon" }),
+  );
+  const identity =
+    namespace() && h("div.identity", h("strong", namespace()), h("span", `API key: ${scopes().join(", ")}`));
+  fill(sidebar, identity, sections, h("div.last", missing && entry("sign-in", missing), tools));
+  openMenu(false);
+}

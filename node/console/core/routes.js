@@ -1,0 +1,36 @@
+// Every page of the console, in the order of the sidebar.
+
+/**
+ * @typedef {object} Route
+ * @property {string} path below `/console/`
+ * @property {string} title
+ * @property {Permission[]} needs any one of these opens the page
+ * @property {() => Promise<{ default: (view: View) => Child | Promise<Child> }>} load
+ * @property {string} place its section of the sidebar, or the path of the entry that it belongs to
+ */
+
+/** @type {[Route["place"], Route["path"], Route["title"], Route["needs"], Route["load"]][]} */
+const table = [
+  ["Monitor", "overview", "Overview", ["read"], () => import("../pages/overview/index.js")],
+  ["Monitor", "functions", "Functions", ["read", "deploy"], () => import("../pages/functions/index.js")],
+  ["functions", "function", "Function", ["read", "deploy"], () => import("../pages/functions/detail.js")],
+  ["Monitor", "logs", "Logs", ["read"], () => import("../pages/logs/index.js")],
+  ["logs", "invocation", "Invocation", ["read"], () => import("../pages/logs/invocation.js")],
+  ["Monitor", "queues", "Queues", ["read"], () => import("../pages/queues/index.js")],
+  ["Data", "database", "Database", ["read"], () => import("../pages/database/index.js")],
+  ["Data", "files", "Files", ["read"], () => import("../pages/files/index.js")],
+  ["Data", "topics", "Topics", ["read", "publish"], () => import("../pages/topics/index.js")],
+  ["Security", "secrets", "Secrets", ["admin"], () => import("../pages/secrets/index.js")],
+  ["Security", "access", "Access", ["read"], () => import("../pages/access/index.js")],
+  ["Security", "audit", "Audit log", ["admin", "operator"], () => import("../pages/audit/index.js")],
+  ["Operator", "cluster", "Cluster", ["operator"], () => import("../pages/operator/cluster.js")],
+  ["Operator", "nodes", "Nodes", ["operator"], () => import("../pages/operator/nodes.js")],
+  ["Operator", "groups", "Raft groups", ["operator"], () => import("../pages/operator/groups.js")],
+  ["Operator", "namespaces", "Namespaces", ["operator"], () => import("../pages/operator/namespaces.js")],
+  ["Operator", "backups", "Backups", ["operator"], () => import("../pages/operator/backups.js")],
+];
+
+export const SECTIONS = ["Monitor", "Data", "Security", "Operator"];
+
+/** @type {Route[]} */
+export const ROUTES = table.map(([place, path, title, needs, load]) => ({ place, path, title, needs, load }));

@@ -1,0 +1,52 @@
+// The tab's credentials, and what they allow.
+
+/** @typedef {"key" | "admin"} Kind */
+
+/** Fires `session` when a credential is dropped, and `connection` when the node stops or starts responding. */
+export const events = new EventTarget();
+
+/** @type {Partial<Record<Kind, { secret: string, identity: Schemas["WhoAmI"] }>>} */
+const stored = JSON.parse(sessionStorage.getItem("credentials") ?? "{}");
+const save = () => sessionStorage.setItem("credentials", JSON.stringify(stored));
+
+/** @param {Kind} kind */
+export const credential = (kind) => stored[kind]?.secret;
+
+/** The namespace of the API key. */
+export const namespace = () => stored.key?.identity.namespace ?? "";
+
+export const scopes = () => stored.key?.identity.scopes ?? [];
+
+/** Whether the tab has any of these permissions. The scope `admin` includes the other scopes. @param {Permission[]} any */
+export const can = (...any) =>
+  any.some((one) => (one === "operator" ? stored.admin : scopes().includes(one) || scopes().includes("admin")));
+
+/** Checks an API key or the admin token with the node, and keeps it. @param {string} secret */
+export async function signIn(secret) {
+  if (!/^[!-~]+$/.test(secret)) throw new Error("This is not an API key or an admin token.");
+  const response = await fetch("/v1/auth/whoami", { headers: { authorization: `Bearer ${secret}` } }).catch(() => {
+    throw new Error("The node is not responding.");
+  });
+  if (response.status === 401) throw new Error("The node does not accept this key or token.");
+  const identity = await response.json();
+  if (!response.ok) throw new Error(identity.message);
+  if (identity.method !== "admin" && !identity.scopes) throw new Error("This token belongs to an end user.");
+  stored[identity.method === "admin" ? "admin" : "key"] = { secret, identity };
+  save();
+}
+
+/** Exchanges the one-time code of `orama dev` for both credentials. @param {string} code */
+export async function redeem(code) {
+  const headers = { "content-type": "application/json" };
+  const response = await fetch("/console/session", { method: "POST", headers, body: JSON.stringify({ code }) });
+  if (!response.ok) throw new Error("This link was already used or has expired. Run orama console to get a new link.");
+  const { api_key, admin_token } = await response.json();
+  await Promise.all([signIn(api_key), signIn(admin_token)]);
+}
+
+/** @param {Kind[]} kinds @param {string} [reason] shown on the sign-in page */
+export function signOut(kinds, reason) {
+  for (const kind of kinds) delete stored[kind];
+  save();
+  events.dispatchEvent(new CustomEvent("session", { detail: reason }));
+}

@@ -1,0 +1,95 @@
+// One function. Without a name, the function that was deployed last.
+import { ago, button, can, confirm, fill, filters, h, header, input, link, region, tabs, text } from "../../ui.js";
+import { commonFilters, filterOf, neverInvoked, noMatch } from "../logs/index.js";
+import { stream } from "../logs/stream.js";
+import { trafficCharts } from "../overview/traffic.js";
+import { badges, noFunctions } from "./index.js";
+import { invokeTab } from "./invoke.js";
+import { settingsTab } from "./settings.js";
+import { triggersTab } from "./triggers.js";
+import { versionsTab } from "./versions.js";
+
+/** @typedef {Schemas["FunctionInfo"]} Version */
+
+/** Opens the latest function, and waits for one if there is none. @param {View} view */
+async function latest(view) {
+  async function look() {
+    const { functions } = await view.api.get("/v1/functions");
+    const [newest] = functions.sort((a, b) => Date.parse(b.created_at) - Date.parse(a.created_at));
+    if (newest) view.go(link("function", { name: newest.name }), { replace: true });
+  }
+  await look();
+  view.every(1000, () => look().catch(() => {}));
+  return [header("Welcome to Orama"), h("div.card", noFunctions())];
+}
+
+/** @param {View} view @param {string} name */
+function invocationsTab(view, name) {
+  const nothing = () => (Object.keys(filterOf(view)).length ? noMatch(link("function", { name })) : neverInvoked(name));
+  const list = stream(view, () => ({ ...filterOf(view), function: name }), nothing);
+  const charts = region(view, async () => trafficCharts(await view.api.get("/v1/stats", { function: name })), 5000);
+  const version = input("version", { type: "number", min: 1, placeholder: "Version", "aria-label": "Version" });
+  return [charts, filters(view, [commonFilters(), version], list.restart), list];
+}
+
+/** @param {View} view @param {Version} version */
+function actions(view, { name, status }) {
+  const enable = () => view.api.post("/v1/functions/{function}/enable", { function: name }).then(view.reload);
+  async function disable() {
+    const action = () => view.api.post("/v1/functions/{function}/disable", { function: name });
+    if (await confirm("Disable", name, "Requests are rejected, and events stay queued until you enable it.", action))
+      view.reload();
+  }
+  return [
+    can("read") && h("a.button", { href: link("queues", { function: name }) }, "Dead letters"),
+    can("deploy") && (status === "active" ? button("Disable", disable) : button("Enable", enable, { kind: "primary" })),
+  ];
+}
+
+/** @param {View} view */
+export default async function detail(view) {
+  const name = view.query.get("name");
+  if (!name) return latest(view);
+  const load = () => view.api.get("/v1/functions/{function}", { function: name, settings: 1 });
+  let version = await load();
+
+  const titles = {
+    invocations: can("read") && "Invocations",
+    versions: "Versions",
+    triggers: "Triggers",
+    settings: "Settings",
+    invoke: can("invoke") && "Invoke",
+  };
+  const { current, element } = tabs(view, titles, ["name"]);
+  const tab = {
+    invocations: () => invocationsTab(view, name),
+    versions: () => versionsTab(view, name),
+    triggers: () => triggersTab(view, name),
+    settings: () => settingsTab(version),
+    invoke: () => invokeTab(view, version),
+  }[current];
+  const heading = () => {
+    const about = [
+      "Deployed ",
+      ago(version.created_at),
+      version.deployed_by && [" by ", text(version.deployed_by, 60)],
+    ];
+    return header(name, {
+      parent: ["Functions", link("functions")],
+      about,
+      badges: badges(version),
+      actions: actions(view, version),
+    });
+  };
+  const [top, body] = [h("div", heading()), h("div.stack", tab())];
+
+  // Follows deploys, as while the function is being developed.
+  view.every(3000, async () => {
+    const before = version;
+    version = await load().catch(() => before);
+    if (version.version === before.version && version.status === before.status) return;
+    fill(top, heading());
+    if (current === "versions" || current === "settings") fill(body, tab());
+  });
+  return [top, element, body];
+}

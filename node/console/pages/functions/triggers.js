@@ -1,0 +1,71 @@
+// A function's cron schedules and topic triggers.
+import {
+  ago,
+  badge,
+  button,
+  can,
+  card,
+  confirm,
+  empty,
+  field,
+  formDialog,
+  h,
+  input,
+  select,
+  table,
+  text,
+} from "../../ui.js";
+
+/** @param {View} view @param {string} name */
+export function triggersTab(view, name) {
+  const sourceOf = (/** @type {Schemas["TriggerInfo"]} */ trigger) => trigger.topic ?? trigger.cron_expression ?? "";
+
+  async function add() {
+    const fields = [
+      field("Kind", select("kind", { cron_expression: "Cron schedule", topic: "Topic" })),
+      field(
+        "Schedule or topic",
+        input("source", { required: true }),
+        "A schedule in UTC such as 0 3 * * *, or a topic such as orders:*",
+      ),
+    ];
+    const action = (/** @type {Record<string, string>} */ { kind, source }) =>
+      view.api.post("/v1/functions/{function}/triggers", { function: name }, { [kind]: source });
+    if (await formDialog(`Add a trigger to ${name}`, fields, "Add trigger", action)) await list.reload();
+  }
+
+  /** @param {Schemas["TriggerInfo"]} trigger */
+  async function remove(trigger) {
+    const action = () =>
+      view.api.delete("/v1/functions/{function}/triggers/{trigger}", { function: name, trigger: trigger.id });
+    if (await confirm("Remove trigger", sourceOf(trigger), `It will no longer invoke ${name}.`, action))
+      await list.reload();
+  }
+
+  const list = table(view, {
+    label: "Triggers",
+    load: async () => (await view.api.get("/v1/functions/{function}/triggers", { function: name })).triggers,
+    refreshMillis: 5000,
+    empty: empty("No triggers", "A trigger invokes the function on a cron schedule, or for each message on a topic."),
+    columns: [
+      { title: "Trigger", cell: (one) => [badge(one.kind), " ", h("span.mono", text(sourceOf(one), 60))] },
+      { title: "Next run", cell: (one) => ago(one.next_run_at, "–") },
+      { title: "Last run", cell: (one) => [ago(one.last_run_at), !!one.missed && ` (${one.missed} skipped)`] },
+      {
+        title: "Last result",
+        class: "wide",
+        cell: (one) => [
+          one.last_status && badge(one.last_status, one.last_status === "success" ? "good" : "bad"),
+          " ",
+          text(one.last_error ?? "", 120),
+        ],
+      },
+      can("deploy") && {
+        title: "Actions",
+        class: "actions",
+        cell: (one) => button("Remove", () => remove(one), { kind: "small danger" }),
+      },
+    ],
+  });
+  return card("Triggers", list, can("deploy") && button("Add trigger", add, { icon: "plus", kind: "small" }));
+}

@@ -1,0 +1,86 @@
+// A function's versions, what each changed, and rollback.
+import { ago, badge, button, can, confirm, empty, h, link, table, text, toast } from "../../ui.js";
+import { settingsOf } from "./settings.js";
+
+/** @typedef {Schemas["FunctionInfo"]} Version */
+
+/** Newest first. @param {View} view @param {string} name */
+export async function existingVersions(view, name) {
+  const { versions } = await view.api.get("/v1/functions/{function}/versions", { function: name, settings: 1 });
+  return versions.filter(({ status }) => status !== "deleted");
+}
+
+/** As in `orama function versions`, which does not show the values of variables either. @param {Version} before @param {Version} after */
+function changes(before, after) {
+  /** @param {Record<string, string>} a @param {Record<string, string>} b */
+  const different = (a = {}, b = {}) => Object.keys({ ...a, ...b }).filter((key) => a[key] !== b[key]);
+  const [old, now] = [settingsOf(before), settingsOf(after)];
+  const all = [
+    before.wasm_cid !== after.wasm_cid && "code",
+    before.pages_cid !== after.pages_cid && "static assets",
+    ...different(old, now).map((key) => `${key}: ${old[key] || "none"} → ${now[key] || "none"}`),
+    ...different(before.settings?.env_vars, after.settings?.env_vars).map((name) => `env ${name}`),
+  ].filter((change) => change !== false);
+  return h("div.row", all.length ? all.map((change) => h("code", text(change, 100))) : "No changes");
+}
+
+/** @param {View} view @param {Version} current @param {Version} target */
+export async function rollBack(view, current, target) {
+  const { name, version } = target;
+  const consequence = h(
+    "div.stack",
+    h(
+      "p",
+      `A copy of version ${version} becomes the current version, and its triggers are restored. Data does not change. It differs from version ${current.version} in:`,
+    ),
+    changes(current, target),
+  );
+  const action = () => view.api.post("/v1/functions/{function}/rollback", { function: name }, { version });
+  if (!(await confirm("Roll back", name, consequence, action))) return;
+  toast(`${name} now runs a copy of version ${version}`);
+  view.go(link("function", { name, tab: "versions" }));
+}
+
+/** @param {View} view @param {string} name */
+export function versionsTab(view, name) {
+  async function load() {
+    const all = await existingVersions(view, name);
+    return all.map((one, at) => ({ one, before: all[at + 1], current: all[0] }));
+  }
+  return table(view, {
+    label: "Versions",
+    load,
+    empty: empty("No versions", "Deploy the function again to create a version."),
+    columns: [
+      {
+        title: "Version",
+        cell: ({ one, current }) => [h("strong", `v${one.version} `), one === current && badge("current", "info")],
+      },
+      {
+        title: "Changes",
+        class: "wide",
+        cell: ({ one, before }) =>
+          h(
+            "div.row",
+            one.rolled_back_from && `Rollback to v${one.rolled_back_from}`,
+            before ? changes(before, one) : "First version",
+          ),
+      },
+      { title: "Deployed", cell: ({ one }) => ago(one.created_at) },
+      { title: "By", class: "optional", cell: ({ one }) => one.deployed_by },
+      {
+        title: "Actions",
+        class: "actions",
+        cell: ({ one, current }) => [
+          can("read") && h("a.button.small", { href: link("function", { name, version: one.version }) }, "Logs"),
+          can("deploy") &&
+            one !== current &&
+            button("Roll back", () => rollBack(view, current, one), {
+              kind: "small",
+              label: `Roll back to v${one.version}`,
+            }),
+        ],
+      },
+    ],
+  });
+}

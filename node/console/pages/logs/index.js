@@ -1,0 +1,54 @@
+// Logs: the invocations of all functions, filtered and live.
+import { code, empty, filters, h, header, input, link, select } from "../../ui.js";
+import { stream } from "./stream.js";
+
+const FILTERS = ["text", "function", "status", "since", "version", "request_id", "trace"];
+export const STATUSES = { "": "Any status", failed: "Failed", error: "Error", timeout: "Timeout", success: "Success" };
+const PERIODS = {
+  "": "Any time",
+  "15m": "Last 15 minutes",
+  "1h": "Last hour",
+  "24h": "Last 24 hours",
+  "168h": "Last 7 days",
+};
+
+/** The controls that a function's page shares. */
+export const commonFilters = () => [
+  input("text", { type: "search", placeholder: "Search logs and errors", "aria-label": "Search logs and errors" }),
+  select("status", STATUSES, "", { "aria-label": "Status" }),
+  select("since", PERIODS, "", { "aria-label": "Period" }),
+];
+
+/** @param {View} view */
+export const filterOf = (view) => Object.fromEntries([...view.query].filter(([name]) => FILTERS.includes(name)));
+
+/** @param {string} href the page without filters */
+export const noMatch = (href) =>
+  empty(
+    "No invocations match",
+    "The text search is case-sensitive, and a function's name must be complete.",
+    h("a.button", { href }, "Clear filters"),
+  );
+
+/** @param {string} name of a function */
+export const neverInvoked = (name) =>
+  empty(
+    "No invocations yet",
+    "Invocations appear here as they happen, with their logs.",
+    code(`orama function invoke ${name}`),
+  );
+
+/** @param {View} view */
+export default function logs(view) {
+  const nothing = () => (Object.keys(filterOf(view)).length ? noMatch(link("logs")) : neverInvoked("NAME"));
+  const list = stream(view, () => filterOf(view), nothing);
+  const more = [
+    input("function", { placeholder: "Function", "aria-label": "Function" }),
+    input("trace", { placeholder: "Request or trace ID", "aria-label": "Request or trace ID" }),
+  ];
+  return [
+    header("Logs", { about: "Open an invocation to see its whole log and its trace." }),
+    filters(view, [commonFilters(), more], list.restart),
+    list,
+  ];
+}

@@ -1,0 +1,22 @@
+// The status and the log lines of an invocation.
+import { badge, format, h, stylesheet, text } from "../../ui.js";
+
+await stylesheet(import.meta.resolve("./logs.css"));
+
+/** @typedef {Schemas["InvocationRecord"]} Invocation */
+
+/** @type {Record<Invocation["status"] | Schemas["LogLine"]["level"], Tone | undefined>} */
+export const TONES = { success: "good", error: "bad", timeout: "warn", warn: "warn", info: undefined };
+
+/** @param {Invocation} invocation */
+export const statusBadge = ({ status }) => badge(status, TONES[status]);
+
+/** @param {Child} margin @param {Child} content @param {Tone} [tone] */
+export const line = (margin, content, tone) => [
+  h("span", margin),
+  h("span", { class: tone && `toned ${tone}` }, content),
+];
+
+/** @param {Schemas["LogLine"]} entry @param {number} max characters */
+export const logLine = ({ timestamp, level, message }, max) =>
+  line(format.clock(timestamp), [level !== "info" && `${level}: `, text(message, max)], TONES[level]);

@@ -1,0 +1,119 @@
+// The latest invocations with their log lines, live. However fast they arrive, only the newest are fetched and shown.
+import {
+  badge,
+  button,
+  card,
+  empty,
+  errorState,
+  fill,
+  format,
+  h,
+  hasSelection,
+  link,
+  loading,
+  pager,
+  silentNodes,
+  text,
+} from "../../ui.js";
+import { line, logLine, statusBadge } from "./lines.js";
+
+/** @typedef {import("./lines.js").Invocation} Invocation */
+
+const POLL_MILLIS = 1000;
+const LINES_SHOWN = 5;
+/** The list stands still for this long after the pointer moved over it, so that a click hits the intended row. */
+const HOLD_MILLIS = 1500;
+
+/** @param {Invocation} one @param {string} wanted text that the user searched for */
+function row(one, wanted) {
+  const href = link("invocation", { request: one.request_id, id: one.id });
+  const isToday = new Date(one.completed_at).toDateString() === new Date().toDateString();
+  const summary = h(
+    "a.summary",
+    { href },
+    h("time.mono.muted", isToday ? format.clock(one.started_at) : format.dateTime(one.started_at)),
+    h("strong", one.function),
+    statusBadge(one),
+    h("small.muted", `v${one.version} · ${one.trigger_type}`, one.attempt > 1 && ` · attempt ${one.attempt}`),
+    h("small.muted", format.duration(one.duration_ms)),
+  );
+  const shown = one.wasm_logs.filter((entry) => entry.message.includes(wanted)).slice(-LINES_SHOWN);
+  const hidden = one.wasm_logs.length - shown.length;
+  const lines = [
+    hidden > 0 && line("", format.plural(hidden, "more line"), "neutral"),
+    shown.map((entry) => logLine(entry, 300)),
+    one.error_message ? line("", text(one.error_message.split("\n")[0], 300), "bad") : false,
+  ];
+  return h("div.invocation", summary, lines.flat().some(Boolean) && h("div.lines.mono", lines));
+}
+
+/**
+ * The URL keeps `paused`, and `before` for older pages.
+ * @param {View} view @param {() => Query} filter parameters of `/v1/logs` @param {() => Child} nothing the empty state
+ */
+export function stream(view, filter, nothing, limit = 50) {
+  const [notes, list, footer, controls] = [h("div"), h("div", loading()), h("div"), h("div.row")];
+  /** @type {{ id: string, element: HTMLElement }[]} newest first */
+  let rows = [];
+  /** The newest id at the last two polls. Asking from the earlier one finds records that another node stored late. */
+  let newest = ["", ""];
+  let [latest, heldUntil, isLoaded] = [0, 0, false];
+  const isLive = () => !view.query.get("paused") && !view.query.get("before");
+  const turn = (/** @type {Query} */ query) => () => (view.setQuery(query), reload());
+
+  async function poll() {
+    const [mine, query] = [++latest, { ...filter(), limit, before: view.query.get("before"), after: newest[0] }];
+    const page = await view.api.get("/v1/logs", query).catch((/** @type {Error} */ error) => error);
+    if (mine !== latest || view.signal.aborted) return;
+    if (page instanceof Error) return fill(isLoaded ? notes : list, errorState(page, reload));
+    fill(notes, silentNodes(page.silent));
+    const known = new Set(rows.map(({ id }) => id));
+    const added = page.invocations.filter(({ id }) => !known.has(id));
+    // A page that ends early leaves a gap before the rows that are shown, so it replaces them.
+    const kept = page.next && added.length && added.length === page.count ? [] : rows;
+    const all = [...added.map((one) => ({ id: one.id, element: row(one, String(filter().text ?? "")) })), ...kept];
+    rows = all.sort((a, b) => (a.id < b.id ? 1 : -1)).slice(0, limit);
+    newest = [newest[1] || (rows[0]?.id ?? ""), rows[0]?.id ?? ""];
+    if (isLoaded && !added.length) return;
+    const stopped =
+      page.next && empty("Nothing found so far", "The search stopped early. Choose Older to continue it.");
+    fill(list, rows.length ? rows.map(({ element }) => element) : stopped || nothing());
+    const older =
+      all.length > limit ? rows[limit - 1].id : page.next || (isLoaded && footer.firstChild && rows.at(-1)?.id);
+    const newer = view.query.has("before") && turn({ before: "" });
+    fill(
+      footer,
+      pager(format.plural(rows.length, "invocation"), newer, !!older && turn({ before: older }), ["Newest", "Older"]),
+    );
+    isLoaded = true;
+  }
+
+  function drawControls() {
+    const pause = button("Pause", () => (view.setQuery({ paused: 1 }), drawControls()), {
+      icon: "pause",
+      kind: "small",
+    });
+    const resume = button("Resume", turn({ paused: "", before: "" }), { icon: "play", kind: "small" });
+    fill(controls, isLive() ? [badge("Live", "good"), pause] : [badge("Paused"), resume]);
+  }
+
+  let isPolling = false;
+  async function reload() {
+    [rows, newest, isLoaded, isPolling] = [[], ["", ""], false, true];
+    drawControls();
+    await poll();
+    isPolling = false;
+  }
+
+  list.addEventListener("pointermove", () => (heldUntil = Date.now() + HOLD_MILLIS));
+  const isInUse = () =>
+    Date.now() < heldUntil ||
+    hasSelection(list) ||
+    list.querySelector(":focus-visible") ||
+    document.querySelector("dialog");
+  reload();
+  view.every(POLL_MILLIS, () => isLive() && !isPolling && !isInUse() && poll());
+  return Object.assign(card("Invocations", h("div.flush", notes, list, footer), controls), {
+    restart: turn({ before: "" }),
+  });
+}

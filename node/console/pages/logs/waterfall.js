@@ -1,0 +1,73 @@
+// A trace as a waterfall. It builds the same tree as `orama trace`.
+import { format, h, link } from "../../ui.js";
+import { TONES } from "./lines.js";
+
+/** @typedef {import("./lines.js").Invocation} Invocation */
+
+const CAUSE_MASK = 2 ** 22 - 1;
+
+/** Milliseconds with their fraction, which `Date` drops. @param {string} time */
+const millis = (time) => Date.parse(time.replace(/\.\d+/, "")) + Number(time.match(/\.\d+/) ?? 0) * 1000;
+
+/** `RequestId::mark` in proto/src/id.rs: the bits by which later ids refer to this invocation. @param {Invocation} one */
+function mark(one) {
+  const bytes = new TextEncoder().encode(`${one.request_id}\0${one.function}`);
+  const hash = bytes.reduce((hash, byte) => Math.imul(hash ^ byte, 0x01000193), 0x811c9dc5);
+  return ((hash >>> 22) ^ hash) & CAUSE_MASK;
+}
+
+/** `RequestId::cause_mark`. @param {string} id */
+const causeMark = (id) => (id[14] === "8" ? Number.parseInt(id.slice(19, 23) + id.slice(24, 26), 16) & CAUSE_MASK : -1);
+
+/** @param {Invocation[]} invocations of one trace @param {Invocation} current */
+export function waterfall(invocations, current) {
+  const spans = invocations.map((one) => ({
+    one,
+    mark: mark(one),
+    start: millis(one.started_at),
+    end: millis(one.completed_at),
+  }));
+  spans.sort((a, b) => a.start - b.start || b.end - a.end);
+  // Parents are looked for among earlier spans only, so that there is no cycle.
+  const children = Map.groupBy(spans, ({ one, end }, at) => {
+    const earlier = spans.slice(0, at);
+    const caller = earlier.findLast(
+      (other) => one.trigger_type === "function" && other.one.request_id === one.request_id && other.end >= end,
+    );
+    return caller ?? earlier.findLast((other) => other.mark === causeMark(one.request_id));
+  });
+  const [first, last] = [spans[0].start, Math.max(...spans.map(({ end }) => end))];
+  const share = (/** @type {number} */ time) => `${(time / (last - first || 1)) * 99}%`;
+
+  /** @param {(typeof spans)[number]} span @param {number} depth @returns {Child} */
+  function draw(span, depth) {
+    const { one, start, end } = span;
+    const style = { "--depth": Math.min(depth, 8), "--start": share(start - first), "--length": share(end - start) };
+    const href = link("invocation", { request: one.request_id, id: one.id });
+    const row = h(
+      "a.span",
+      {
+        href,
+        style,
+        class: TONES[one.status],
+        "aria-current": one.id === current.id && "true",
+        title: `Started after ${format.duration(start - first)}`,
+      },
+      h(
+        "span",
+        h("strong", one.function),
+        h("small.muted", ` ${one.trigger_type}`, one.attempt > 1 && `, attempt ${one.attempt}`),
+      ),
+      h("span.track", h("i")),
+      h("small", one.status !== "success" && h("span.toned", `${one.status} `), format.duration(end - start)),
+    );
+    return [row, children.get(span)?.map((child) => draw(child, depth + 1))];
+  }
+  return {
+    element: h(
+      "div.flush",
+      children.get(undefined)?.map((root) => draw(root, 0)),
+    ),
+    millis: last - first,
+  };
+}

@@ -1,0 +1,130 @@
+// Overview: a namespace's traffic, failures and use of limits.
+import {
+  card,
+  empty,
+  fill,
+  filters,
+  format,
+  grid,
+  h,
+  header,
+  link,
+  meter,
+  namespace,
+  notice,
+  region,
+  select,
+  stat,
+} from "../../ui.js";
+import { trafficCharts } from "./traffic.js";
+
+const REFRESH_MILLIS = 5000;
+const ROWS = 8;
+const PERIODS = { 10: "Last 10 minutes", 30: "Last 30 minutes", "": "Last hour" };
+
+/** @param {string} name @param {Query} [query] */
+const functionLink = (name, query) => h("a", { href: link("function", { name, ...query }) }, h("strong", name));
+
+/** @param {View} view */
+async function traffic(view) {
+  const stats = await view.api.get("/v1/stats", { minutes: view.query.get("minutes") });
+  const { invocations, failed, mean_ms, p95_ms, cpu_ms, sql_ms, requests } = stats.total;
+  const duration = (/** @type {number | null | undefined} */ millis) =>
+    millis == null ? "–" : format.duration(millis);
+  const totals = [
+    stat("Invocations", format.number(invocations), format.plural(requests, "HTTP request")),
+    stat(
+      "Error rate",
+      format.percent(failed / (invocations || 1)),
+      `${format.number(failed)} failed`,
+      failed ? "bad" : undefined,
+    ),
+    stat("95th percentile", duration(p95_ms), `Mean duration ${duration(mean_ms)}`),
+    stat("CPU time", duration(cpu_ms), `SQL time ${duration(sql_ms)}`),
+  ];
+  const busiest = grid(
+    "Busiest functions",
+    [
+      { title: "Function", cell: (one) => functionLink(one.function) },
+      { title: "Invocations", class: "number", cell: (one) => format.number(one.invocations) },
+      { title: "95th percentile", class: "number optional", cell: (one) => duration(one.p95_ms) },
+      { title: "CPU time", class: "number", cell: (one) => duration(one.cpu_ms) },
+    ],
+    stats.functions.slice(0, ROWS),
+  );
+  const idle = empty("No invocations in this period", [
+    "Deploy or invoke one of your ",
+    h("a", { href: link("functions") }, "functions"),
+    ".",
+  ]);
+  return { top: [h("div.stats", totals), trafficCharts(stats)], busiest: stats.functions.length ? busiest : idle };
+}
+
+/** The functions with the highest error rates. @param {View} view */
+async function failures(view) {
+  const { functions } = await view.api.get("/v1/functions", { calls: 1 });
+  const failing = functions.flatMap(({ name, calls }) => (calls?.failed ? [{ name, ...calls }] : []));
+  if (!failing.length) return empty("No failures", "No function has failed in the last 24 hours.");
+  return grid(
+    "Failing functions",
+    [
+      { title: "Function", cell: ({ name }) => functionLink(name, { status: "failed" }) },
+      { title: "Failed", class: "number", cell: ({ failed }) => format.number(failed) },
+      {
+        title: "Error rate",
+        class: "number",
+        cell: ({ failed, count }) => h("span.toned.bad", format.percent(failed / count)),
+      },
+    ],
+    failing.sort((a, b) => b.failed / b.count - a.failed / a.count).slice(0, ROWS),
+  );
+}
+
+/** @param {View} view */
+async function limits(view) {
+  const { limits, suspended } = await view.api.get("/v1/namespace/limits");
+  const set = limits.filter(({ value }) => value !== "unlimited");
+  const gauges = set.map(({ name, value, used, utilization }) =>
+    h(
+      "div",
+      h("div.row.spread", h("span.mono", name), h("span.muted", used && `${used} of `, value)),
+      meter(utilization ?? 0, name),
+    ),
+  );
+  return [
+    suspended && notice("bad", "The operator has suspended this namespace."),
+    set.length ? h("div.columns", gauges) : h("p.muted", "The operator has set no limits for this namespace."),
+  ];
+}
+
+/** @param {View} view */
+export default function overview(view) {
+  const failing = card(
+    "Failing in the last 24 hours",
+    h(
+      "div.flush",
+      region(view, () => failures(view), 3 * REFRESH_MILLIS),
+    ),
+    h("a", { href: link("logs", { status: "failed" }) }, "All failures"),
+  );
+  const busiest = h("div.flush");
+  const top = region(
+    view,
+    async () => {
+      const parts = await traffic(view);
+      fill(busiest, parts.busiest);
+      return parts.top;
+    },
+    REFRESH_MILLIS,
+  );
+  const period = filters(view, select("minutes", PERIODS, "", { "aria-label": "Period" }), top.reload);
+  return [
+    header("Overview", { about: `Namespace ${namespace()}`, actions: period }),
+    top,
+    h("div.columns", failing, card("Busiest functions", busiest)),
+    card(
+      "Limits",
+      region(view, () => limits(view), REFRESH_MILLIS),
+    ),
+  ];
+}

@@ -1,0 +1,49 @@
+// Shows text that users wrote, whatever its length, direction or content.
+import { h } from "../core/dom.js";
+import * as format from "../core/format.js";
+import { dialog } from "./dialog.js";
+import { button } from "./form.js";
+import { toast } from "./page.js";
+
+/** The most characters that a code block lays out. Its button copies all of them. */
+const BLOCK_MAX = 100_000;
+
+/** Spells out the control characters that would reorder the surrounding text. @param {string} value */
+const visible = (value) =>
+  value.replace(/[\u202a-\u202e\u2066-\u2069]/g, (one) => `\\u${one.charCodeAt(0).toString(16)}`);
+
+/** Text with its own direction. Beyond `max` characters it is cut, and a button shows the rest. @param {string} value */
+export function text(value, max = 200) {
+  if (value.length <= max) return h("bdi", visible(value));
+  const showAll = () => dialog(format.plural(value.length, "character"), code(value), { wide: true });
+  return h(
+    "span",
+    h("bdi", visible(value.slice(0, max).toWellFormed())),
+    "… ",
+    button("Show all", showAll, { kind: "link" }),
+  );
+}
+
+/** @param {string} value */
+export function copyButton(value, label = "Copy") {
+  const copy = async () => {
+    if (!navigator.clipboard)
+      throw new Error("The browser allows copying only on HTTPS or localhost. Select the text instead.");
+    await navigator.clipboard.writeText(value);
+    toast("Copied");
+  };
+  return button(label, copy, { icon: "copy", kind: "icon small" });
+}
+
+/** A block of code or output, with a copy button. @param {string} value */
+export function code(value) {
+  const block = h("pre", { tabindex: 0 }, visible(value.slice(0, BLOCK_MAX)));
+  const showRest = () => (block.append(visible(value.slice(BLOCK_MAX))), rest.remove());
+  /** @type {HTMLElement} */
+  const rest = button(`Show all ${format.plural(value.length, "character")}`, showRest, { kind: "link" });
+  return h("div.code", block, copyButton(value), value.length > BLOCK_MAX && rest);
+}
+
+/** `5 min ago`, with the exact time as a tooltip. @param {format.Moment | null | undefined} moment */
+export const ago = (moment, otherwise = "Never") =>
+  moment ? h("time", { title: format.dateTime(moment) }, format.relative(moment)) : h("span.muted", otherwise);
