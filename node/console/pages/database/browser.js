@@ -1,0 +1,165 @@
+// The rows of a table, with filters, sorting and paging.
+import {
+  button,
+  can,
+  card,
+  empty,
+  field,
+  fill,
+  format,
+  formDialog,
+  grid,
+  h,
+  icon,
+  input,
+  pager,
+  region,
+  select,
+  text,
+  toJson,
+} from "../../ui.js";
+import { argument, column, query, selectCells, showCell } from "./cells.js";
+import { exportTable } from "./csv.js";
+import { describe } from "./schema.js";
+import { condition, filtersOf, OPERATORS, selection } from "./selection.js";
+
+const PAGE_ROWS = 50;
+
+/** @param {View} view @param {import("./schema.js").Entry} entry */
+export const browser = (view, entry) => region(view, async () => tableCard(view, await describe(view, entry)));
+
+/** @param {View} view @param {import("./schema.js").Table} table */
+function tableCard(view, table) {
+  const filters = filtersOf(view);
+  const canEdit = table.key.length > 0 && can("deploy");
+  const verb = canEdit ? "Edit" : "View";
+  /** @param {import("./selection.js").Filter[]} to */
+  const filterBy = (to) => view.go(view.href({ where: to.length ? JSON.stringify(to) : "", page: "" }));
+
+  /** @param {Query} changes */
+  async function show(changes) {
+    view.setQuery(changes);
+    rows.ariaBusy = "true";
+    await rows.reload();
+    rows.ariaBusy = null;
+  }
+
+  /** @param {string} name @param {string} type */
+  function heading(name, type) {
+    const order = view.query.get("sort") === name && (view.query.has("desc") ? "descending" : "ascending");
+    const next = { sort: order === "descending" ? "" : name, desc: order === "ascending" ? 1 : "", page: "" };
+    return h(
+      "th",
+      { "aria-sort": order },
+      button(name, () => show(next), { kind: "link", label: `Sort by ${name}` }),
+      h("small", type),
+    );
+  }
+
+  const rows = region(view, async () => {
+    const page = Math.min(Math.max(Math.floor(Number(view.query.get("page"))) || 1, 1), 1e12);
+    const offset = (page - 1) * PAGE_ROWS;
+    const { key, columns } = table;
+    const expressions = [...key, ...columns.map(({ name }) => name)].map(column);
+    // One more row tells whether there is a next page.
+    const found = await selectCells(
+      view,
+      expressions,
+      selection(view, table).range(offset, PAGE_ROWS + 1),
+      (at) => at >= key.length,
+    );
+    if (!found.length && page > 1)
+      return empty(
+        "This page is past the last row",
+        "The table has fewer rows.",
+        button("Go to the first page", () => show({ page: "" })),
+      );
+    if (!found.length && filters.length) return empty("No rows match", "Remove a filter to see more.");
+    if (!found.length)
+      return empty(
+        "No rows yet",
+        table.type === "view"
+          ? "Fill the tables that this view reads."
+          : "Insert a row here, from a function, or with orama db import.",
+      );
+
+    /** @param {number} at */
+    function open(at) {
+      const row = toJson(found[at].slice(0, key.length).map(argument)).slice(1, -1);
+      const href = view.href(key.length ? { table: table.name, row } : { table: table.name, offset: offset + at });
+      return h("a", { href, "aria-label": `${verb} row ${offset + at + 1}` }, verb);
+    }
+    /** @type {Column<number>[]} */
+    const cells = columns.map(({ name }, nth) => ({
+      title: name,
+      cell: (at) => showCell(found[at][key.length + nth]),
+    }));
+    const headingOf = (/** @type {Column<number>} */ one) =>
+      cells.includes(one) ? heading(one.title, columns[cells.indexOf(one)].type) : undefined;
+    const jump = input("page", { type: "number", min: 1, value: page, onchange: () => show({ page: jump.value }) });
+    return [
+      grid(
+        "Rows",
+        [{ title: "Row", class: "actions", cell: open }, ...cells],
+        [...found.keys()].slice(0, PAGE_ROWS),
+        headingOf,
+      ),
+      pager(
+        h("label.row", "Page", jump, pageCount),
+        page > 1 && (() => show({ page: page - 1 })),
+        found.length > PAGE_ROWS && (() => show({ page: page + 1 })),
+      ),
+    ];
+  });
+  rows.classList.add("flush", "cells");
+
+  // Counting reads the whole table, so the rows do not wait for it. If it fails, paging works without a total.
+  const [total, pageCount] = [h("span.muted"), h("span")];
+  const { from, args } = selection(view, table);
+  query(view, `SELECT count(*) AS n ${from}`, args).then(
+    ({ items: [{ n }] }) => {
+      fill(total, format.plural(Number(n), "row"));
+      fill(pageCount, `of ${format.number(Math.ceil(Number(n) / PAGE_ROWS))}`);
+    },
+    () => {},
+  );
+
+  async function addFilter() {
+    const fields = [
+      field(
+        "Column",
+        h(
+          "select",
+          { name: "column" },
+          table.columns.map(({ name }) => new Option(name, name)),
+        ),
+      ),
+      field("Operator", select("operator", Object.fromEntries(OPERATORS.map((one) => [one, one])))),
+      field("Value", input("value"), "Write a BLOB as x'00ff'."),
+    ];
+    await formDialog("Filter rows", fields, "Apply", ({ column, operator, value }) => {
+      /** @type {import("./selection.js").Filter} */
+      const filter = [column, operator, operator.endsWith("NULL") ? "" : value];
+      // Rejects an invalid value while the dialog is still open.
+      condition(table, filter);
+      filterBy([...filters, filter]);
+    });
+  }
+
+  const chips = filters.map((filter, at) => {
+    const remove = button(`Remove filter ${at + 1}`, () => filterBy(filters.toSpliced(at, 1)), {
+      icon: "close",
+      kind: "icon small",
+    });
+    return h("span.chip", text(filter[0], 40), ` ${filter[1]} `, text(filter[2], 40), remove);
+  });
+  const progress = h("span.muted.progress", { role: "status" });
+  const actions = [
+    progress,
+    button("Filter", addFilter, { kind: "small" }),
+    button("Export CSV", () => exportTable(view, table, progress), { kind: "small", icon: "download" }),
+    canEdit &&
+      h("a.button.small.primary", { href: view.href({ table: table.name, row: "new" }) }, icon("plus"), "Insert row"),
+  ];
+  return card([text(table.name, 60), " ", total], [chips.length > 0 && h("div.row.chips", chips), rows], actions);
+}

@@ -1,0 +1,95 @@
+// The field for one column of a row: a type, and a value of that type.
+import { button, fill, format, h, messageOf, saveFile, select, text, textarea } from "../../ui.js";
+import { fromInput, toInput } from "./cells.js";
+import { constraints } from "./schema.js";
+import { preferredType } from "./selection.js";
+
+const TYPES = { null: "NULL", text: "Text", integer: "Integer", real: "Real", blob: "BLOB (hex)" };
+/** A longer value would make a text area slow. It can be downloaded, or replaced from a file. */
+const EDITABLE_BYTES = 32 * 1024;
+/** The largest value that fits in a request together with its statement. */
+const FILE_BYTES = 900 * 1024;
+
+/**
+ * @param {import("./schema.js").TableColumn} column
+ * @param {import("./cells.js").Cell | undefined} original absent in a new row
+ * @param {boolean} canEdit
+ */
+export function valueField(column, original, canEdit) {
+  const { name } = column;
+  const isLocked = !canEdit || column.hidden > 0;
+  const type = select(`${name}:type`, original ? TYPES : { default: "Default", ...TYPES }, original?.type, {
+    "aria-label": `Type of ${name}`,
+    disabled: isLocked,
+  });
+  const area = textarea(name, "", { rows: 1, dir: "auto", "aria-label": `Value of ${name}` });
+  const file = h("input", { type: "file", hidden: true });
+  const tools = h("div.row.muted");
+  /** The value that was read or loaded, until the user changes it. A text area would alter its line breaks. */
+  let held = original;
+
+  /** @param {typeof held} cell */
+  function hold(cell) {
+    held = cell;
+    const isLong = (cell?.bytes ?? 0) > EDITABLE_BYTES;
+    area.readOnly = isLocked || isLong;
+    if (cell) area.value = toInput(cell).slice(0, isLong ? 200 : undefined);
+    area.placeholder =
+      { null: "NULL", default: column.dflt_value ?? (column.pk || column.hidden ? "Automatic" : "NULL") }[type.value] ??
+      "Empty";
+    const download = () =>
+      saveFile(name, cell?.type === "blob" ? Uint8Array.fromBase64(String(cell.value)) : String(cell?.value));
+    const hasFile = isLong || type.value === "blob";
+    fill(
+      tools,
+      isLong && `Showing the start of ${format.bytes(cell?.bytes ?? 0)}.`,
+      hasFile && cell && button("Download", download, { kind: "link", label: `Download ${name}` }),
+      hasFile &&
+        !isLocked &&
+        button("Load from file", () => file.click(), { kind: "link", label: `Load from file: ${name}` }),
+    );
+  }
+
+  area.addEventListener("input", () => {
+    if (type.value === "null" || type.value === "default") type.value = preferredType(column) ?? "text";
+    hold(undefined);
+  });
+  type.addEventListener("change", () => {
+    // The start of a long value must not be saved in place of the whole.
+    if (area.readOnly || type.value === "null" || type.value === "default") area.value = "";
+    hold(type.value === original?.type && !area.value ? original : undefined);
+  });
+  file.addEventListener("change", async () => {
+    const chosen = file.files?.[0];
+    file.value = "";
+    if (!chosen) return;
+    try {
+      if (chosen.size > FILE_BYTES) throw new Error(`A file may have at most ${format.bytes(FILE_BYTES)}.`);
+      const bytes = await chosen.bytes();
+      const value = type.value === "blob" ? bytes.toBase64() : new TextDecoder("utf-8", { fatal: true }).decode(bytes);
+      hold({ type: type.value, value, bytes: chosen.size });
+    } catch (error) {
+      tools.append(h("span.bad.toned", { role: "alert" }, messageOf(error)));
+    }
+  });
+  hold(original);
+
+  function cell() {
+    try {
+      const usesCrlf = original?.type === "text" && String(original.value).includes("\r\n");
+      return held ?? fromInput(type.value, usesCrlf ? area.value.replaceAll("\n", "\r\n") : area.value);
+    } catch (error) {
+      area.focus();
+      throw new Error(`${name}: ${messageOf(error)}`);
+    }
+  }
+
+  const about = [column.type, ...constraints(column)].filter(Boolean).join(" · ");
+  const element = h(
+    "div.value",
+    h("div", h("div.mono", text(name, 60)), h("small.muted", about)),
+    type,
+    h("div", area, tools, file),
+  );
+  return { name, element, cell, isEdited: () => (original ? held !== original : type.value !== "default") };
+}

@@ -1,0 +1,135 @@
+// One row: shows its complete values, and inserts, updates or deletes it.
+import { button, can, confirm, empty, fill, form, h, header, parseJson, toast } from "../../ui.js";
+import { aliased, argument, column, quoted, selectCells, toInput, write } from "./cells.js";
+import { valueField } from "./row-field.js";
+import { selection } from "./selection.js";
+
+/** @typedef {import("./cells.js").Cell} Cell @typedef {import("./cells.js").Sql} Sql */
+
+/**
+ * A condition that holds while a column has this value. Values that cannot be sent back, because they are long,
+ * infinite or invalid UTF-8, are compared by their length.
+ * @param {string} name @param {Cell} cell @returns {Sql}
+ */
+function stillHas(name, cell) {
+  const { type, value, bytes = 0 } = cell;
+  const isExact = type === "real" ? Number.isFinite(value) : bytes <= 1024 && !String(value).includes("\ufffd");
+  if (isExact) return { sql: `${column(name)} IS ? COLLATE BINARY`, args: [argument(cell)] };
+  return { sql: `octet_length(${column(name)}) = ?`, args: [bytes] };
+}
+
+/**
+ * The URL names the row by its key in `row`, or by `offset` if it has none.
+ * @param {View} view @param {import("./schema.js").Table} table
+ */
+export async function rowPage(view, table) {
+  const { name, columns, key } = table;
+  const id = view.query.get("row");
+  const isNew = id === "new";
+  const canEdit = key.length > 0 && id !== null && can("deploy");
+  const back = view.href({ row: "", offset: "" });
+  const title = isNew ? "New row" : id ? `Row ${id}` : "Row";
+  const byKey = {
+    sql: key.map((one) => `${column(one)} = ?`).join(" AND "),
+    args: id && !isNew ? parseJson(`[${id}]`) : [],
+  };
+  const from = id
+    ? { ...byKey, sql: `FROM ${aliased(table)} WHERE ${byKey.sql}` }
+    : selection(view, table).range(Number(view.query.get("offset")), 1);
+  const read = async () =>
+    (
+      await selectCells(
+        view,
+        columns.map((one) => column(one.name)),
+        from,
+      )
+    )[0];
+
+  let row = isNew ? [] : await read();
+  if (!row)
+    return [
+      header(title, { parent: [name, back] }),
+      h("div.card", empty("There is no such row", "It may have been deleted.")),
+    ];
+  let fields = columns.map((one, at) => valueField(one, row[at], canEdit));
+  const list = h(
+    "div.stack",
+    fields.map(({ element }) => element),
+  );
+
+  /** Fails if someone else has changed the row. Fields that the user has not edited then show their new values. */
+  async function ensureCurrent() {
+    const current = await read();
+    if (!current) throw new Error("Someone else has deleted this row. Nothing was saved.");
+    const changed = [...columns.keys()].filter(
+      (at) => current[at].type !== row[at].type || current[at].value !== row[at].value,
+    );
+    row = current;
+    if (!changed.length) return;
+    fields = fields.map((field, at) => (field.isEdited() ? field : valueField(columns[at], row[at], canEdit)));
+    fill(
+      list,
+      fields.map(({ element }) => element),
+    );
+    const values = changed.map(
+      (at) => `${columns[at].name} is now ${row[at].value === null ? "NULL" : toInput(row[at]).slice(0, 60)}`,
+    );
+    const problem = "Someone else has changed this row, so nothing was written. Check the changes, and submit again.";
+    throw new Error([problem, ...values].join("\n"));
+  }
+
+  /**
+   * Runs a statement on the row, unless that has changed since it was shown.
+   * @param {string} sql @param {unknown[]} args
+   */
+  async function change(sql, args) {
+    await ensureCurrent();
+    const conditions = [byKey, ...columns.flatMap((one, at) => (one.hidden ? [] : stillHas(one.name, row[at])))];
+    const guarded = {
+      sql: `${sql} WHERE ${conditions.map((one) => one.sql).join(" AND ")}`,
+      args: [...args, ...conditions.flatMap((one) => one.args)],
+    };
+    const [{ rows_affected }] = await write(view, [guarded]);
+    if (!rows_affected) await ensureCurrent();
+    return rows_affected;
+  }
+
+  /** @param {number} affected @param {string} message */
+  function finish(affected, message) {
+    if (!affected)
+      throw new Error("Nothing was written. A trigger or an ON CONFLICT clause of the table ignored the change.");
+    toast(message);
+    view.go(back);
+  }
+
+  async function save() {
+    const edited = fields.filter((field) => field.isEdited());
+    const [names, args] = [edited.map((field) => quoted(field.name)), edited.map((field) => argument(field.cell()))];
+    if (isNew) {
+      const values = names.length
+        ? `(${names.join(", ")}) VALUES (${names.map(() => "?").join(", ")})`
+        : "DEFAULT VALUES";
+      const [{ rows_affected }] = await write(view, [{ sql: `INSERT INTO ${quoted(name)} ${values}`, args }]);
+      return finish(rows_affected, "Row inserted");
+    }
+    if (!edited.length) return view.go(back);
+    finish(
+      await change(`UPDATE ${aliased(table)} SET ${names.map((one) => `${one} = ?`).join(", ")}`, args),
+      "Row saved",
+    );
+  }
+
+  const remove = () =>
+    confirm(
+      "Delete row",
+      `${id} of ${name}`,
+      "This cannot be undone. Foreign keys and triggers may change other rows too.",
+      async () => finish(await change(`DELETE FROM ${aliased(table)}`, []), "Row deleted"),
+    );
+  const actions = canEdit && !isNew && button("Delete row", remove, { kind: "danger", icon: "trash" });
+  const about = !key.length && "Read-only: these rows have no key that identifies them.";
+  const body = canEdit
+    ? form(list, isNew ? "Insert row" : "Save row", save, { buttons: h("a.button", { href: back }, "Cancel") })
+    : list;
+  return [header(title, { parent: [name, back], about, actions }), h("div.card.padded", body)];
+}

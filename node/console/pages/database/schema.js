@@ -1,0 +1,71 @@
+// The columns, keys, indexes and triggers of a table.
+import { badge, card, code, grid, h, link, region, text } from "../../ui.js";
+import { ALIAS, query } from "./cells.js";
+
+/**
+ * @typedef {{ name: string, type: string, sql: string }} Entry a table or view in the schema
+ * @typedef {{ name: string, type: string, notnull: number, dflt_value: string | null, pk: number, hidden: number }}
+ *   TableColumn `hidden` is not 0 for a generated column
+ * @typedef {Entry & { columns: TableColumn[], key: string[], hasRowid: boolean }} Table `key` identifies a row, and is
+ *   empty if nothing does
+ */
+
+/** @param {View} view @param {Entry} entry @returns {Promise<Table>} */
+export async function describe(view, entry) {
+  const sql = `SELECT ${ALIAS}.*, wr FROM pragma_table_list(?1), pragma_table_xinfo(?1) AS ${ALIAS} ORDER BY cid`;
+  const columns = /** @type {(TableColumn & { wr: number })[]} */ ((await query(view, sql, [entry.name])).items);
+  if (!columns.length) throw new Error("The table no longer exists.");
+  // The primary key of a rowid table may be NULL in several rows. A column can shadow each name of the rowid.
+  const rowid = ["rowid", "_rowid_", "oid"].filter(
+    (alias) => !columns.some(({ name }) => name.toLowerCase() === alias),
+  );
+  const primary = columns.filter(({ pk }) => pk).sort((a, b) => a.pk - b.pk);
+  const key = entry.type === "view" ? [] : columns[0].wr ? primary.map(({ name }) => name) : rowid.slice(0, 1);
+  return { ...entry, columns, key, hasRowid: key.length > 0 && !columns[0].wr };
+}
+
+/** @param {TableColumn} column */
+export const constraints = ({ pk, notnull, hidden }) =>
+  [pk && "primary key", notnull && "not null", hidden && "generated"].filter((one) => typeof one === "string");
+
+/** @param {View} view @param {Entry} entry */
+export const schema = (view, entry) =>
+  region(view, async () => {
+    const [{ columns }, references, attached] = await Promise.all([
+      describe(view, entry),
+      query(view, "SELECT * FROM pragma_foreign_key_list(?)", [entry.name]),
+      query(
+        view,
+        "SELECT type, sql FROM sqlite_schema WHERE tbl_name = ? COLLATE NOCASE AND sql NOT NULL ORDER BY name",
+        [entry.name],
+      ),
+    ]);
+    /** @param {TableColumn} column */
+    const parents = ({ name }) =>
+      references.items
+        .filter(({ from }) => from === name)
+        .map(({ table, to }) =>
+          h("div", h("a", { href: link("database", { tab: "schema", table }) }, h("bdi", table, to && `(${to})`))),
+        );
+    /** @type {Column<TableColumn>[]} */
+    const titles = [
+      { title: "Column", cell: ({ name }) => h("span.mono", text(name, 60)) },
+      { title: "Type", cell: ({ type }) => type || h("span.muted", "any") },
+      { title: "Constraints", cell: (column) => constraints(column).map((one) => [badge(one), " "]) },
+      { title: "Default", cell: ({ dflt_value }) => h("span.mono", text(dflt_value ?? "", 60)) },
+      { title: "References", cell: parents },
+    ];
+    const definitions = (/** @type {string} */ kind) =>
+      attached.items.filter(({ type }) => type === kind).map(({ sql }) => code(String(sql)));
+    const [indexes, triggers] = [definitions("index"), definitions("trigger")];
+    const noIndexes = h(
+      "p.muted",
+      "None besides primary key and UNIQUE constraints. Add one with CREATE INDEX in the SQL editor.",
+    );
+    return [
+      card(text(entry.name, 60), grid("Columns", titles, columns)),
+      card("Definition", code(entry.sql)),
+      entry.type === "table" && card("Indexes", indexes.length ? indexes : noIndexes),
+      triggers.length > 0 && card("Triggers", triggers),
+    ];
+  });

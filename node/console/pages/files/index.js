@@ -1,0 +1,106 @@
+// The Files page: lists and uploads files.
+import {
+  ago,
+  badge,
+  button,
+  can,
+  code,
+  empty,
+  field,
+  fill,
+  filters,
+  format,
+  formDialog,
+  h,
+  header,
+  input,
+  table,
+  toast,
+} from "../../ui.js";
+import { download, filePage, nameOf, remove } from "./file.js";
+
+/** @param {View} view */
+export default function files(view) {
+  const cid = view.query.get("file");
+  if (cid) return filePage(view, cid);
+  const prefix = () => view.query.get("prefix") ?? "";
+  const used = h("span", "Stored files of the namespace.");
+
+  /** @type {ReturnType<typeof table>} */
+  const list = table(view, {
+    label: "Files",
+    async load(after) {
+      // Only a list with a prefix is sorted by name. Boxing keeps the client from omitting an empty one.
+      const params = { prefix: Object(prefix()), after, limit: 50 };
+      const { files, next, total_bytes } = await view.api.get("/v1/storage/files", params);
+      fill(used, `The namespace stores ${format.bytes(total_bytes ?? 0)}.`);
+      return { rows: files, next };
+    },
+    columns: [
+      {
+        title: "Name",
+        class: "wide",
+        cell: (file) => [
+          h("a", { href: view.href({ file: file.cid }) }, nameOf(file)),
+          " ",
+          file.expires_at && badge("temporary", "warn"),
+        ],
+      },
+      { title: "Size", class: "number", cell: (file) => format.bytes(file.size) },
+      { title: "Stored", class: "optional", cell: (file) => ago(file.created_at) },
+      {
+        title: "Actions",
+        class: "actions optional",
+        cell: (file) => [
+          button(`Download ${file.name}`, () => download(view, file), { icon: "download", kind: "icon small" }),
+          can("admin") &&
+            button(`Delete ${file.name}`, async () => (await remove(view, file)) && list.reload(), {
+              icon: "trash",
+              kind: "icon small",
+            }),
+        ],
+      },
+    ],
+    empty: () =>
+      prefix()
+        ? empty("No name starts with this prefix", "Change or clear the prefix. It is case-sensitive.")
+        : empty(
+            "No files yet",
+            "Store one from a function with storage.put(), or with the CLI:",
+            code("orama storage put photo.jpg"),
+          ),
+  });
+  const search = input("prefix", { type: "search", placeholder: "Name starts with", "aria-label": "Name starts with" });
+  list.prepend(filters(view, search, list.restart));
+
+  const actions =
+    can("admin") && button("Upload files", () => upload(view).then(list.restart), { kind: "primary", icon: "upload" });
+  return [header("Files", { about: used, actions }), list];
+}
+
+/** @param {View} view */
+function upload(view) {
+  const chooser = h("input", { type: "file", multiple: true, required: true });
+  const progress = h("div.muted", { role: "status" });
+  const fields = [
+    field("Files", chooser, "Up to 1 GiB each. Uploading content that is already stored renames that file."),
+    field("Name prefix", input("folder", { placeholder: "avatars/" }), "Optional."),
+    progress,
+  ];
+  return formDialog("Upload files", fields, "Upload", async ({ folder }) => {
+    const chosen = [...(chooser.files ?? [])];
+    const invalid = chosen.find((file) => file.size > 2 ** 30 || new Blob([folder, file.name]).size > 255);
+    if (invalid)
+      throw new Error(`${invalid.name}: a file may have 1 GiB, and its name 255 bytes. Nothing was uploaded.`);
+    for (const [at, file] of chosen.entries()) {
+      fill(progress, `Uploaded ${at} of ${format.plural(chosen.length, "file")}.`);
+      const body = new FormData();
+      body.append("file", file);
+      /** @type {Schemas["Uploaded"]} */
+      const { cid, name } = await (await view.api.send("POST", "/v1/storage/upload", { body })).json();
+      // A form loses the slashes and quotes of a name.
+      if (name !== folder + file.name) await view.api.post("/v1/storage/pin", {}, { cid, name: folder + file.name });
+    }
+    toast(`Uploaded ${format.plural(chosen.length, "file")}`);
+  });
+}

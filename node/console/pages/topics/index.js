@@ -1,0 +1,59 @@
+// The Topics page: chooses a topic, and publishes on it.
+import { can, card, code, empty, field, form, h, header, input, link, table, text, textarea, toast } from "../../ui.js";
+import { listener } from "./listener.js";
+
+/** @param {View} view */
+export default function topics(view) {
+  const topic = view.query.get("topic");
+  if (topic) {
+    const top = header(topic, { parent: ["Topics", link("topics")] });
+    return [top, can("publish") && publisher(view, topic), can("read") && listener(view, topic)];
+  }
+  const name = field(
+    "Topic",
+    input("topic", { required: true, placeholder: "orders" }),
+    "Any name works: topics need not be created.",
+  );
+  const chooser = form(name, "Open topic", ({ topic }) => view.go(link("topics", { topic })));
+  const active = () =>
+    table(view, {
+      label: "Topics",
+      load: async () => (await view.api.get("/v1/pubsub/topics")).topics,
+      columns: [
+        {
+          title: "Topic",
+          class: "wide",
+          cell: (topic) => h("a", { href: link("topics", { topic }) }, text(topic, 1024)),
+        },
+      ],
+      search: (topic) => topic,
+      empty: empty(
+        "No topic has subscribers",
+        "A topic is listed while a client subscribes to it:",
+        code("orama pubsub subscribe orders"),
+      ),
+      refreshMillis: 5000,
+    });
+  return [
+    header("Topics", { about: "Listen to the messages of a topic, and publish on it." }),
+    h("div.card.padded", chooser),
+    can("read") && card("Topics with subscribers", active()),
+  ];
+}
+
+/** @param {View} view @param {string} topic */
+function publisher(view, topic) {
+  const message = textarea("message", "", { rows: 3, required: true, dir: "auto", placeholder: '{"id": 7}' });
+  const publish = async () => {
+    await view.api.post(
+      "/v1/pubsub/publish",
+      {},
+      { topic, data_base64: new TextEncoder().encode(message.value).toBase64() },
+    );
+    toast("Message published");
+  };
+  return h(
+    "div.card.padded",
+    form(field("Message", message, "Subscribers receive it, and it fires the topic's triggers."), "Publish", publish),
+  );
+}
