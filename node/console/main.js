@@ -1,4 +1,5 @@
 // The router: shows the page that the URL names, or the sign-in page.
+import { heartbeat } from "./core/api.js";
 import { fill, h } from "./core/dom.js";
 import { drawSidebar, frame, main } from "./core/frame.js";
 import { ROUTES } from "./core/routes.js";
@@ -8,7 +9,6 @@ import { createView, link } from "./core/view.js";
 import { empty, errorState, header } from "./ui/page.js";
 
 const app = /** @type {HTMLElement} */ (document.getElementById("app"));
-/** How often an idle page checks that the node responds and still accepts the credentials. */
 const HEARTBEAT_MILLIS = 10_000;
 const imported = new Set();
 let visit = new AbortController();
@@ -56,9 +56,7 @@ async function render(signInReason) {
     title?.focus();
   }
   shownPath = path;
-  view.every(HEARTBEAT_MILLIS, () =>
-    (credential("key") ? view.api : view.operatorApi).get("/v1/auth/whoami").catch(() => {}),
-  );
+  view.every(HEARTBEAT_MILLIS, () => heartbeat(signal));
 }
 
 /** @param {import("./core/routes.js").Route | undefined} route @param {View} view */

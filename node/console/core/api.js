@@ -1,6 +1,9 @@
 // The client of the public API.
 import { credential, events, signOut } from "./session.js";
 
+/** How long the node may take for a trivial request. */
+const PATIENCE_MILLIS = 5000;
+
 /** An error response, or `UNREACHABLE` if there was no response. */
 export class ApiError extends Error {
   /** @param {number} status @param {{ error?: string | Partial<Schemas["ErrorEnvelope"]["error"]> }} body */
@@ -46,10 +49,18 @@ function recovery() {
   return (outage ??= (async () => {
     events.dispatchEvent(new CustomEvent("connection", { detail: false }));
     do await sleep(1000);
-    while (!(await fetch("/v1/health", { signal: AbortSignal.timeout(5000) }).catch(() => undefined))?.ok);
+    while (!(await fetch("/v1/health", { signal: AbortSignal.timeout(PATIENCE_MILLIS) }).catch(() => undefined))?.ok);
     outage = undefined;
     events.dispatchEvent(new CustomEvent("connection", { detail: true }));
   })());
+}
+
+/** Notices a revoked credential or a stopped node on an idle page, and a node that hangs. @param {AbortSignal} signal */
+export async function heartbeat(signal) {
+  const timer = setTimeout(recovery, PATIENCE_MILLIS);
+  const api = client(signal, credential("key") ? "key" : "admin");
+  await api.get("/v1/auth/whoami").catch(() => {});
+  clearTimeout(timer);
 }
 
 /**

@@ -21,13 +21,6 @@ export function signInPage(done, reason) {
       form([field("API key or admin token", secret, hint)], "Sign in", submit),
       other && h("a", { href: "/console/" }, `Continue with ${other}`),
     ),
-    h(
-      "p.muted",
-      "With ",
-      h("code", "orama dev"),
-      ", run ",
-      h("code", "orama console"),
-      " to get a link that signs you in.",
-    ),
+    h("p.muted", "With ", h("code", "orama dev"), ", run ", h("code", "orama console"), " for a sign-in link."),
   );
 }

@@ -3,6 +3,9 @@ import { fill, h } from "../core/dom.js";
 import { icon } from "./icons.js";
 import { messageOf, notice, toast } from "./page.js";
 
+/** @param {Error} error */
+const report = (error) => error.name === "AbortError" || toast(messageOf(error), "bad");
+
 /** Runs an action once at a time. `aria-disabled` keeps the focus, unlike `disabled`. @param {Element} control @param {() => unknown} action */
 async function busy(control, action) {
   if (control.ariaDisabled) return;
@@ -22,8 +25,7 @@ async function busy(control, action) {
  */
 export function button(label, action, { kind = "", ...options } = {}) {
   const title = kind.includes("icon") && label;
-  const onclick = () =>
-    busy(element, action).catch((error) => error.name === "AbortError" || toast(messageOf(error), "bad"));
+  const onclick = () => busy(element, action).catch(report);
   const attributes = {
     type: "button",
     class: kind,
@@ -76,7 +78,10 @@ export function form(fields, label, action, { danger, buttons } = {}) {
   element.addEventListener("submit", (event) => {
     event.preventDefault();
     fill(problem);
-    busy(submit, () => action(valuesOf(element))).catch((error) => fill(problem, notice("bad", messageOf(error))));
+    busy(submit, () => action(valuesOf(element))).catch((error) =>
+      // The user may have closed the dialog or left the page meanwhile.
+      element.isConnected ? fill(problem, notice("bad", messageOf(error))) : report(error),
+    );
   });
   element.addEventListener("keydown", (event) => {
     if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) element.requestSubmit();

@@ -5,8 +5,8 @@ import { dialog } from "./dialog.js";
 import { button } from "./form.js";
 import { toast } from "./page.js";
 
-/** The most characters that a code block lays out. Its button copies all of them. */
-const BLOCK_MAX = 100_000;
+/** Splits a long block, at line ends if it can. A megabyte takes seconds to lay out, so only visible parts are. */
+const BLOCK_PARTS = /.{1,20000}(\n|$)|.{1,20000}/gsu;
 
 /** Spells out the control characters that would reorder the surrounding text. @param {string} value */
 const visible = (value) =>
@@ -37,11 +37,9 @@ export function copyButton(value, label = "Copy") {
 
 /** A block of code or output, with a copy button. @param {string} value */
 export function code(value) {
-  const block = h("pre", { tabindex: 0 }, visible(value.slice(0, BLOCK_MAX)));
-  const showRest = () => (block.append(visible(value.slice(BLOCK_MAX))), rest.remove());
-  /** @type {HTMLElement} */
-  const rest = button(`Show all ${format.plural(value.length, "character")}`, showRest, { kind: "link" });
-  return h("div.code", block, copyButton(value), value.length > BLOCK_MAX && rest);
+  const parts = visible(value).match(BLOCK_PARTS) ?? [];
+  const content = parts.length > 1 ? parts.map((part) => h("span", part)) : parts;
+  return h("div.code", h("pre", { tabindex: 0 }, content), copyButton(value));
 }
 
 /** `5 min ago`, with the exact time as a tooltip. @param {format.Moment | null | undefined} moment */

@@ -15,12 +15,12 @@ function readable(body) {
 }
 
 /** @param {View} view @param {Schemas["FunctionInfo"]} version */
-export function invokeTab(view, { name, namespace, is_public }) {
+export function invokeTab(view, { id, name, namespace, is_public }) {
   const result = h("div.stack", { "aria-live": "polite" }, h("p.muted", "The response appears here."));
 
   /** @param {Record<string, string>} values */
   async function invoke({ input: body }) {
-    inputs.set(name, body);
+    inputs.set(id, body);
     const options = {
       params: { function: name },
       body,
@@ -40,7 +40,7 @@ export function invokeTab(view, { name, namespace, is_public }) {
 
   const input = field(
     "Input",
-    textarea("input", inputs.get(name) ?? "{}", { rows: 10 }),
+    textarea("input", inputs.get(id) ?? "{}", { rows: 10 }),
     "The body of a POST request. Ctrl+Enter sends it.",
   );
   const access = `${is_public ? "Anyone" : "A caller with an API key or a token"} can invoke it at `;

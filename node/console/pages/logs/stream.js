@@ -19,7 +19,10 @@ import { line, logLine, statusBadge } from "./lines.js";
 
 /** @typedef {import("./lines.js").Invocation} Invocation */
 
+const LIMIT = 50;
 const POLL_MILLIS = 1000;
+/** Polls overlap, to find records that another node stored late. */
+const OVERLAP_SECONDS = 3;
 const LINES_SHOWN = 5;
 /** The list stands still for this long after the pointer moved over it, so that a click hits the intended row. */
 const HOLD_MILLIS = 1500;
@@ -34,15 +37,17 @@ function row(one, wanted) {
     h("time.mono.muted", isToday ? format.clock(one.started_at) : format.dateTime(one.started_at)),
     h("strong", one.function),
     statusBadge(one),
-    h("small.muted", `v${one.version} · ${one.trigger_type}`, one.attempt > 1 && ` · attempt ${one.attempt}`),
+    h("small.muted.optional", `v${one.version} · ${one.trigger_type}`, one.attempt > 1 && ` · attempt ${one.attempt}`),
     h("small.muted", format.duration(one.duration_ms)),
   );
   const shown = one.wasm_logs.filter((entry) => entry.message.includes(wanted)).slice(-LINES_SHOWN);
   const hidden = one.wasm_logs.length - shown.length;
+  const [error] = one.error_message.split("\n");
+  const isLogged = shown.some(({ level, message }) => level === "error" && message && error.endsWith(message));
   const lines = [
     hidden > 0 && line("", format.plural(hidden, "more line"), "neutral"),
     shown.map((entry) => logLine(entry, 300)),
-    one.error_message ? line("", text(one.error_message.split("\n")[0], 300), "bad") : false,
+    error !== "" && !isLogged && line("", text(error, 300), "bad"),
   ];
   return h("div.invocation", summary, lines.flat().some(Boolean) && h("div.lines.mono", lines));
 }
@@ -51,18 +56,19 @@ function row(one, wanted) {
  * The URL keeps `paused`, and `before` for older pages.
  * @param {View} view @param {() => Query} filter parameters of `/v1/logs` @param {() => Child} nothing the empty state
  */
-export function stream(view, filter, nothing, limit = 50) {
+export function stream(view, filter, nothing) {
   const [notes, list, footer, controls] = [h("div"), h("div", loading()), h("div"), h("div.row")];
   /** @type {{ id: string, element: HTMLElement }[]} newest first */
   let rows = [];
-  /** The newest id at the last two polls. Asking from the earlier one finds records that another node stored late. */
-  let newest = ["", ""];
-  let [latest, heldUntil, isLoaded] = [0, 0, false];
+  let [latest, heldUntil, polledAt, isPolling] = [0, 0, 0, false];
   const isLive = () => !view.query.get("paused") && !view.query.get("before");
   const turn = (/** @type {Query} */ query) => () => (view.setQuery(query), reload());
 
   async function poll() {
-    const [mine, query] = [++latest, { ...filter(), limit, before: view.query.get("before"), after: newest[0] }];
+    const [mine, began, isLoaded] = [++latest, Date.now(), polledAt > 0];
+    // An age does not depend on the browser's clock, and keeps a search without results from starting over.
+    const recent = isLoaded && { since: `${Math.ceil((began - polledAt) / 1000) + OVERLAP_SECONDS}s` };
+    const query = { ...filter(), ...recent, limit: LIMIT, before: view.query.get("before") };
     const page = await view.api.get("/v1/logs", query).catch((/** @type {Error} */ error) => error);
     if (mine !== latest || view.signal.aborted) return;
     if (page instanceof Error) return fill(isLoaded ? notes : list, errorState(page, reload));
@@ -72,20 +78,19 @@ export function stream(view, filter, nothing, limit = 50) {
     // A page that ends early leaves a gap before the rows that are shown, so it replaces them.
     const kept = page.next && added.length && added.length === page.count ? [] : rows;
     const all = [...added.map((one) => ({ id: one.id, element: row(one, String(filter().text ?? "")) })), ...kept];
-    rows = all.sort((a, b) => (a.id < b.id ? 1 : -1)).slice(0, limit);
-    newest = [newest[1] || (rows[0]?.id ?? ""), rows[0]?.id ?? ""];
+    rows = all.sort((a, b) => (a.id < b.id ? 1 : -1)).slice(0, LIMIT);
+    polledAt = began;
     if (isLoaded && !added.length) return;
     const stopped =
       page.next && empty("Nothing found so far", "The search stopped early. Choose Older to continue it.");
     fill(list, rows.length ? rows.map(({ element }) => element) : stopped || nothing());
     const older =
-      all.length > limit ? rows[limit - 1].id : page.next || (isLoaded && footer.firstChild && rows.at(-1)?.id);
+      all.length > LIMIT ? rows[LIMIT - 1].id : page.next || (isLoaded && footer.firstChild && rows.at(-1)?.id);
     const newer = view.query.has("before") && turn({ before: "" });
     fill(
       footer,
       pager(format.plural(rows.length, "invocation"), newer, !!older && turn({ before: older }), ["Newest", "Older"]),
     );
-    isLoaded = true;
   }
 
   function drawControls() {
@@ -97,9 +102,8 @@ export function stream(view, filter, nothing, limit = 50) {
     fill(controls, isLive() ? [badge("Live", "good"), pause] : [badge("Paused"), resume]);
   }
 
-  let isPolling = false;
   async function reload() {
-    [rows, newest, isLoaded, isPolling] = [[], ["", ""], false, true];
+    [rows, polledAt, isPolling] = [[], 0, true];
     drawControls();
     await poll();
     isPolling = false;
