@@ -114,7 +114,7 @@ function tableCard(view, table) {
   rows.classList.add("flush", "cells");
 
   // Counting reads the whole table, so the rows do not wait for it. If it fails, paging works without a total.
-  const [total, pageCount] = [h("span.muted"), h("span")];
+  const [total, pageCount] = [h("span.muted.subtitle"), h("span")];
   const { from, args } = selection(view, table);
   query(view, `SELECT count(*) AS n ${from}`, args).then(
     ({ items: [{ n }] }) => {

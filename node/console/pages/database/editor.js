@@ -97,7 +97,7 @@ export function editor(view) {
   }
 
   const writes = can("deploy") ? "A script that writes runs as one transaction." : "This API key can only read.";
-  const hint = `Ctrl-Enter or ⌘-Enter runs it. ${writes}`;
+  const hint = `Ctrl-Enter or ⌘-Enter runs it. ${writes} Results show a BLOB in base64.`;
   return [h("div.card.padded", form(field("SQL", area, hint), "Run", run, { buttons: status })), results];
 }
 
@@ -106,7 +106,7 @@ function resultCard(sql, { columns, items }) {
   const title = [
     format.plural(items.length, "row"),
     " ",
-    h("span.muted.mono", text(sql.length > 80 ? `${sql.slice(0, 80)}…` : sql)),
+    h("span.muted.mono.subtitle", text(sql.length > 80 ? `${sql.slice(0, 80)}…` : sql)),
   ];
   if (!items.length) return card(title, empty("No rows", "The statement ran, and returned nothing."));
   /** @type {Column<(typeof items)[0]>[]} */

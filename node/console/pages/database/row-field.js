@@ -18,11 +18,12 @@ const FILE_BYTES = 900 * 1024;
 export function valueField(column, original, canEdit) {
   const { name } = column;
   const isLocked = !canEdit || column.hidden > 0;
-  const type = select(`${name}:type`, original ? TYPES : { default: "Default", ...TYPES }, original?.type, {
+  // Without a prefix, a column named `classList` would hide that property of the form.
+  const type = select(`type:${name}`, original ? TYPES : { default: "Default", ...TYPES }, original?.type, {
     "aria-label": `Type of ${name}`,
     disabled: isLocked,
   });
-  const area = textarea(name, "", { rows: 1, dir: "auto", "aria-label": `Value of ${name}` });
+  const area = textarea(`value:${name}`, "", { rows: 1, dir: "auto", "aria-label": `Value of ${name}` });
   const file = h("input", { type: "file", hidden: true });
   const tools = h("div.row.muted");
   /** The value that was read or loaded, until the user changes it. A text area would alter its line breaks. */

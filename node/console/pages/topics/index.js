@@ -1,6 +1,24 @@
 // The Topics page: chooses a topic, and publishes on it.
-import { can, card, code, empty, field, form, h, header, input, link, table, text, textarea, toast } from "../../ui.js";
+import {
+  can,
+  card,
+  code,
+  empty,
+  field,
+  form,
+  h,
+  header,
+  input,
+  link,
+  stylesheet,
+  table,
+  text,
+  textarea,
+  toast,
+} from "../../ui.js";
 import { listener } from "./listener.js";
+
+await stylesheet(import.meta.resolve("./topics.css"));
 
 /** @param {View} view */
 export default function topics(view) {

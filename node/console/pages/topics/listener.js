@@ -38,6 +38,7 @@ export function listener(view, topic) {
   let [received, dropped, isPaused] = [0, 0, false];
   const [state, counts] = [h("span", { role: "status" }, badge("Connecting")), h("span.muted")];
   const messages = grid("Messages", COLUMNS, []);
+  messages.classList.add("messages");
   const rows = /** @type {HTMLTableSectionElement} */ (messages.querySelector("tbody"));
   const nothing = empty(
     "No messages yet",
@@ -54,15 +55,22 @@ export function listener(view, topic) {
     if (waiting.push(frame) > KEPT) waiting.shift();
   }
 
+  /** Resolves when the connection is lost. */
+  async function connect() {
+    // A browser does not say why a WebSocket failed. This request reports an invalid topic or a revoked key, and waits
+    // while the node is down.
+    await view.api.get("/v1/pubsub/presence", { topic });
+    const socket = view.api.socket("/v1/pubsub/ws", { topic });
+    socket.onmessage = receive;
+    socket.onopen = () => fill(state, badge("Listening", "good"));
+    await new Promise((done) => (socket.onclose = done));
+  }
+
   async function listen() {
     while (!view.signal.aborted) {
-      // A browser does not say why a WebSocket failed. This request reports an invalid topic or a revoked key, and
-      // waits while the node is down.
-      await view.api.get("/v1/pubsub/presence", { topic });
-      const socket = view.api.socket("/v1/pubsub/ws", { topic });
-      socket.onmessage = receive;
-      socket.onopen = () => fill(state, badge("Listening", "good"));
-      await new Promise((done) => (socket.onclose = done));
+      await connect().catch((error) => {
+        if (error.status < 500 && error.status !== 429) throw error;
+      });
       fill(state, badge("Reconnecting: messages are missed", "warn"));
       await sleep(1000);
     }
