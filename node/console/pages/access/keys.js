@@ -1,0 +1,116 @@
+// The API keys of a namespace. Only the operator creates and revokes them.
+import {
+  ago,
+  badge,
+  button,
+  can,
+  card,
+  checkbox,
+  code,
+  confirm,
+  dialog,
+  empty,
+  field,
+  formDialog,
+  h,
+  input,
+  notice,
+  select,
+  table,
+  text,
+  toast,
+} from "../../ui.js";
+
+/** @type {Record<Schemas["Scope"], string>} */
+const SCOPES = {
+  read: "read functions, logs and data",
+  invoke: "invoke functions",
+  publish: "publish messages",
+  deploy: "deploy and roll back",
+  admin: "everything in the namespace",
+};
+const DAY_SECONDS = 86_400;
+const EXPIRY_DAYS = { 1: "In 1 day", 30: "In 30 days", 90: "In 90 days", 365: "In 1 year", "": "Never" };
+
+/** @param {string} key */
+export const showNewKey = (key) =>
+  dialog("New API key", [notice("warn", "Copy the key now. It is not shown again."), code(key)], { wide: true });
+
+/** @param {Schemas["KeyInfo"]} key */
+const expiry = ({ expires_at }) =>
+  expires_at && Date.parse(expires_at) < Date.now() ? badge("expired", "warn") : ago(expires_at);
+
+/** @param {View} view @param {string} namespace */
+export function keysCard(view, namespace) {
+  const isOperator = can("operator");
+  const path = "/v1/admin/namespaces/{namespace}/keys";
+
+  function create() {
+    const boxes = Object.entries(SCOPES).map(([scope, about]) =>
+      checkbox(scope, [h("strong", scope), `: ${about}`], scope === "read"),
+    );
+    const fields = [
+      field("Label", input("label", { placeholder: "CI" })),
+      h("div.stack.tight", { role: "group", "aria-label": "Scopes" }, h("strong", "Scopes"), boxes),
+      field("Expires", select("days", EXPIRY_DAYS, "90")),
+    ];
+    return formDialog(
+      `Create an API key for ${namespace}`,
+      fields,
+      "Create key",
+      async ({ label, days, ...chosen }) => {
+        const scopes = /** @type {Schemas["Scope"][]} */ (Object.keys(chosen));
+        const expires_in = days ? Number(days) * DAY_SECONDS : undefined;
+        showNewKey((await view.api.post(path, { namespace }, { label, scopes, expires_in })).api_key);
+        list.reload();
+      },
+    );
+  }
+
+  /** @param {Schemas["KeyInfo"]} key */
+  async function revoke({ id, label }) {
+    const action = () => view.api.delete(`${path}/{id}`, { namespace, id });
+    const consequence = [
+      "Requests to ",
+      h("strong", namespace),
+      ` with the key ${id}, or with its tokens, will get 401.`,
+    ];
+    if (!(await confirm("Revoke key", label || id, consequence, action))) return;
+    toast("API key revoked");
+    await list.reload();
+  }
+
+  const list = table(view, {
+    label: "API keys",
+    load: async () => (await (isOperator ? view.api.get(path, { namespace }) : view.api.get("/v1/auth/keys"))).keys,
+    empty: empty("No API keys", "Choose Create key to give someone access to this namespace."),
+    columns: [
+      { title: "Label", cell: ({ label }) => h("strong", text(label || "–", 40)), sort: ({ label }) => label },
+      { title: "ID", class: "optional", cell: ({ id }) => h("span.mono", id) },
+      { title: "Scopes", cell: ({ scopes }) => scopes?.map((scope) => [badge(scope), " "]) },
+      {
+        title: "Created",
+        class: "optional",
+        cell: ({ created_at }) => ago(created_at),
+        sort: ({ created_at }) => created_at,
+      },
+      { title: "Expires", cell: expiry },
+      isOperator && {
+        title: "Actions",
+        class: "actions",
+        cell: (key) =>
+          button("Revoke", () => revoke(key), { kind: "small danger", label: `Revoke ${key.label || key.id}` }),
+      },
+    ],
+  });
+  if (isOperator) return card("API keys", list, button("Create key", create, { icon: "plus", kind: "small" }));
+  return [card("API keys", list), keyCommands(namespace)];
+}
+
+/** @param {string} namespace */
+export const keyCommands = (namespace) =>
+  card("Create or revoke an API key", [
+    h("p.muted", "This needs the admin token. Add it to this tab, or ask the operator to run:"),
+    code(`orama key create --namespace ${namespace} --label LABEL --scope read,invoke --expires-in 90d`),
+    code(`orama key revoke --namespace ${namespace} ID`),
+  ]);

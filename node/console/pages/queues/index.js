@@ -1,0 +1,51 @@
+// Queues: the functions that have queued events or dead letters.
+import { ago, badge, code, empty, fill, format, h, header, link, notice, table } from "../../ui.js";
+import { deadLetters } from "./dead-letters.js";
+
+/** @param {View} view */
+export default function queues(view) {
+  const name = view.query.get("function");
+  if (name) return deadLetters(view, name);
+  const incomplete = h("div");
+  const list = table(view, {
+    label: "Queues",
+    async load() {
+      const { queues, truncated } = await view.api.get("/v1/queues");
+      fill(
+        incomplete,
+        truncated && notice("info", `Only the first ${format.number(queues.length)} queues are listed.`),
+      );
+      return queues;
+    },
+    refreshMillis: 5000,
+    search: (queue) => queue.function,
+    empty: empty(
+      "No queued events or dead letters",
+      "Topic triggers, cron schedules and asynchronous invocations queue events. To queue one:",
+      code("orama function invoke NAME --async"),
+    ),
+    columns: [
+      {
+        title: "Function",
+        cell: (queue) => h("a", { href: link("queues", { function: queue.function }) }, h("strong", queue.function)),
+        sort: (queue) => queue.function,
+      },
+      {
+        title: "Dead letters",
+        class: "number",
+        cell: ({ dead_letters }) => (dead_letters ? badge(format.number(dead_letters), "bad") : "0"),
+        sort: ({ dead_letters }) => dead_letters,
+      },
+      {
+        title: "Queued",
+        class: "number",
+        cell: ({ waiting }) => format.number(waiting),
+        sort: ({ waiting }) => waiting,
+      },
+      { title: "Queue size", class: "number optional", cell: ({ waiting_bytes }) => format.bytes(waiting_bytes) },
+      { title: "Oldest queued event", class: "number optional", cell: ({ oldest_at }) => ago(oldest_at, "–") },
+    ],
+  });
+  const about = "An event whose last attempt fails is kept as a dead letter until you retry or discard it.";
+  return [header("Queues", { about }), incomplete, list];
+}
