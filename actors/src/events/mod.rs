@@ -11,6 +11,7 @@ mod metrics;
 mod outcome;
 mod publish;
 mod queue;
+mod queue_list;
 mod requests;
 mod results;
 mod scan;

@@ -88,7 +88,7 @@ const FUNCTIONS: [(&str, &str, Value); 3] = [
 
 const ENTRIES: (&str, &str) = (
     "orama_metering_entries",
-    "Namespaces and functions for which this node holds counters.",
+    "Namespaces and functions for which this node holds counters, and their samples of the last hour.",
 );
 
 struct Metrics {
@@ -119,9 +119,13 @@ impl Collector for Metrics {
         let Some(metering) = self.metering.upgrade() else {
             return Vec::new();
         };
-        let (namespaces, functions) = {
+        let (namespaces, functions, history) = {
             let mut readers = metering.prune();
-            (readers.namespaces.scrape(), readers.functions.scrape())
+            (
+                readers.namespaces.scrape(),
+                readers.functions.scrape(),
+                readers.history.len(),
+            )
         };
         let namespaces = namespaces.into_iter().map(|(key, sample)| {
             let name = key.map_or(OTHER_NAMESPACES.to_owned(), String::from);
@@ -136,6 +140,7 @@ impl Collector for Metrics {
         let entries = vec![
             gauge(label("of", "namespaces"), metering.namespaces.len()),
             gauge(label("of", "functions"), metering.functions.len()),
+            gauge(label("of", "history"), history),
         ];
         let mut families = vec![family(ENTRIES, MetricType::GAUGE, entries)];
         families.extend(NAMESPACES.map(|it| family_of(it, &namespaces)));

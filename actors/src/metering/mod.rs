@@ -3,6 +3,7 @@
 
 mod account;
 mod busiest;
+pub(crate) mod history;
 mod metrics;
 mod quantity;
 mod tally;
@@ -14,7 +15,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use orama_cluster::Cluster;
-use orama_proto::{FunctionName, Namespace};
+use orama_proto::{FunctionName, Namespace, Timestamp};
 use parking_lot::{Mutex, MutexGuard};
 use prometheus::Registry;
 use tokio::task::AbortHandle;
@@ -24,6 +25,7 @@ pub(crate) use account::FunctionAccount;
 pub use quantity::{Quantity, Totals};
 
 use busiest::Busiest;
+use history::{Excerpt, History, Selection};
 use tally::Table;
 
 /// How often idle and deleted entries are removed, and the ranking of the busiest decays.
@@ -52,6 +54,7 @@ struct Readers {
     cursors: Vec<Weak<Unread>>,
     namespaces: Busiest<Namespace>,
     functions: Busiest<FunctionKey>,
+    history: History,
 }
 
 /// One reader's position in the counters. Cursors do not affect each other.
@@ -89,6 +92,7 @@ impl Metering {
                 cursors: Vec::new(),
                 namespaces: Busiest::new(),
                 functions: Busiest::new(),
+                history: History::default(),
             }),
         }))
     }
@@ -135,6 +139,11 @@ impl Metering {
         }
     }
 
+    /// This node's traffic of the last hour, up to now.
+    pub(crate) fn history(&self, selection: &Selection) -> Excerpt {
+        self.0.drain_all().history.select(selection)
+    }
+
     /// A cursor that starts now.
     pub fn cursor(&self) -> Cursor {
         let unread = Arc::default();
@@ -168,7 +177,9 @@ impl Inner {
         let mut readers = self.readers.lock();
         readers.cursors.retain(|cursor| cursor.strong_count() > 0);
         let cursors: Vec<_> = readers.cursors.iter().filter_map(Weak::upgrade).collect();
+        let now = Timestamp::now();
         self.namespaces.drain(|namespace, sample| {
+            readers.history.at(now).add_namespace(namespace, sample);
             readers.namespaces.add(namespace, sample);
             if sample.totals != Totals::default() {
                 for unread in &cursors {
@@ -179,11 +190,19 @@ impl Inner {
         readers
     }
 
+    /// Also passes on the use of the functions.
+    fn drain_all(&self) -> MutexGuard<'_, Readers> {
+        let (mut readers, now) = (self.drain(), Timestamp::now());
+        self.functions.drain(|function, sample| {
+            readers.history.at(now).add_function(function, sample);
+            readers.functions.add(function, sample);
+        });
+        readers
+    }
+
     /// Drains both tables, and then forgets what is idle or deleted.
     fn prune(&self) -> MutexGuard<'_, Readers> {
-        let mut readers = self.drain();
-        self.functions
-            .drain(|function, sample| readers.functions.add(function, sample));
+        let mut readers = self.drain_all();
         let has_namespace = |namespace: &Namespace| (self.exists)(namespace, None);
         let has_function = |(namespace, name): &FunctionKey| (self.exists)(namespace, Some(name));
         self.namespaces.prune(has_namespace);

@@ -132,7 +132,7 @@ impl Storage {
     }
 
     /// The bytes of all files of a namespace.
-    pub(crate) async fn used(&self, caller: SqlCaller<'_>) -> Result<u64, StorageError> {
+    pub async fn used(&self, caller: SqlCaller<'_>) -> Result<u64, StorageError> {
         self.0.used(caller).await
     }
 
@@ -200,6 +200,17 @@ impl Storage {
         after: &str,
     ) -> Result<Vec<FileRecord>, StorageError> {
         self.0.list(caller, after).await
+    }
+
+    /// Lists the files whose names start with `prefix`, by name and content id, after a given pair of these.
+    pub async fn list_by_name(
+        &self,
+        caller: SqlCaller<'_>,
+        prefix: &str,
+        after: (&str, &str),
+        limit: usize,
+    ) -> Result<Vec<FileRecord>, StorageError> {
+        self.0.list_by_name(caller, prefix, after, limit).await
     }
 
     /// Keeps a file until it is unpinned, and renames it if a name is given.

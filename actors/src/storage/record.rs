@@ -27,6 +27,9 @@ const FIND: &str = "SELECT cid, name, bytes, at, ends, holders FROM _orama_files
     WHERE cid = ?1 AND (ends IS NULL OR ends > ?2)";
 const LIST: &str = "SELECT cid, name, bytes, at, ends, holders FROM _orama_files \
     WHERE cid > ?1 AND (ends IS NULL OR ends > ?2) ORDER BY cid LIMIT ?3";
+const LIST_BY_NAME: &str = "SELECT cid, name, bytes, at, ends, holders FROM _orama_files \
+    WHERE substr(name, 1, length(?1)) = ?1 AND (name, cid) > (?2, ?3) AND (ends IS NULL OR ends > ?4) \
+    ORDER BY name, cid LIMIT ?5";
 const PIN: &str = "UPDATE _orama_files SET ends = NULL, name = coalesce(?2, name) WHERE cid = ?1";
 const REMOVE: &str = "DELETE FROM _orama_files WHERE cid = ?1";
 
@@ -163,6 +166,18 @@ impl Inner {
         let now = number(Timestamp::now().0);
         let args = vec![text(after), now, number(FILES_LISTED as u64)];
         self.rows(caller, LIST, args).await
+    }
+
+    pub(super) async fn list_by_name(
+        &self,
+        caller: SqlCaller<'_>,
+        prefix: &str,
+        (name, cid): (&str, &str),
+        limit: usize,
+    ) -> Result<Vec<FileRecord>, StorageError> {
+        let (now, limit) = (number(Timestamp::now().0), number(limit as u64));
+        let args = vec![text(prefix), text(name), text(cid), now, limit];
+        self.rows(caller, LIST_BY_NAME, args).await
     }
 
     pub(super) async fn record(

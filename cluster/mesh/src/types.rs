@@ -118,10 +118,12 @@ pub enum Service {
     Usage = 17,
     /// What namespaces have used of their limits.
     Quotas = 18,
+    /// A node's samples of the last hour.
+    Stats = 19,
 }
 
 impl Service {
-    pub(super) const ALL: [Self; 18] = [
+    pub(super) const ALL: [Self; 19] = [
         Self::Hello,
         Self::Raft,
         Self::Group,
@@ -140,6 +142,7 @@ impl Service {
         Self::RateLimit,
         Self::Usage,
         Self::Quotas,
+        Self::Stats,
     ];
     /// The service with this number on the wire.
     pub(super) fn from_wire(number: u8) -> Option<Self> {
@@ -164,6 +167,7 @@ impl Service {
             Self::Clients => "clients",
             Self::Prepare => "prepare",
             Self::Quotas => "quotas",
+            Self::Stats => "stats",
             Self::RateLimit => "rate_limit",
             Self::Usage => "usage",
         }

@@ -61,6 +61,7 @@ impl Audit {
             E::IssueToken => Sampled("token.exchange"),
             E::IssueUsersToken => Sampled("token.issue"),
             E::CreateToken => Request("token.issue"),
+            E::ConsoleLink => Request("console.link"),
             E::DbExec | E::DbTransaction | E::DbCreateTable | E::DbDropTable => Schema,
             E::DbExport => Request("database.export"),
             E::DeleteLogs => Request("logs.delete"),
@@ -117,6 +118,7 @@ impl Audit {
             | E::DbQuery | E::DbFind | E::DbFindOne | E::DbSelect | E::DbSchema | E::DbStatements
             | E::Presence | E::Topics | E::OpenTopics | E::WhoAmI | E::Jwks | E::WalletSettings | E::ListIssuers
             | E::OpenApi | E::Health | E::Version | E::Status | E::NetworkStatus | E::Peers
+            | E::Stats | E::ClusterStats | E::Warnings | E::Queues | E::OwnKeys
             | E::AuditLog | E::MonthlyUsage | E::OwnUsage => Read,
         }
     }

@@ -126,6 +126,32 @@ pub struct TriggerInfo {
     pub missed: Option<u64>,
 }
 
+/// The response to `GET /v1/queues`.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct QueueList {
+    /// Up to 1,000 functions that have queued events or dead letters, most dead letters first.
+    pub queues: Vec<QueueInfo>,
+    /// Whether there are more such functions.
+    pub truncated: bool,
+}
+
+/// The event queue of a function.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct QueueInfo {
+    /// The function's name.
+    pub function: String,
+    /// The number of queued events, including running ones and those that wait for a retry.
+    pub waiting: u64,
+    /// Their size in bytes, as it counts towards the queue's limit.
+    pub waiting_bytes: u64,
+    /// When the event at the head of the queue was created; null if the queue is empty.
+    pub oldest_at: Option<Timestamp>,
+    /// The number of dead letters.
+    pub dead_letters: u64,
+    /// The number of older dead letters that were deleted because the function exceeded its space for them.
+    pub dropped: u64,
+}
+
 /// A filter for a function's dead letters. A dead letter must match every field that is set.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]

@@ -107,3 +107,10 @@ pub struct Peer {
     /// Always empty, because addresses are visible only to the operator.
     pub addresses: Vec<String>,
 }
+
+/// The response to `POST /v1/admin/console/link`.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+pub struct ConsoleLink {
+    /// Opens the console and signs in. It works once, and expires after an hour.
+    pub url: String,
+}

@@ -94,13 +94,19 @@ pub struct FileStatus {
 /// The response to `GET /v1/storage/files`.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 pub struct FileList {
-    /// Up to 1,000 files, sorted by content id.
+    /// Up to 1,000 files, sorted by content id, or by name with `?prefix=`.
     pub files: Vec<FileStatus>,
     /// The number of files in the response.
     pub count: usize,
     /// With `?used=1`: the nodes that did not respond, by name. They may have seen later reads.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub silent: Vec<String>,
+    /// With `?prefix=`: the cursor of the next page; pass it as `after`. Absent on the last page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next: Option<String>,
+    /// With `?prefix=`: the size of all files of the namespace, in bytes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub total_bytes: Option<u64>,
 }
 
 /// The response to `DELETE /v1/storage/unpin/{cid}`.

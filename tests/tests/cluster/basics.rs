@@ -140,7 +140,7 @@ async fn what_is_made_through_one_node_is_there_through_all() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn logs_are_gathered_and_say_who_is_silent() {
+async fn logs_and_stats_are_gathered_and_say_who_is_silent() {
     let mut cluster = three().await;
     let tenant = cluster.node(0).tenant("logs").await;
     let tenants = everywhere(&cluster, &tenant);
@@ -170,7 +170,19 @@ async fn logs_are_gathered_and_say_who_is_silent() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
+    let stats = tenants[1].get("/v1/stats").await.expect(200).json();
+    assert_eq!(stats["total"]["invocations"], 3, "{stats}");
+    assert_eq!(stats["functions"][0]["invocations"], 3, "{stats}");
     cluster.kill(2);
+    let admin = async |path| cluster.node(0).admin(Method::GET, path, None).await;
+    let (stats, warnings) = tokio::join!(admin("/v1/admin/stats"), admin("/v1/admin/warnings"));
+    let (stats, warnings) = (stats.expect(200).json(), warnings.expect(200));
+    assert_eq!(stats["silent"], json!(["n3"]));
+    assert_eq!(stats["nodes"][1]["name"], "n2");
+    assert!(
+        warnings.text().contains("orama cluster leave n3 --force"),
+        "{warnings:?}"
+    );
     let logs: LogsResponse = tenants[0].logs("echo").await;
     assert_eq!(logs.silent, ["n3"]);
     assert!(!logs.invocations.is_empty());

@@ -102,6 +102,9 @@ async fn upgraded_nodes_keep_their_counts_until_the_last_member_is_upgraded() {
         if node == 0 {
             let reply = tenant.get(&format!("/v1/usage/{first}")).await;
             reply.expect_error(ErrorCode::ServiceUnavailable, &["older"]);
+            let stats = tenant.get("/v1/stats").await.expect(200).json();
+            assert_eq!(stats["silent"], serde_json::json!(["n2", "n3"]));
+            assert_eq!(stats["total"]["invocations"], 1);
             // The older release can still read a backup.
             let orama = Orama::new()
                 .env("ORAMA_API_URL", cluster.node(0).url())

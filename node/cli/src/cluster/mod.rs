@@ -5,6 +5,7 @@ mod leave;
 mod verdict;
 mod view;
 mod wait;
+pub(crate) mod warnings;
 
 use orama_proto::api::{ClusterStatus, TransferRequest};
 use reqwest::Method;

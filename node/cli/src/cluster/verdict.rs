@@ -8,15 +8,31 @@ use super::view::{name_of, unreachable};
 /// A larger clock skew is not explained by network delay, and starts to affect token validation.
 const CLOCKS_APART_MAX_MS: i64 = 5_000;
 
+/// The kind of a problem or note, which decides its advice. Names are those of nodes.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Cause {
+    NoLeader,
+    Unreachable(String),
+    AtRisk,
+    Disk,
+    MetadataDiffers,
+    Clocks,
+    Draining(String),
+    Leaving,
+    Indispensable,
+    Versions,
+    Backup,
+}
+
 /// The problems and notes about a cluster.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Verdict {
     /// Worst first; empty if the cluster is healthy.
-    problems: Vec<String>,
+    pub(super) problems: Vec<(String, Cause)>,
     /// Facts that are no problem but worth knowing.
-    notes: Vec<String>,
+    pub(super) notes: Vec<(String, Cause)>,
     /// The summary of a healthy cluster.
-    healthy: String,
+    pub(super) healthy: String,
 }
 
 impl Verdict {
@@ -25,40 +41,47 @@ impl Verdict {
         let silent: Vec<&ClusterNode> = nodes.iter().filter(|n| unreachable(status, n)).collect();
         let answering = nodes.len() - silent.len();
         let mut problems = Vec::new();
-        problems.extend(leaderless(status));
-        if !silent.is_empty() {
-            problems.push(format!(
+        problems.extend(leaderless(status).map(|text| (text, Cause::NoLeader)));
+        if let Some(first) = silent.first() {
+            let text = format!(
                 "{answering} of {} nodes respond: {} cannot be reached",
                 nodes.len(),
                 list(silent.iter().map(|n| n.name.as_str()))
-            ));
+            );
+            problems.push((text, Cause::Unreachable(first.name.clone())));
         }
-        problems.extend(at_risk(status));
+        problems.extend(at_risk(status).map(|text| (text, Cause::AtRisk)));
         let full = nodes.iter().filter(|n| !has_room(n));
-        problems
-            .extend(full.map(|n| format!("{} is out of disk space and rejects writes", n.name)));
+        let full = full.map(|n| format!("{} is out of disk space and rejects writes", n.name));
+        problems.extend(full.map(|text| (text, Cause::Disk)));
         let other = nodes.iter().filter(|n| n.metadata_differ);
         problems.extend(other.map(|n| {
-            format!(
+            let text = format!(
                 "the metadata of {} differs from that of the responding node: restart \
             one of them with an empty data directory",
                 n.name
-            )
+            );
+            (text, Cause::MetadataDiffers)
         }));
-        problems.extend(wrong_clocks(status));
+        problems.extend(wrong_clocks(status).map(|text| (text, Cause::Clocks)));
         let mut notes = Vec::new();
         let draining = nodes.iter().filter(|n| n.state == "draining");
-        notes.extend(draining.map(|n| format!("{} is draining", n.name)));
+        notes.extend(draining.map(|n| {
+            let text = format!("{} is draining", n.name);
+            (text, Cause::Draining(n.name.clone()))
+        }));
         let leaving = nodes.iter().filter(|n| n.state == "leaving");
-        notes.extend(leaving.map(|n| still_holds(status, n)));
+        notes.extend(leaving.map(|n| (still_holds(status, n), Cause::Leaving)));
         if silent.is_empty() && nodes.len() > 1 {
-            notes.extend(nodes.iter().filter_map(|n| indispensable(status, n)));
+            let needed = nodes.iter().filter_map(|n| indispensable(status, n));
+            notes.extend(needed.map(|text| (text, Cause::Indispensable)));
         }
         let mut versions: Vec<&str> = nodes.iter().map(|n| n.version.as_str()).collect();
         versions.sort_unstable();
         versions.dedup();
         if versions.len() > 1 {
-            notes.push(format!("nodes run different versions: {}", list(versions)));
+            let text = format!("nodes run different versions: {}", list(versions));
+            notes.push((text, Cause::Versions));
         }
         let healthy = if status.cluster_id.is_empty() {
             "This node runs standalone, and every group has a leader".to_owned()
@@ -80,16 +103,16 @@ impl Verdict {
         let mut problems = self.problems.iter();
         let mut lines = match problems.next() {
             None => vec![format!("{}.", self.healthy)],
-            Some(first) => vec![format!("PROBLEM: {first}.")],
+            Some((first, _)) => vec![format!("PROBLEM: {first}.")],
         };
-        lines.extend(problems.map(|p| format!("Also: {p}.")));
-        lines.extend(self.notes.iter().map(|n| format!("Note: {n}.")));
+        lines.extend(problems.map(|(p, _)| format!("Also: {p}.")));
+        lines.extend(self.notes.iter().map(|(n, _)| format!("Note: {n}.")));
         lines
     }
 
     /// The worst problem.
     pub(super) fn into_problem(self) -> Option<String> {
-        self.problems.into_iter().next()
+        self.problems.into_iter().next().map(|(text, _)| text)
     }
 }
 

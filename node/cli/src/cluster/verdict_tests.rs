@@ -1,8 +1,10 @@
 //! The verdict begins with the worst problem.
 
+use orama_proto::Timestamp;
 use orama_proto::load::LoadReport;
 
 use super::*;
+use crate::{LastBackup, cluster_warnings};
 
 fn node(n: u8, state: &str) -> ClusterNode {
     ClusterNode {
@@ -205,6 +207,31 @@ fn the_only_voter_of_two_nodes_is_named() {
         [
             "2 of 2 nodes respond; every group has a leader.",
             "Note: n1 is a single point of failure: meta, data-1 and data-2 would lose quorum.",
+        ]
+    );
+}
+
+#[test]
+fn warnings_add_commands_low_disk_space_and_old_backups() {
+    let hours_ago =
+        |hours: u64| LastBackup::At(Timestamp(Timestamp::now().0 - hours * 3_600_000_000));
+    let mut status = three();
+    for backup in [hours_ago(25), LastBackup::Unknown] {
+        assert!(cluster_warnings(&status, backup).warnings.is_empty());
+    }
+    status.nodes[0].state = "draining".into();
+    status.nodes[1].free_bytes = Some(500 << 20);
+    let list = cluster_warnings(&status, hours_ago(30));
+    assert_eq!(list.summary, "n2 has only 500 MiB of free disk space.");
+    let shown = list.warnings.into_iter();
+    let shown =
+        shown.map(|it| format!("{:?}: {} {}", it.severity, it.message, it.command.unwrap()));
+    assert_eq!(
+        Vec::from_iter(shown),
+        [
+            "Problem: n2 has only 500 MiB of free disk space. orama namespace usage",
+            "Problem: The last complete backup is 30 hours old. orama backup DIRECTORY",
+            "Note: n1 is draining. orama cluster drain n1 --undo",
         ]
     );
 }

@@ -2,6 +2,7 @@
 
 use actix_web::HttpResponse;
 use actix_web::http::StatusCode;
+use orama_proto::api::node::ConsoleLink;
 use orama_proto::api::{
     ActorList, CreateKeyRequest, CreateKeyResponse, CreateNamespaceRequest,
     CreateNamespaceResponse, CreateTokenRequest, KeyInfo, KeyList, Message, NamespaceList,
@@ -25,6 +26,11 @@ impl Api {
             count: namespaces.len(),
             namespaces,
         })
+    }
+
+    pub(super) fn console_link(&self) -> Result<HttpResponse, ApiError> {
+        let url = self.sign_in.new_link()?;
+        respond::ok(&ConsoleLink { url })
     }
 
     pub(super) async fn usage(&self, call: &Call) -> Result<HttpResponse, ApiError> {
@@ -60,11 +66,19 @@ impl Api {
 
     pub(super) async fn list_keys(&self, call: &Call) -> Result<HttpResponse, ApiError> {
         self.await_consistency(call).await?;
-        let namespace = self.existing(call).await?;
+        self.keys_of(&self.existing(call).await?)
+    }
+
+    pub(super) async fn own_keys(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+        self.await_consistency(call).await?;
+        self.keys_of(&call.namespace()?)
+    }
+
+    fn keys_of(&self, namespace: &Namespace) -> Result<HttpResponse, ApiError> {
         let keys: Vec<KeyInfo> = self
             .platform
             .meta()
-            .api_keys(&namespace)
+            .api_keys(namespace)
             .iter()
             .map(|key| KeyInfo {
                 id: key.id.clone(),

@@ -178,6 +178,11 @@ impl Api {
         })
     }
 
+    pub(super) async fn queues(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+        self.await_consistency(call).await?;
+        respond::ok(&self.platform.events().queues(&call.namespace()?).await?)
+    }
+
     pub(super) async fn dead_letters(&self, call: &Call) -> Result<HttpResponse, ApiError> {
         let function = FunctionRef::without_version(call.capture(0))?;
         let namespace = call.namespace()?;

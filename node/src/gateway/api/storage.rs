@@ -16,7 +16,7 @@ use orama_proto::api::storage::{
     FileList, FileStatus, PinRequest, Pinned, Unpinned, UploadRequest, Uploaded,
 };
 use orama_proto::journal::Used;
-use orama_proto::limits::{JSON_BODY_MAX_BYTES, KIB, MIB};
+use orama_proto::limits::{FILES_LISTED, JSON_BODY_MAX_BYTES, KIB, MIB};
 
 use super::Api;
 use crate::gateway::body::{self, parse_json};
@@ -32,6 +32,12 @@ const JSON_UPLOAD_MAX_BYTES: usize = 16 * MIB;
 const FORM_BYTES: u64 = 4 * KIB as u64;
 /// Pieces that are read in advance for a client. This limits the memory for slow clients.
 const AHEAD: usize = 2;
+
+fn page_length(query: &str) -> Result<usize, ApiError> {
+    let limit = path::number(query, "limit")?.map_or(Ok(FILES_LISTED), usize::try_from);
+    let limit = limit.ok().filter(|it| (1..=FILES_LISTED).contains(it));
+    limit.ok_or_else(|| ApiError::validation(format!("limit must be from 1 to {FILES_LISTED}")))
+}
 
 impl Api {
     pub(super) async fn upload(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
@@ -142,15 +148,36 @@ impl Api {
 
     pub(super) async fn list_files(&self, call: &Call) -> Result<HttpResponse, ApiError> {
         let namespace = call.namespace()?;
-        let after = path::query(call.request.query_string(), "after")?.unwrap_or_default();
-        let caller = caller(call, &namespace);
-        let found = self.platform.storage().list(caller, &after).await;
-        let found = found.map_err(storage::api_error)?.into_iter();
-        let (uses, silent) = match path::flag(call.request.query_string(), "used")? {
+        let query = call.request.query_string();
+        let after = path::query(query, "after")?.unwrap_or_default();
+        let (store, caller) = (self.platform.storage(), caller(call, &namespace));
+        let (mut next, mut total_bytes) = (None, None);
+        let found = match path::query(query, "prefix")? {
+            None => store
+                .list(caller, &after)
+                .await
+                .map_err(storage::api_error)?,
+            Some(prefix) => {
+                let limit = page_length(query)?;
+                let (cid, name) = after.split_once('/').unwrap_or_default();
+                let page = store.list_by_name(caller, &prefix, (name, cid), limit + 1);
+                let both = futures::try_join!(page, store.used(caller));
+                let (mut found, used) = both.map_err(storage::api_error)?;
+                if found.len() > limit {
+                    found.truncate(limit);
+                    next = found
+                        .last()
+                        .map(|last| format!("{}/{}", last.cid, last.name));
+                }
+                total_bytes = Some(used);
+                found
+            }
+        };
+        let (uses, silent) = match path::flag(query, "used")? {
             true => self.platform.logs().uses(&namespace).await?,
             false => Default::default(),
         };
-        let files = found.map(|record| FileStatus {
+        let files = found.into_iter().map(|record| FileStatus {
             last_used: uses.get(&Used::File(record.cid.clone())).copied(),
             ..self.to_status(record)
         });
@@ -159,6 +186,8 @@ impl Api {
             count: files.len(),
             files,
             silent,
+            next,
+            total_bytes,
         })
     }
 

@@ -1,0 +1,53 @@
+//! Lists the functions of a namespace that have queued events or dead letters.
+
+use orama_proto::api::events::{QueueInfo, QueueList};
+use orama_proto::{ApiError, FunctionName, Namespace, Timestamp};
+use serde::Deserialize;
+
+use super::Events;
+use super::queue::integer;
+use crate::database;
+
+const LISTED_MAX: usize = 1_000;
+
+const LIST: &str = "SELECT function, waiting, waiting_bytes, dead, dropped, \
+    (SELECT at FROM _orama_events AS e WHERE e.function = c.function ORDER BY due, id LIMIT 1) AS oldest \
+    FROM _orama_event_counts AS c WHERE waiting > 0 OR dead > 0 ORDER BY dead DESC, waiting DESC, function LIMIT ?1";
+
+#[derive(Deserialize)]
+struct Row {
+    function: FunctionName,
+    waiting: u64,
+    waiting_bytes: u64,
+    dead: u64,
+    dropped: u64,
+    oldest: Option<u64>,
+}
+
+impl Events {
+    pub async fn queues(&self, namespace: &Namespace) -> Result<QueueList, ApiError> {
+        let args = vec![integer(LISTED_MAX as u64 + 1)];
+        let rows = self.0.queue.rows::<Row>(namespace, LIST, args).await;
+        let rows = rows.map_err(|error| database::api_error(&error))?;
+        let truncated = rows.len() > LISTED_MAX;
+        let exists = |row: &Row| {
+            self.0
+                .meta
+                .function(namespace, &row.function, None)
+                .is_some()
+        };
+        let rows = rows.into_iter().take(LISTED_MAX).filter(exists);
+        let queues = rows.map(|row| QueueInfo {
+            function: row.function.into(),
+            waiting: row.waiting,
+            waiting_bytes: row.waiting_bytes,
+            oldest_at: row.oldest.map(Timestamp),
+            dead_letters: row.dead,
+            dropped: row.dropped,
+        });
+        Ok(QueueList {
+            queues: queues.collect(),
+            truncated,
+        })
+    }
+}

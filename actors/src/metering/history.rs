@@ -1,0 +1,292 @@
+//! Keeps the traffic of the last hour, minute by minute.
+
+use std::collections::BTreeMap;
+use std::ops::AddAssign;
+
+use orama_proto::api::stats::Traffic;
+use orama_proto::{FunctionName, Namespace, Timestamp};
+use serde::{Deserialize, Serialize};
+
+use super::tally::{BUCKETS, Sample};
+use super::{FunctionKey, Quantity};
+
+/// The minutes that are kept, including the current one.
+pub const HISTORY_MINUTES: u64 = 60;
+/// Namespaces, and functions, that a past minute keeps: those with the most CPU time.
+const KEPT_MAX: usize = 500;
+/// The length of a ranking.
+const RANKED_MAX: usize = 100;
+
+/// The number of a time's minute since 1970.
+pub(crate) fn minute_of(time: Timestamp) -> u64 {
+    time.secs() / 60
+}
+
+pub(crate) fn start_of(minute: u64) -> Timestamp {
+    Timestamp(minute.saturating_mul(60_000_000))
+}
+
+/// Traffic in a form that can be added up.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(crate) struct Counts {
+    requests: u64,
+    failed: u64,
+    cpu_micros: u64,
+    sql_micros: u64,
+    duration_micros: u64,
+    buckets: [u64; BUCKETS.len() + 1],
+}
+
+impl From<&Sample> for Counts {
+    fn from(sample: &Sample) -> Self {
+        let [succeeded, failed] = &sample.durations;
+        Self {
+            requests: sample.totals[Quantity::Requests],
+            failed: failed.buckets.iter().sum(),
+            cpu_micros: sample.totals[Quantity::CpuMicros],
+            sql_micros: sample.totals[Quantity::SqlMicros],
+            duration_micros: succeeded.micros + failed.micros,
+            buckets: std::array::from_fn(|at| succeeded.buckets[at] + failed.buckets[at]),
+        }
+    }
+}
+
+impl AddAssign for Counts {
+    fn add_assign(&mut self, other: Self) {
+        self.requests += other.requests;
+        self.failed += other.failed;
+        self.cpu_micros += other.cpu_micros;
+        self.sql_micros += other.sql_micros;
+        self.duration_micros += other.duration_micros;
+        for (own, other) in self.buckets.iter_mut().zip(other.buckets) {
+            *own += other;
+        }
+    }
+}
+
+impl From<Counts> for Traffic {
+    fn from(counts: Counts) -> Self {
+        let invocations: u64 = counts.buckets.iter().sum();
+        let ms = |micros: f64| micros.round() / 1e3;
+        let mean = (invocations > 0).then(|| counts.duration_micros as f64 / invocations as f64);
+        Self {
+            requests: counts.requests,
+            invocations,
+            failed: counts.failed,
+            cpu_ms: ms(counts.cpu_micros as f64),
+            sql_ms: ms(counts.sql_micros as f64),
+            mean_ms: mean.map(ms),
+            p95_ms: counts.quantile(0.95).map(ms),
+        }
+    }
+}
+
+impl Counts {
+    /// Interpolates within a bucket, as Prometheus does. In microseconds.
+    fn quantile(&self, share: f64) -> Option<f64> {
+        let mut rank = share * self.buckets.iter().sum::<u64>() as f64;
+        let mut lower = 0.0;
+        for (at, count) in self.buckets.iter().map(|count| *count as f64).enumerate() {
+            let upper = BUCKETS.get(at).map_or(lower, |bound| *bound as f64);
+            if count > 0.0 && rank <= count {
+                // No invocation took longer than all together.
+                return Some(
+                    (lower + (upper - lower) * rank / count).min(self.duration_micros as f64),
+                );
+            }
+            (rank, lower) = (rank - count, upper);
+        }
+        None
+    }
+}
+
+/// The part of the history that a reader wants.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Selection {
+    /// `None` selects all namespaces.
+    pub(crate) namespace: Option<Namespace>,
+    /// Only this function of the namespace.
+    pub(crate) function: Option<FunctionName>,
+    pub(crate) first_minute: u64,
+}
+
+/// The selected traffic of one node, or of several. The rankings have the most CPU time first.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Excerpt {
+    pub(crate) minutes: BTreeMap<u64, Counts>,
+    pub(crate) namespaces: Vec<(Namespace, Counts)>,
+    pub(crate) functions: Vec<(FunctionKey, Counts)>,
+}
+
+impl Excerpt {
+    pub(crate) fn merge(&mut self, other: Self) {
+        for (minute, counts) in other.minutes {
+            *self.minutes.entry(minute).or_default() += counts;
+        }
+        self.namespaces = busiest(
+            self.namespaces.drain(..).chain(other.namespaces),
+            RANKED_MAX,
+        );
+        self.functions = busiest(self.functions.drain(..).chain(other.functions), RANKED_MAX);
+    }
+}
+
+/// Adds up the entries by key, and returns those with the most CPU time.
+fn busiest<K: Ord>(
+    entries: impl IntoIterator<Item = (K, Counts)>,
+    most: usize,
+) -> Vec<(K, Counts)> {
+    let mut sums = BTreeMap::<K, Counts>::new();
+    for (key, counts) in entries {
+        *sums.entry(key).or_default() += counts;
+    }
+    let mut sums: Vec<_> = sums.into_iter().collect();
+    sums.sort_by_key(|(_, counts)| std::cmp::Reverse((counts.cpu_micros, counts.requests)));
+    sums.truncate(most);
+    sums
+}
+
+fn owned<K: Clone>(ranking: Vec<(&K, Counts)>) -> Vec<(K, Counts)> {
+    let entries = ranking.into_iter();
+    entries.map(|(key, counts)| (key.clone(), counts)).collect()
+}
+
+fn trim<K: Ord>(entries: &mut BTreeMap<K, Counts>) {
+    if entries.len() > KEPT_MAX {
+        *entries = BTreeMap::from_iter(busiest(std::mem::take(entries), KEPT_MAX));
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Minute {
+    /// Includes the namespaces that were trimmed.
+    all: Counts,
+    namespaces: BTreeMap<Namespace, Counts>,
+    functions: BTreeMap<FunctionKey, Counts>,
+}
+
+impl Minute {
+    pub(super) fn add_namespace(&mut self, namespace: &Namespace, sample: &Sample) {
+        self.all += sample.into();
+        *self.namespaces.entry(namespace.clone()).or_default() += sample.into();
+    }
+
+    pub(super) fn add_function(&mut self, function: &FunctionKey, sample: &Sample) {
+        *self.functions.entry(function.clone()).or_default() += sample.into();
+    }
+}
+
+#[derive(Default)]
+pub(super) struct History(BTreeMap<u64, Minute>);
+
+impl History {
+    /// The minute to add to. A new one closes the others, and drops those that a wrong clock put in the future.
+    pub(super) fn at(&mut self, now: Timestamp) -> &mut Minute {
+        let now = minute_of(now);
+        if !self.0.contains_key(&now) {
+            self.0.retain(|at, minute| {
+                trim(&mut minute.namespaces);
+                trim(&mut minute.functions);
+                *at < now && now - at < HISTORY_MINUTES
+            });
+        }
+        self.0.entry(now).or_default()
+    }
+
+    pub(super) fn select(&self, selection: &Selection) -> Excerpt {
+        let (namespace, function) = (selection.namespace.as_ref(), selection.function.as_ref());
+        let minutes = || self.0.range(selection.first_minute..);
+        let counts = |minute: &Minute| match (namespace, function) {
+            (None, _) => Some(minute.all),
+            (Some(namespace), None) => minute.namespaces.get(namespace).copied(),
+            (Some(namespace), Some(name)) => {
+                let key = (namespace.clone(), name.clone());
+                minute.functions.get(&key).copied()
+            }
+        };
+        let is_selected = |of: &Namespace| namespace.is_none_or(|namespace| namespace == of);
+        let namespaces = minutes().flat_map(|(_, minute)| &minute.namespaces);
+        let namespaces = namespaces.filter(|(of, _)| is_selected(of));
+        let functions = minutes().flat_map(|(_, minute)| &minute.functions);
+        let functions = functions
+            .filter(|((of, name), _)| is_selected(of) && function.is_none_or(|it| it == name));
+        let series = minutes().filter_map(|(at, minute)| Some((*at, counts(minute)?)));
+        Excerpt {
+            minutes: series.collect(),
+            namespaces: owned(busiest(namespaces.map(|(key, it)| (key, *it)), RANKED_MAX)),
+            functions: owned(busiest(functions.map(|(key, it)| (key, *it)), RANKED_MAX)),
+        }
+    }
+
+    /// The number of entries in all minutes.
+    pub(super) fn len(&self) -> usize {
+        let entries = |minute: &Minute| minute.namespaces.len() + minute.functions.len();
+        self.0.values().map(entries).sum()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ALL: Selection = Selection {
+        namespace: None,
+        function: None,
+        first_minute: 0,
+    };
+
+    fn add(history: &mut History, minute: u64, name: &str, cpu_micros: u64) {
+        let mut sample = Sample::default();
+        sample.totals[Quantity::Requests] = 1;
+        sample.totals[Quantity::CpuMicros] = cpu_micros;
+        let namespace = Namespace::parse(name).unwrap();
+        let minute = history.at(start_of(minute));
+        minute.add_namespace(&namespace, &sample);
+        minute.add_function(&(namespace, FunctionName::parse("f").unwrap()), &sample);
+    }
+
+    #[test]
+    fn a_past_minute_keeps_the_busiest_and_the_total() {
+        let mut history = History::default();
+        for number in 0..600 {
+            add(&mut history, 7, &format!("shop{number}"), number);
+        }
+        history.at(start_of(8));
+        assert_eq!(history.len(), 2 * KEPT_MAX);
+        let excerpt = history.select(&ALL);
+        assert_eq!(excerpt.minutes[&7].requests, 600);
+        assert_eq!(excerpt.namespaces.len(), RANKED_MAX);
+        assert_eq!(excerpt.namespaces[0].0.as_str(), "shop599");
+    }
+
+    #[test]
+    fn only_the_last_hour_is_kept_also_when_the_clock_jumps() {
+        let mut history = History::default();
+        for minute in [9_000, 100, 101, 160] {
+            add(&mut history, minute, "shop", 1);
+        }
+        let minutes = |selection| Vec::from_iter(history.select(selection).minutes.into_keys());
+        assert_eq!(minutes(&ALL), [101, 160]);
+        let recent = Selection {
+            first_minute: 102,
+            ..ALL
+        };
+        assert_eq!(minutes(&recent), [160]);
+    }
+
+    #[test]
+    fn the_95th_percentile_is_interpolated() {
+        let p95 = |buckets, duration_micros| {
+            let counts = Counts {
+                buckets,
+                duration_micros,
+                ..Counts::default()
+            };
+            Traffic::from(counts).p95_ms
+        };
+        assert_eq!(p95([0; 9], 0), None);
+        assert_eq!(p95([90, 0, 10, 0, 0, 0, 0, 0, 0], 250_000), Some(20.0));
+        assert_eq!(p95([0, 1, 0, 0, 0, 0, 0, 0, 0], 2_000), Some(2.0));
+        assert_eq!(p95([0, 0, 0, 0, 0, 0, 0, 0, 2], 50_000_000), Some(10_000.0));
+    }
+}

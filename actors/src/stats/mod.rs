@@ -1,0 +1,202 @@
+//! The traffic and load of the last hour. Each node keeps its own samples in memory, and a request merges those of all
+//! members and workers.
+
+mod process;
+
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use orama_cluster::mesh::BoxFuture;
+use orama_cluster::{Cluster, Declined, Handler, Incoming, Lane, Service};
+use orama_proto::api::stats::{
+    ClusterStats, FunctionTraffic, NamespaceTraffic, NodeStats, Stats, TrafficPoint,
+};
+use orama_proto::{ApiError, FunctionName, Namespace, NodeId, Timestamp};
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use tokio::task::AbortHandle;
+
+use crate::invoke::Invoker;
+use crate::metering::Metering;
+use crate::metering::history::{Counts, Excerpt, HISTORY_MINUTES, Selection, minute_of, start_of};
+use process::{Reading, Readings, SAMPLE_INTERVAL};
+
+/// How long a request waits for a node.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// What a client asks for.
+pub struct StatsQuery {
+    /// `None` selects all namespaces.
+    pub namespace: Option<Namespace>,
+    /// Only this function of the namespace.
+    pub function: Option<FunctionName>,
+    /// The length of the period, which ends with the current minute. By default an hour.
+    pub minutes: Option<u64>,
+}
+
+/// A node's response to a [`Selection`]. Both are JSON on the wire, so that they can gain fields.
+#[derive(Serialize, Deserialize)]
+struct Report {
+    traffic: Excerpt,
+    node: NodeStats,
+}
+
+pub struct Statistics {
+    cluster: Cluster,
+    metering: Metering,
+    invoker: Arc<Invoker>,
+    cores: f64,
+    readings: Mutex<Readings>,
+}
+
+impl Statistics {
+    pub(crate) fn new(
+        cluster: &Cluster,
+        metering: &Metering,
+        invoker: &Arc<Invoker>,
+        cores: f64,
+    ) -> Arc<Self> {
+        let statistics = Arc::new(Self {
+            cluster: cluster.clone(),
+            metering: metering.clone(),
+            invoker: Arc::clone(invoker),
+            cores,
+            readings: Mutex::default(),
+        });
+        if let Some(mesh) = cluster.mesh() {
+            let reports = Reports(Arc::downgrade(&statistics));
+            mesh.serve(Service::Stats, Arc::new(reports));
+        }
+        statistics
+    }
+
+    /// Starts the task that samples the process.
+    pub(crate) fn start(self: &Arc<Self>) -> AbortHandle {
+        let this = Arc::clone(self);
+        let task = tokio::spawn(async move {
+            loop {
+                let reading = this.reading();
+                this.readings.lock().push(reading);
+                tokio::time::sleep(SAMPLE_INTERVAL).await;
+            }
+        });
+        task.abort_handle()
+    }
+
+    fn reading(&self) -> Reading {
+        let (running, _) = self.invoker.admission.load();
+        Reading::now(running)
+    }
+
+    fn report(&self, selection: &Selection) -> Report {
+        let now = self.reading();
+        let points = self.readings.lock().points(now, selection.first_minute);
+        Report {
+            traffic: self.metering.history(selection),
+            node: NodeStats {
+                name: self.cluster.name().to_owned(),
+                cores: self.cores,
+                points,
+            },
+        }
+    }
+
+    async fn report_of(&self, node: NodeId, selection: &Selection) -> Option<Report> {
+        let is_peer = node != self.cluster.node_id();
+        let Some(mesh) = self.cluster.mesh().filter(|_| is_peer) else {
+            return Some(self.report(selection));
+        };
+        let body = serde_json::to_vec(selection).ok()?.into();
+        let deadline = Instant::now() + REPORT_TIMEOUT;
+        let call = mesh.call(node, Lane::Calls, Service::Stats, body, deadline);
+        serde_json::from_slice(&call.await.ok()?).ok()
+    }
+
+    /// Merges the samples of all nodes.
+    ///
+    /// # Errors
+    /// 400 for a period of more than an hour.
+    pub async fn gather(&self, query: StatsQuery) -> Result<ClusterStats, ApiError> {
+        let minutes = query.minutes.unwrap_or(HISTORY_MINUTES);
+        if !(1..=HISTORY_MINUTES).contains(&minutes) {
+            let text = format!("minutes must be from 1 to {HISTORY_MINUTES}");
+            return Err(ApiError::validation(text));
+        }
+        let (meta, now) = (self.cluster.meta(), minute_of(Timestamp::now()));
+        let first = (now + 1).saturating_sub(minutes);
+        // Earlier samples belong to a deleted namespace with the same name.
+        let entry = query.namespace.as_ref().and_then(|it| meta.namespace(it));
+        let created = entry.map_or(0, |entry| minute_of(entry.created_at));
+        let selection = &Selection {
+            namespace: query.namespace,
+            function: query.function,
+            first_minute: first.max(created),
+        };
+        let topology = self.cluster.topology();
+        let asked = topology
+            .everyone()
+            .map(|node| self.report_of(node.id, selection));
+        let asked: Vec<_> = asked.collect();
+        let reports = futures::future::join_all(asked).await;
+
+        let (mut merged, mut nodes, mut silent) = (Excerpt::default(), Vec::new(), Vec::new());
+        for (node, report) in topology.everyone().zip(reports) {
+            match report {
+                Some(report) => {
+                    merged.merge(report.traffic);
+                    nodes.push(report.node);
+                }
+                None => silent.push(node.name.clone()),
+            }
+        }
+        silent.sort();
+        nodes.sort_by(|a, b| a.name.cmp(&b.name));
+
+        let mut total = Counts::default();
+        merged.minutes.values().for_each(|counts| total += *counts);
+        let points = (first..=now).map(|minute| TrafficPoint {
+            at: start_of(minute),
+            traffic: merged.minutes.remove(&minute).unwrap_or_default().into(),
+        });
+        let functions = merged.functions.into_iter();
+        let functions = functions
+            .filter(|((namespace, name), _)| meta.function(namespace, name, None).is_some())
+            .map(|((namespace, name), counts)| FunctionTraffic {
+                namespace: namespace.into(),
+                function: name.into(),
+                traffic: counts.into(),
+            });
+        let namespaces = merged.namespaces.into_iter();
+        let namespaces = namespaces.map(|(namespace, counts)| NamespaceTraffic {
+            namespace: namespace.into(),
+            traffic: counts.into(),
+        });
+        Ok(ClusterStats {
+            stats: Stats {
+                step_seconds: 60,
+                total: total.into(),
+                points: points.collect(),
+                functions: functions.collect(),
+                silent,
+            },
+            namespaces: namespaces.collect(),
+            nodes,
+        })
+    }
+}
+
+struct Reports(Weak<Statistics>);
+
+impl Handler for Reports {
+    fn call(&self, incoming: Incoming) -> BoxFuture<'static, Result<Bytes, Declined>> {
+        let statistics = self.0.upgrade();
+        Box::pin(async move {
+            let declined = |error: serde_json::Error| Declined(error.to_string());
+            let stopping = || Declined("the node is stopping".to_owned());
+            let selection = serde_json::from_slice(&incoming.body).map_err(declined)?;
+            let report = statistics.ok_or_else(stopping)?.report(&selection);
+            Ok(serde_json::to_vec(&report).map_err(declined)?.into())
+        })
+    }
+}

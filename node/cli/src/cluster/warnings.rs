@@ -1,0 +1,128 @@
+//! Adds advice and a command to each finding about a cluster. Nodes serve the result as `/v1/admin/warnings`.
+
+use orama_proto::Timestamp;
+use orama_proto::api::ClusterStatus;
+use orama_proto::api::warnings::{Severity, Warning, WarningList};
+use orama_sql::disk::RESERVED_BYTES;
+
+use super::verdict::{Cause, Verdict};
+
+/// The same thresholds as the alerts `OramaDiskFilling` and `OramaBackupOld`.
+const DISK_LOW_BYTES: u64 = 1 << 30;
+const BACKUP_OLD_HOURS: u64 = 26;
+
+/// When the last complete backup of the whole cluster started.
+#[derive(Debug, Clone, Copy)]
+pub enum LastBackup {
+    At(Timestamp),
+    Never,
+    Unknown,
+}
+
+/// The findings of `orama cluster status`, and those about disk space and backups.
+pub fn cluster_warnings(status: &ClusterStatus, backup: LastBackup) -> WarningList {
+    let mut verdict = Verdict::of(status);
+    for node in &status.nodes {
+        if let Some(free @ RESERVED_BYTES..DISK_LOW_BYTES) = node.free_bytes {
+            let text = format!(
+                "{} has only {} MiB of free disk space",
+                node.name,
+                free >> 20
+            );
+            verdict.problems.push((text, Cause::Disk));
+        }
+    }
+    let mut last_backup_at = None;
+    match backup {
+        LastBackup::At(at) => {
+            last_backup_at = Some(at);
+            let hours = Timestamp::now().secs().saturating_sub(at.secs()) / 3600;
+            if hours >= BACKUP_OLD_HOURS {
+                let text = format!("the last complete backup is {hours} hours old");
+                verdict.problems.push((text, Cause::Backup));
+            }
+        }
+        LastBackup::Never => {
+            let text = "there is no complete backup yet".to_owned();
+            verdict.notes.push((text, Cause::Backup));
+        }
+        LastBackup::Unknown => {}
+    }
+    let worst = verdict.problems.first().map(|(text, _)| text);
+    let summary = sentence(worst.unwrap_or(&verdict.healthy), status);
+    let problems = verdict.problems.iter().map(|it| (Severity::Problem, it));
+    let notes = verdict.notes.iter().map(|it| (Severity::Note, it));
+    let warnings = problems.chain(notes).map(|(severity, (text, cause))| {
+        let (advice, command) = remedy(cause);
+        Warning {
+            severity,
+            message: sentence(text, status),
+            advice: advice.to_owned(),
+            command,
+        }
+    });
+    WarningList {
+        summary,
+        last_backup_at,
+        warnings: warnings.collect(),
+    }
+}
+
+/// Adds a full stop, and a capital letter unless the text starts with a node's name.
+fn sentence(text: &str, status: &ClusterStatus) -> String {
+    let mut sentence = format!("{text}.");
+    let first_word = text.split(' ').next().unwrap_or_default();
+    if status.nodes.iter().all(|node| node.name != first_word)
+        && let Some(first) = sentence.get_mut(..1)
+    {
+        first.make_ascii_uppercase();
+    }
+    sentence
+}
+
+fn remedy(cause: &Cause) -> (&'static str, Option<String>) {
+    let orama = |words: &str| Some(format!("orama {words}"));
+    match cause {
+        Cause::NoLeader => (
+            "Start the missing nodes. If most are lost for good, stop a survivor and inspect it with this dry run.",
+            orama("node recover"),
+        ),
+        Cause::Unreachable(name) => (
+            "Start the node again, or check its network. Only if it will not come back, remove it.",
+            orama(&format!("cluster leave {name} --force")),
+        ),
+        Cause::AtRisk => (
+            "Do not stop or upgrade another node until the missing ones are back or replaced. This waits for that.",
+            orama("cluster status --wait"),
+        ),
+        Cause::Disk => (
+            "Expand the disk, or delete data. This lists the disk usage of each namespace.",
+            orama("namespace usage"),
+        ),
+        Cause::MetadataDiffers => (
+            "Take a backup first. The emptied node then gets its data from the others.",
+            orama("backup DIRECTORY"),
+        ),
+        Cause::Clocks => (
+            "Enable time synchronisation on each machine. With systemd, this does it.",
+            Some("timedatectl set-ntp true".to_owned()),
+        ),
+        Cause::Draining(name) => (
+            "Make it active again when its maintenance is over.",
+            orama(&format!("cluster drain {name} --undo")),
+        ),
+        Cause::Leaving => ("Keep it running until it has moved its data.", None),
+        Cause::Indispensable => (
+            "Add a node. A cluster needs three members to survive the loss of one.",
+            orama("node run --join ADDRESS"),
+        ),
+        Cause::Versions => (
+            "Upgrade the older nodes, one at a time. Some features are unavailable until then.",
+            None,
+        ),
+        Cause::Backup => (
+            "Take a backup with a key in ORAMA_BACKUP_KEY, and schedule one every night.",
+            orama("backup DIRECTORY"),
+        ),
+    }
+}

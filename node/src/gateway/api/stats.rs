@@ -1,0 +1,57 @@
+//! `/v1/stats`, `/v1/admin/stats` and `/v1/admin/warnings`: the last hour, and what the operator should fix.
+
+use std::time::Duration;
+
+use actix_web::HttpResponse;
+use orama_actors::stats::StatsQuery;
+use orama_cli::{LastBackup, cluster_warnings};
+use orama_proto::backup::LAST_BACKUP;
+use orama_proto::{ApiError, FunctionName, Namespace, Timestamp};
+
+use super::Api;
+use super::logs::only;
+use crate::gateway::pipeline::Call;
+use crate::gateway::{path, respond};
+
+/// Warnings matter most when a group has no leader, so they do not wait long for one.
+const LAST_BACKUP_TIMEOUT: Duration = Duration::from_secs(2);
+
+impl Api {
+    pub(super) async fn own_stats(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+        let query = call.request.query_string();
+        only(query, &["function", "minutes"])?;
+        let function = path::query(query, "function")?;
+        let gathered = self.platform.statistics().gather(StatsQuery {
+            namespace: Some(call.namespace()?),
+            function: function.map(|it| FunctionName::parse(&it)).transpose()?,
+            minutes: path::number(query, "minutes")?,
+        });
+        respond::ok(&gathered.await?.stats)
+    }
+
+    pub(super) async fn cluster_stats(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+        let query = call.request.query_string();
+        only(query, &["namespace", "minutes"])?;
+        let namespace = path::query(query, "namespace")?;
+        let gathered = self.platform.statistics().gather(StatsQuery {
+            namespace: namespace.map(|it| Namespace::parse(&it)).transpose()?,
+            function: None,
+            minutes: path::number(query, "minutes")?,
+        });
+        respond::ok(&gathered.await?)
+    }
+
+    pub(super) async fn warnings(&self) -> Result<HttpResponse, ApiError> {
+        let (admin, (group, key)) = (self.platform.admin(), LAST_BACKUP);
+        let register = tokio::time::timeout(LAST_BACKUP_TIMEOUT, admin.register(group, key));
+        let (status, register) = tokio::join!(admin.cluster_status(), register);
+        let backup = match register {
+            Ok(Ok(register)) => match register.value.and_then(|micros| micros.parse().ok()) {
+                Some(micros) => LastBackup::At(Timestamp(micros)),
+                None => LastBackup::Never,
+            },
+            _ => LastBackup::Unknown,
+        };
+        respond::ok(&cluster_warnings(&status, backup))
+    }
+}
