@@ -1,13 +1,17 @@
-//! Sets `ORAMA_BUILD_COMMIT` to the commit that the binary is built from: the value of the environment (an
+//! Lists the files of the web console, which the binary embeds.
+//!
+//! Also sets `ORAMA_BUILD_COMMIT` to the commit that the binary is built from: the value of the environment (an
 //! image's build has no repository), else that of git, else "unknown". There is no build time, because it would
 //! make two builds of one commit differ.
 
+use std::hash::{DefaultHasher, Hasher};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 const VARIABLE: &str = "ORAMA_BUILD_COMMIT";
 
-fn main() {
+fn main() -> io::Result<()> {
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rerun-if-env-changed={VARIABLE}");
     let given = std::env::var(VARIABLE)
@@ -16,6 +20,45 @@ fn main() {
     let commit = given.or_else(of_this_checkout);
     let commit = commit.as_deref().unwrap_or("unknown");
     println!("cargo::rustc-env={VARIABLE}={commit}");
+
+    println!("cargo::rerun-if-changed=console");
+    let console = Path::new(env!("CARGO_MANIFEST_DIR")).join("console");
+    let out = PathBuf::from(std::env::var_os("OUT_DIR").unwrap_or_default());
+    let assets = format!("[{}]", assets(&console, "")?);
+    std::fs::write(out.join("console_assets.rs"), assets)
+}
+
+/// An `Asset` of `src/gateway/console/assets.rs` for each file below `dir` that a browser loads.
+fn assets(dir: &Path, prefix: &str) -> io::Result<String> {
+    let mut entries = std::fs::read_dir(dir)?.collect::<io::Result<Vec<_>>>()?;
+    entries.sort_by_key(std::fs::DirEntry::file_name);
+    let mut source = String::new();
+    for entry in entries {
+        let (file, name) = (entry.path(), entry.file_name().display().to_string());
+        let path = format!("{prefix}{name}");
+        if name.starts_with('.') || name == "node_modules" {
+            continue;
+        }
+        if file.is_dir() {
+            source += &assets(&file, &format!("{path}/"))?;
+            continue;
+        }
+        let content_type = match name.rsplit('.').next() {
+            Some("html") => "text/html; charset=utf-8",
+            Some("css") => "text/css; charset=utf-8",
+            Some("js") => "text/javascript; charset=utf-8",
+            Some("svg") => "image/svg+xml",
+            _ => continue,
+        };
+        let mut hash = DefaultHasher::new();
+        hash.write(&std::fs::read(&file)?);
+        let etag = format!("\"{:016x}\"", hash.finish());
+        source += &format!(
+            "Asset {{ path: {path:?}, content_type: {content_type:?}, etag: {etag:?}, \
+             content: include_bytes!({file:?}) }},\n"
+        );
+    }
+    Ok(source)
 }
 
 /// The commit that is checked out, with or without uncommitted changes. Also makes cargo run this again when it

@@ -115,7 +115,7 @@ fn parse_range(range: &str, bytes: u64) -> Result<Option<ByteRange>, ()> {
 }
 
 /// Whether a list of entity tags names this one.
-fn names(tags: &str, tag: &str) -> bool {
+pub(super) fn names(tags: &str, tag: &str) -> bool {
     let mut tags = tags.split(',').map(str::trim);
     tags.any(|one| one == "*" || one.trim_start_matches("W/") == tag)
 }

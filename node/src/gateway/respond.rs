@@ -43,13 +43,18 @@ pub(crate) fn ok(value: &impl Serialize) -> Result<HttpResponse, ApiError> {
     json(StatusCode::OK, value)
 }
 
-/// A response of bytes that are JSON already. They are not copied.
-pub(crate) fn json_bytes(status: StatusCode, body: Bytes) -> HttpResponse {
-    let mut response = HttpResponse::new(status)
-        .set_body(body)
-        .map_into_boxed_body();
+/// Marks JSON that the platform has written. Only that keeps its content type on the console's port.
+pub(crate) struct PlatformJson;
+
+fn marked(mut response: HttpResponse) -> HttpResponse {
     response.headers_mut().insert(CONTENT_TYPE, JSON);
+    response.extensions_mut().insert(PlatformJson);
     response
+}
+
+/// A response of bytes that the platform has written as JSON already. They are not copied.
+pub(crate) fn json_bytes(status: StatusCode, body: Bytes) -> HttpResponse {
+    marked(HttpResponse::with_body(status, body).map_into_boxed_body())
 }
 
 /// A response of bytes of this type.
@@ -70,11 +75,7 @@ pub(crate) fn json_parts(status: StatusCode, parts: Vec<Bytes>) -> HttpResponse 
     }
     let parts = stream::iter(parts.into_iter().map(Ok::<_, Infallible>));
     let body = SizedStream::new(length as u64, parts);
-    let mut response = HttpResponse::new(status)
-        .set_body(body)
-        .map_into_boxed_body();
-    response.headers_mut().insert(CONTENT_TYPE, JSON);
-    response
+    marked(HttpResponse::with_body(status, body).map_into_boxed_body())
 }
 
 /// The error envelope as the response to a request.

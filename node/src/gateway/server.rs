@@ -10,11 +10,13 @@ use std::time::Duration;
 use actix_http::{HttpService, KeepAlive};
 use actix_service::{IntoServiceFactory, Service, ServiceFactoryExt, fn_service, map_config};
 use actix_web::dev::{AppConfig, Server};
+use actix_web::http::header::ACCEPT_ENCODING;
 use actix_web::{App, HttpRequest, web};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpStream;
 
 use super::connection::{ActiveRequest, Connection};
+use super::console::Console;
 use super::pipeline::{Backend, Pipeline};
 use super::sockets::Sockets;
 use super::{Gateway, GatewayError, GatewayOptions, Reload};
@@ -32,7 +34,7 @@ const KEEPALIVE_IDLE_TIME: Duration = Duration::from_secs(15);
 /// The pause between such checks. The system gives up after nine of them.
 const KEEPALIVE_PROBE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Serves the pipeline on an address.
+/// Serves the pipeline on an address, and the console on another. They share the threads, the limits and the drain.
 pub(super) fn listen<B>(
     options: &GatewayOptions,
     front: Pipeline<B>,
@@ -49,26 +51,33 @@ where
     // Again, for a longer queue than the standard library asks for.
     SockRef::from(&listener).listen(BACKLOG).map_err(unheard)?;
     let addr = listener.local_addr().map_err(unheard)?;
-    let (front, reload) = (Arc::new(front), options.reload.clone());
+    let front = Arc::new(front);
     let server = Server::build()
         .workers(options.workers)
         .max_concurrent_connections(options.max_connections)
         .shutdown_timeout(options.drain_timeout.as_secs().max(1))
         .disable_signals();
     let stopping = server.graceful_shutdown_signal();
-    let server = server.listen("gateway", listener, move || {
+    let service = move |reload: Option<Arc<Reload>>, console: Option<Arc<Console>>| {
         let (front, stopping) = (front.clone(), stopping.clone());
-        let (reload, reloads) = (reload.clone(), reload.is_some());
+        let (reloads, is_console) = (reload.is_some(), console.is_some());
         let app = App::new().wrap_fn(move |mut request, service| {
             if reloads {
                 Reload::prepare(request.headers_mut());
             }
+            if is_console {
+                // Its responses lose their `Content-Encoding`.
+                request.headers_mut().remove(ACCEPT_ENCODING);
+            }
             service.call(request)
         });
         let app = app.default_service(web::to(move |request: HttpRequest, body: web::Payload| {
-            let (front, reload) = (front.clone(), reload.clone());
+            let (front, reload, console) = (front.clone(), reload.clone(), console.clone());
             async move {
                 let _under_way = ActiveRequest::begin(&request);
+                if let Some(console) = console {
+                    return Box::pin(console.handle(&front, request, body.into_inner())).await;
+                }
                 let Some(reload) = reload else {
                     return front.handle(request, body.into_inner()).await;
                 };
@@ -104,10 +113,21 @@ where
             Ok((Connection::new(socket), peer))
         })
         .and_then(http)
-    });
+    };
+    let (public, reload) = (service.clone(), options.reload.clone());
+    let mut server = server.listen("gateway", listener, move || public(reload.clone(), None));
+    let mut console_addr = None;
+    if let Some(wanted) = &options.console {
+        let (console, listener) = Console::bind(wanted, &options.sign_in)?;
+        console_addr = Some(console.addr);
+        let console = Arc::new(console);
+        let service = move || service(None, Some(console.clone()));
+        server = server.and_then(|server| server.listen("console", listener, service));
+    }
     let server = server.map_err(unheard)?.run();
     Ok(Gateway {
         addr,
+        console: console_addr,
         handle: server.handle(),
         sockets,
         server,

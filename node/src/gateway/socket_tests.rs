@@ -47,6 +47,8 @@ fn node() -> Node {
 fn node_at(addr: SocketAddr) -> Node {
     let options = GatewayOptions {
         addr,
+        console: None,
+        sign_in: Arc::default(),
         workers: 1,
         max_connections: 64,
         rebalance_connections: true,
@@ -257,6 +259,8 @@ async fn a_used_address_is_named() {
     let first = node();
     let options = GatewayOptions {
         addr: first.gateway.addr,
+        console: None,
+        sign_in: Arc::default(),
         workers: 1,
         max_connections: 1,
         rebalance_connections: true,

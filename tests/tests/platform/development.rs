@@ -115,6 +115,9 @@ async fn a_second_node_leaves_the_first_one_reachable() {
     let second = Dev::start(&orama, &["--data-dir", "two"]).await;
     let url = first.after("URL").to_owned();
     let other = second.after("URL").to_owned();
+    // They cannot both have the console's default port.
+    let console = |dev: &Dev| dev.after("console on").to_owned();
+    assert_ne!(console(&first), console(&second));
     assert!(orama.ok(&["env", "current"]).await.contains(&url));
     orama.ok(&["secrets", "set", "OF_THE_FIRST", "x"]).await;
     // The printed commands reach the second one.
@@ -147,6 +150,38 @@ async fn a_second_node_leaves_the_first_one_reachable() {
             .contains(next.after("URL"))
     );
     next.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sign_in_link_works_once_and_only_on_the_consoles_port() {
+    let orama = Orama::new();
+    let dev = Dev::start(&orama, &["--console-addr", "127.0.0.1:0", "--log", "debug"]).await;
+    let (console, code) = dev.after("Console").split_once("/console/#code=").unwrap();
+    let exchange = async |url: &str, code: &str| {
+        let request = http_client().post(format!("{url}/console/session"));
+        request.json(&json!({"code": code})).send().await.unwrap()
+    };
+    assert_eq!(exchange(dev.after("URL"), code).await.status(), 404);
+    assert_eq!(exchange(console, "wrong").await.status(), 401);
+    let session = exchange(console, code).await;
+    assert_eq!(session.headers()["cache-control"], "no-store");
+    let session: serde_json::Value = session.json().await.unwrap();
+    assert_eq!(session["api_key"], dev.after("API key"));
+    let request = http_client().get(format!("{console}/v1/admin/namespaces"));
+    let request = request.bearer_auth(session["admin_token"].as_str().unwrap());
+    assert_eq!(request.send().await.unwrap().status(), 200);
+    let again = exchange(console, code).await;
+    assert_eq!(again.status(), 401);
+    assert!(again.text().await.unwrap().contains("`orama console`"));
+
+    let link = orama.ok(&["console"]).await;
+    let (_, second) = link.trim().split_once("#code=").unwrap();
+    assert!(link.starts_with(console), "{link}");
+    assert_eq!(exchange(console, second).await.status(), 200);
+    let log = std::fs::read_to_string(orama.home().join("dev.stderr")).unwrap();
+    assert!(log.contains("/v1/admin/console/link"), "{log}");
+    assert!(!log.contains(code) && !log.contains(second));
+    dev.stop().await;
 }
 
 /// A function that answers a page with this text.

@@ -251,6 +251,7 @@ const OF_THE_CHART: &[&str] = &[
     "BOOTSTRAP_EXPECT",
     "CLUSTER_SECRET",
     "CONFIG",
+    "CONSOLE_ADDR",
     "DATA_DIR",
     "DATA_GROUPS",
     "DRAIN_DELAY",

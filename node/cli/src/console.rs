@@ -1,0 +1,18 @@
+//! `orama console`: prints a sign-in link for the web console of `orama dev`.
+
+use orama_proto::api::node::ConsoleLink;
+use reqwest::Method;
+
+use super::App;
+use super::admin::operator;
+use super::error::CliError;
+
+pub(super) async fn run(app: &mut App) -> Result<(), CliError> {
+    let (_, client) = operator(app)?;
+    let (path, body) = (["admin", "console", "link"], serde_json::json!({}));
+    let response = client.json(Method::POST, &path, &body).await?;
+    if app.out.json() {
+        return app.out.raw(&response.body);
+    }
+    app.out.line(response.parse::<ConsoleLink>()?.url)
+}

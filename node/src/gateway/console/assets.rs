@@ -1,0 +1,54 @@
+//! Serves the files of `node/console/`, which `build.rs` embeds.
+
+use actix_web::http::StatusCode;
+use actix_web::http::header::{CACHE_CONTROL, ETAG, IF_NONE_MATCH, LOCATION};
+use actix_web::{HttpRequest, HttpResponse};
+use bytes::Bytes;
+
+use super::headers::{CONSOLE_POLICY, protect};
+use crate::gateway::download::{names, set};
+use crate::gateway::respond;
+
+pub(super) const PREFIX: &str = "/console/";
+
+struct Asset {
+    /// Relative to [`PREFIX`].
+    path: &'static str,
+    content_type: &'static str,
+    etag: &'static str,
+    content: &'static [u8],
+}
+
+static ASSETS: &[Asset] = &include!(concat!(env!("OUT_DIR"), "/console_assets.rs"));
+
+/// A path without a file extension is a view, which the router in `index.html` shows.
+fn find(path: &str) -> Option<&'static Asset> {
+    let is_file = path.rsplit('/').next()?.contains('.');
+    let path = if is_file { path } else { "index.html" };
+    ASSETS.iter().find(|asset| asset.path == path)
+}
+
+/// Returns a file, or redirects a path outside of [`PREFIX`] there.
+pub(super) fn serve(request: &HttpRequest) -> Option<HttpResponse> {
+    let mut response = match request.path().strip_prefix(PREFIX) {
+        Some(path) => file(request, find(path)?),
+        None => HttpResponse::Found()
+            .insert_header((LOCATION, PREFIX))
+            .finish(),
+    };
+    // Browsers revalidate each file, so they never mix two releases from their cache.
+    set(&mut response, CACHE_CONTROL, "no-cache");
+    protect(&mut response, CONSOLE_POLICY);
+    Some(response)
+}
+
+fn file(request: &HttpRequest, asset: &Asset) -> HttpResponse {
+    let cached = request.headers().get(IF_NONE_MATCH);
+    let cached = cached.and_then(|tags| tags.to_str().ok());
+    let mut response = match cached.is_some_and(|tags| names(tags, asset.etag)) {
+        true => HttpResponse::new(StatusCode::NOT_MODIFIED),
+        false => respond::bytes(asset.content_type, Bytes::from_static(asset.content)),
+    };
+    set(&mut response, ETAG, asset.etag);
+    response
+}

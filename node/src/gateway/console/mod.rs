@@ -1,0 +1,106 @@
+//! The port of the web console. It serves the console's files, and the public API through the usual pipeline.
+//!
+//! The console holds credentials, so no content of a tenant may run in its origin (`headers`), and no other origin may
+//! use the port (`origin`).
+
+mod assets;
+mod headers;
+mod origin;
+mod sign_in;
+
+use std::io::ErrorKind;
+use std::net::{SocketAddr, TcpListener};
+use std::sync::Arc;
+
+use actix_web::dev::Payload;
+use actix_web::http::{ConnectionType, Method};
+use actix_web::{HttpMessage, HttpRequest, HttpResponse};
+use orama_proto::{ApiError, ErrorCode, RequestId};
+
+use super::pipeline::{Backend, NoSites, Pipeline};
+use super::{GatewayError, respond};
+pub use sign_in::SignIn;
+
+#[derive(Debug, Clone)]
+pub struct ConsoleOptions {
+    pub addr: SocketAddr,
+    /// Whether a free port is picked if that of `addr` is taken.
+    pub may_change_port: bool,
+    /// The host names that are accepted besides `localhost` and IP addresses; lower case.
+    pub hosts: Vec<String>,
+}
+
+pub(super) struct Console {
+    /// The address with the port that was picked.
+    pub(super) addr: SocketAddr,
+    hosts: Vec<String>,
+    sign_in: Arc<SignIn>,
+}
+
+impl Console {
+    pub(super) fn bind(
+        options: &ConsoleOptions,
+        sign_in: &Arc<SignIn>,
+    ) -> Result<(Self, TcpListener), GatewayError> {
+        let failed = |source| GatewayError::ListenConsole {
+            addr: options.addr,
+            source,
+        };
+        let listener = match TcpListener::bind(options.addr) {
+            Err(error) if error.kind() == ErrorKind::AddrInUse && options.may_change_port => {
+                TcpListener::bind((options.addr.ip(), 0))
+            }
+            bound => bound,
+        };
+        let listener = listener.map_err(failed)?;
+        let console = Self {
+            addr: listener.local_addr().map_err(failed)?,
+            hosts: options.hosts.clone(),
+            sign_in: Arc::clone(sign_in),
+        };
+        Ok((console, listener))
+    }
+
+    pub(super) async fn handle<B: Backend>(
+        &self,
+        pipeline: &Pipeline<B>,
+        request: HttpRequest,
+        body: Payload,
+    ) -> HttpResponse {
+        let path = request.path();
+        let reads = matches!(*request.method(), Method::GET | Method::HEAD);
+        let is_own = matches!(path, "/" | "/console") || path.starts_with(assets::PREFIX);
+        let result = match origin::check(&request, &self.hosts) {
+            Err(error) => Err(error),
+            Ok(()) if !is_own => {
+                request.extensions_mut().insert(NoSites);
+                Ok(pipeline.handle(request.clone(), body).await)
+            }
+            Ok(()) if reads => match assets::serve(&request) {
+                Some(file) => return file,
+                None => Err(ApiError::not_found("the console has no such file")),
+            },
+            Ok(()) if path == sign_in::PATH && request.method() == Method::POST => {
+                self.sign_in.handle(&request, body).await
+            }
+            Ok(()) => Err(ApiError::new(
+                ErrorCode::MethodNotAllowed,
+                "Method not allowed: use GET",
+            )),
+        };
+        let mut response = result.unwrap_or_else(|error| rejection(error, path));
+        headers::restrict(&mut response, path);
+        response
+    }
+}
+
+fn rejection(error: ApiError, path: &str) -> HttpResponse {
+    let request_id = RequestId::random();
+    let mut response = respond::error(error, &request_id);
+    respond::finish(&mut response, &request_id, path);
+    // The request's body may be unread.
+    response
+        .head_mut()
+        .set_connection_type(ConnectionType::Close);
+    response
+}
