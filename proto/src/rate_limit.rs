@@ -1,8 +1,11 @@
 //! `rate_limit` in `function.yaml`, and the messages with which nodes count requests against it.
 
+use std::fmt;
 use std::time::Duration;
 
 use schemars::JsonSchema;
+use serde::de::value::MapAccessDeserializer;
+use serde::de::{self, MapAccess, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::function::settings::Range;
@@ -78,6 +81,46 @@ impl RateLimit {
             )?;
         }
         Ok(())
+    }
+}
+
+/// Reads `rate_limit` in the metadata of a deploy, where `false` and `""` switch it off.
+pub(crate) fn unless_off<'de, D: Deserializer<'de>>(
+    from: D,
+) -> Result<Option<RateLimit>, D::Error> {
+    from.deserialize_any(UnlessOff)
+}
+
+/// An untagged enum would lose the name of a wrong field.
+struct UnlessOff;
+
+impl<'de> Visitor<'de> for UnlessOff {
+    type Value = Option<RateLimit>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object with per_caller or per_ip, or false")
+    }
+
+    fn visit_unit<E: de::Error>(self) -> Result<Self::Value, E> {
+        Ok(None)
+    }
+
+    fn visit_bool<E: de::Error>(self, is_on: bool) -> Result<Self::Value, E> {
+        match is_on {
+            false => Ok(None),
+            true => Err(E::invalid_value(Unexpected::Bool(is_on), &self)),
+        }
+    }
+
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<Self::Value, E> {
+        match text {
+            "" => Ok(None),
+            _ => Err(E::invalid_value(Unexpected::Str(text), &self)),
+        }
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, rules: A) -> Result<Self::Value, A::Error> {
+        RateLimit::deserialize(MapAccessDeserializer::new(rules)).map(Some)
     }
 }
 

@@ -32,21 +32,31 @@ pub struct ClientRequest<'a> {
     pub version: Option<u64>,
     pub principal: &'a Principal,
     pub ip: Option<IpAddr>,
+    /// Whether `ip` seems to belong to a proxy that the operator has not listed.
+    pub is_from_unlisted_proxy: bool,
 }
 
 impl ClientRequest<'_> {
+    /// Another namespace can issue any number of identities, so its credentials count as anonymous.
+    fn is_identified(&self, by: By) -> bool {
+        by == By::Caller && self.principal.namespace() == Some(self.namespace)
+    }
+
+    /// Whether the address is part of the counter's key. It is for API keys, which all copies of an app may share.
+    pub(super) fn counts_by_address(&self, by: By) -> bool {
+        !self.is_identified(by) || self.principal.end_user().is_none()
+    }
+
     /// The key of a counter. Versions with the same rule share it, and a changed rule starts afresh. The hash is
     /// cryptographic, so that nobody can choose a user name that shares another user's counter.
     pub(super) fn key(&self, by: By, rule: RateLimitRule) -> u128 {
-        // Another namespace can issue any number of identities, so its credentials count as anonymous.
-        let is_identified = by == By::Caller && self.principal.namespace() == Some(self.namespace);
-        let (kind, id, ip) = match (self.principal, self.principal.end_user()) {
-            _ if !is_identified => (by.as_str(), "", self.ip),
-            (_, Some(user)) => ("user", user, None),
-            // All copies of an app may have the same key.
-            (Principal::ApiKey { key_id, .. }, _) => ("key", key_id.as_str(), self.ip),
-            (token, _) => ("key", token.claim(KEY_CLAIM), self.ip),
+        let (kind, id) = match (self.principal, self.principal.end_user()) {
+            _ if !self.is_identified(by) => (by.as_str(), ""),
+            (_, Some(user)) => ("user", user),
+            (Principal::ApiKey { key_id, .. }, _) => ("key", key_id.as_str()),
+            (token, _) => ("key", token.claim(KEY_CLAIM)),
         };
+        let ip = self.ip.filter(|_| self.counts_by_address(by));
         let mut hash = Context::new(&SHA256);
         hash.update(&rule.requests.to_le_bytes());
         hash.update(&rule.window_seconds.to_le_bytes());

@@ -20,6 +20,7 @@ use orama_proto::{ApiError, ErrorCode};
 use parking_lot::Mutex;
 use prometheus::Registry;
 
+use crate::log_limiter::LogLimiter;
 use key::By;
 pub use key::ClientRequest;
 use metrics::Metrics;
@@ -27,6 +28,8 @@ use table::Table;
 
 /// How often full buckets are removed.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
+
+static PROXY_HINTS: LogLimiter = LogLimiter::new();
 
 pub struct RateLimiter {
     cluster: Cluster,
@@ -121,6 +124,13 @@ impl RateLimiter {
         rule: RateLimitRule,
         wait: Duration,
     ) -> ApiError {
+        if request.is_from_unlisted_proxy && request.counts_by_address(by) && PROXY_HINTS.due() {
+            tracing::warn!(
+                peer = request.ip.map(tracing::field::display),
+                "a rate limit by address rejected a request with X-Forwarded-For: if the peer is a proxy, \
+                 list it in --trusted-proxies, or all its clients share one limit"
+            );
+        }
         let (by, name) = (by.as_str(), request.name);
         self.metrics.limited.with_label_values(&[by]).inc();
         let message = format!(

@@ -41,6 +41,8 @@ impl TrustedProxies {
 pub(crate) struct ClientAddress {
     pub(crate) ip: Option<IpAddr>,
     pub(crate) https: bool,
+    /// Whether no proxy is trusted, and yet a private or loopback peer sent `X-Forwarded-For`.
+    pub(crate) is_unlisted_proxy: bool,
 }
 
 impl ClientAddress {
@@ -49,7 +51,14 @@ impl ClientAddress {
         let Some(mut client) = ip.filter(|peer| proxies.contains(*peer)) else {
             // Without the setting, anybody may name the scheme, because setups behind a TLS proxy rely on that.
             let https = proxies.0.is_empty() && claims_https(request);
-            return Self { ip, https };
+            let is_unlisted_proxy = proxies.0.is_empty()
+                && ip.is_some_and(is_private)
+                && request.headers().contains_key(X_FORWARDED_FOR);
+            return Self {
+                ip,
+                https,
+                is_unlisted_proxy,
+            };
         };
         // Each proxy appends its own peer, so entries are reliable from the right up to the first untrusted one.
         let headers = request.headers();
@@ -66,6 +75,7 @@ impl ClientAddress {
         Self {
             ip: Some(client),
             https: first.is_some_and(|scheme| scheme.trim_ascii().eq_ignore_ascii_case(b"https")),
+            is_unlisted_proxy: false,
         }
     }
 
@@ -73,6 +83,13 @@ impl ClientAddress {
     pub(crate) fn corrected_scheme(self, request: &HttpRequest) -> Option<&'static str> {
         let scheme = if self.https { "https" } else { "http" };
         (self.https != claims_https(request)).then_some(scheme)
+    }
+}
+
+fn is_private(address: IpAddr) -> bool {
+    match address.to_canonical() {
+        IpAddr::V4(address) => address.is_private() || address.is_loopback(),
+        IpAddr::V6(address) => address.is_unique_local() || address.is_loopback(),
     }
 }
 
@@ -158,6 +175,23 @@ mod tests {
             let client = ClientAddress::of(&request, &TrustedProxies::parse(proxies).unwrap());
             let found = (client.https, client.corrected_scheme(&request));
             assert_eq!(found, (https, corrected), "{proxies:?} {peer} {header}");
+        }
+    }
+
+    #[test]
+    fn a_private_peer_that_forwards_looks_like_a_proxy_while_none_is_listed() {
+        for (proxies, peer, header, expected) in [
+            ("", "10.0.0.1", X_FORWARDED_FOR, true),
+            ("", "::ffff:127.0.0.1", X_FORWARDED_FOR, true),
+            ("", "fd00::1", X_FORWARDED_FOR, true),
+            ("", "192.0.2.7", X_FORWARDED_FOR, false),
+            ("", "10.0.0.1", X_FORWARDED_PROTO, false),
+            (PROXIES, "127.0.0.1", X_FORWARDED_FOR, false),
+        ] {
+            let request = from(peer).insert_header((header, "192.0.2.1"));
+            let proxies = TrustedProxies::parse(proxies).unwrap();
+            let client = ClientAddress::of(&request.to_http_request(), &proxies);
+            assert_eq!(client.is_unlisted_proxy, expected, "{peer}");
         }
     }
 

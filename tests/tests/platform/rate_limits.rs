@@ -7,6 +7,8 @@ use orama_tests::{Deploy, Node, Socket, Tenant, await_records, guests, http_clie
 use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 
+const PROXY_HINT: &str = "list it in --trusted-proxies";
+
 /// The window is so long that no token returns during a test.
 fn limited(deploy: Deploy, rule: &str, requests: u32) -> Deploy {
     let limit = json!({rule: {"requests": requests, "window_seconds": 86_400}});
@@ -98,6 +100,7 @@ async fn requests_are_counted_by_caller_and_by_the_address_from_a_trusted_proxy(
     let seconds: u32 = reply.header("retry-after").parse().unwrap();
     assert!((80_000..=86_400).contains(&seconds), "{seconds}");
     assert!(node.log().contains(r#""client":"192.0.2.2""#));
+    assert!(!node.log().contains(PROXY_HINT));
 
     let source = r#"export default { fetch: ({ client, url, headers }) =>
         Response.json([client, new URL(url).protocol, headers.get("x-forwarded-for")]) }"#;
@@ -155,6 +158,9 @@ async fn every_way_in_is_charged_once() {
         assert_eq!(frame["code"] == "RATE_LIMITED", is_exhausted, "{frame}");
         assert_eq!(frame["retry_after"].is_number(), is_exhausted, "{frame}");
         assert_eq!(status(on_host("/a.txt"), "").await, 200);
+        // There is at most one hint in 10 s, not one for each of the five rejections.
+        let hints = node.log().matches(PROXY_HINT).count();
+        assert!((hints > 0) == is_exhausted && hints < 5, "{hints}");
         // A deploy with the same rule keeps the counters.
         shop.deploy(site()).await;
     }
@@ -165,6 +171,12 @@ async fn every_way_in_is_charged_once() {
     shop.deploy(Deploy::new("nested", &guests::script(source)))
         .await;
     assert_eq!(shop.invoke("nested", "{}").await.output(), b"7");
+
+    for off in [json!(false), json!(""), json!(null)] {
+        shop.deploy(Deploy::new("site", &module).metadata("rate_limit", off))
+            .await;
+        shop.invoke("site", "").await.expect(200);
+    }
 
     let trap = r#"(module (memory (export "memory") 1) (func (export "_start") unreachable))"#;
     let retried = Deploy::new("retried", &guests::wat(trap)).field("retry_count", 1);

@@ -1,7 +1,6 @@
 //! `/v1/functions/{function}/ws`: a function behind a WebSocket. Each frame is an invocation whose output is
 //! sent back as a frame. With `ws_persistent`, the client gets an instance of its own instead.
 
-use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,6 +28,7 @@ use tokio::time::{sleep, timeout};
 
 use super::Api;
 use super::invoke::target;
+use crate::gateway::client_address::ClientAddress;
 use crate::gateway::path::{self, FunctionRef};
 use crate::gateway::pipeline::Call;
 use crate::gateway::sockets::{Frame, MessageResult, Received, SocketCredential, close_reason};
@@ -61,7 +61,7 @@ struct Session {
     function: Arc<FunctionVersion>,
     credential: Arc<SocketCredential>,
     client: Arc<Connected>,
-    ip: Option<IpAddr>,
+    address: ClientAddress,
     /// The subprotocol that the client and the function know.
     protocol: Option<String>,
 }
@@ -115,7 +115,7 @@ impl Api {
             function,
             credential: Arc::clone(&credential),
             client: Arc::clone(&client),
-            ip: call.client.ip,
+            address: call.client,
             protocol,
         };
         let health = self.health.clone();
@@ -402,7 +402,8 @@ impl Session {
             name: &self.asked.name,
             version: self.asked.version,
             principal: &principal,
-            ip: self.ip,
+            ip: self.address.ip,
+            is_from_unlisted_proxy: self.address.is_unlisted_proxy,
         };
         self.platform.rate_limiter().charge(request).await?;
         let (quotas, namespace) = (self.platform.quotas(), self.namespace.as_str());

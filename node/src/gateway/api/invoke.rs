@@ -184,6 +184,7 @@ impl Api {
             version,
             principal,
             ip: call.client.ip,
+            is_from_unlisted_proxy: call.client.is_unlisted_proxy,
         };
         let charged = self.platform.rate_limiter().charge(request).await;
         if charged.is_err() && *principal != Principal::Admin {
@@ -333,7 +334,7 @@ fn output_response(
     if let Ok(text) = text
         && serde_json::from_str::<IgnoredAny>(text).is_ok()
     {
-        return Ok(respond::json_bytes(StatusCode::OK, output));
+        return Ok(respond::bytes("application/json", output));
     }
     respond::ok(&InvokeText {
         request_id: request_id.to_string(),

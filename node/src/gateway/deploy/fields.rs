@@ -266,6 +266,8 @@ mod tests {
                 "rate_limit.per_caller.requests must be between 1 and 100000",
             ),
             ("metadata", r#"{"rate_limit":{"per_user":{}}}"#, "per_user"),
+            ("metadata", r#"{"rate_limit":true}"#, "per_ip, or false"),
+            ("metadata", r#"{"rate_limit":"5/s"}"#, "per_ip, or false"),
             (
                 "metadata",
                 r#"{"ws_auth":"capability"}"#,
