@@ -114,6 +114,11 @@ impl Variables<'_> {
         };
         if !endpoint.contains(signal) {
             let base = url.path().trim_end_matches('/');
+            let mut paths = ["/v1/traces", "/v1/logs"].into_iter();
+            if let Some(path) = paths.find(|path| base.ends_with(path)) {
+                let advice = "remove that path, since /v1/traces and /v1/logs are appended";
+                self.warn(&endpoint, &format!("ends in {path}; {advice}"));
+            }
             url.set_path(&format!("{base}/v1/{}", signal.to_ascii_lowercase()));
         }
         let client_certificate = self.name(signal, "CLIENT_CERTIFICATE");
@@ -158,7 +163,8 @@ impl Variables<'_> {
             "always_off" => 0.0,
             "traceidratio" => {
                 let ratio = |text: &str| text.parse().ok().filter(|n| (0.0..=1.0).contains(n));
-                let ratio = self.parse("OTEL_TRACES_SAMPLER_ARG", "a number from 0 to 1", ratio);
+                let expected = "a number from 0 to 1, so everything is traced";
+                let ratio = self.parse("OTEL_TRACES_SAMPLER_ARG", expected, ratio);
                 ratio.unwrap_or(1.0)
             }
             _ => {

@@ -56,8 +56,14 @@ fn each_signal_gets_its_endpoint_or_a_warning() {
         (
             "OTEL_TRACES_SAMPLER=traceidratio OTEL_TRACES_SAMPLER_ARG=NaN",
             [traces, logs],
-            "0 to 1",
+            "0 to 1, so everything is traced",
         ),
+        (
+            "~ENDPOINT=http://c/v1/traces/",
+            ["http://c/v1/traces/v1/traces", "http://c/v1/traces/v1/logs"],
+            "ENDPOINT: ends in /v1/traces; remove that path",
+        ),
+        ("~TRACES_ENDPOINT=http://c/v1/traces", [traces, logs], ""),
     ] {
         let options = options(&format!("~ENDPOINT=http://c {variables}"));
         assert_eq!(urls(&options), expected, "{variables}");
