@@ -32,6 +32,7 @@ const endings = {
   cached: () => Promise.all(["forgotten", "kept", "awaited"].map((key) => cache.get(key))),
   fresh: () => ({ calls: ++calls, random: [Math.random(), crypto.randomUUID()], now: Date.now() }),
   logs: () => console.log("%s of %d", "one", 2, { a: [1n, "b"], m: new Map([[1, null]]) }),
+  levels: () => ["debug", "info", "warn", "error"].forEach((method) => console[method](method)),
 };
 
 export default ({ ending }) => endings[ending]();

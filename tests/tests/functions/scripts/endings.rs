@@ -94,6 +94,9 @@ pub async fn each_has_a_clear_answer(tenant: &Tenant) {
         let mut lines = record.wasm_logs.iter();
         assert!(lines.any(|line| line.message.contains(words)), "{record:?}");
     }
+    let record = await_record(tenant, "ends", &end("levels").await.request_id()).await;
+    let levels: Vec<_> = record.wasm_logs.iter().map(|line| line.level).collect();
+    assert_eq!(json!(levels), json!(["info", "info", "error", "error"]));
     end("awaited").await.expect(200);
     assert_eq!(end("cached").await.json(), json!([null, "done", "done"]));
 
