@@ -14,6 +14,7 @@ use orama_proto::topology::Release;
 use orama_proto::{ApiError, ErrorCode, Namespace, NodeId, Timestamp};
 use parking_lot::Mutex;
 use prometheus::Registry;
+use serde::de::IgnoredAny;
 
 pub use orama_cluster::meta::AuditScope;
 pub use table::AuditQuery;
@@ -143,6 +144,16 @@ impl AuditLog {
         };
         let (sql, args) = table::select(query, &births);
         let mut events: Vec<AuditEvent> = self.db.rows(&sql, args).await.map_err(failed)?;
+        // For a misspelt name, an empty page would look as if nothing had happened.
+        if let Some(namespace) = query.namespace.as_ref().filter(|_| events.is_empty())
+            && let Err(unknown) = self.meta.existing_namespace(namespace)
+        {
+            let (sql, args) = table::any_of(namespace);
+            let any: Vec<IgnoredAny> = self.db.rows(sql, args).await.map_err(failed)?;
+            if any.is_empty() {
+                return Err(unknown);
+            }
+        }
         let has_more = events.len() > query.limit;
         events.truncate(query.limit);
         Ok((events, has_more))

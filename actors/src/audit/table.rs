@@ -185,6 +185,12 @@ pub(super) fn select(query: &AuditQuery, births: &[Timestamp]) -> (String, Vec<S
     (sql, args)
 }
 
+/// Selects one row if any namespace of this name has a record.
+pub(super) fn any_of(namespace: &Namespace) -> Statement {
+    let sql = "SELECT born FROM audit WHERE namespace = ? LIMIT 1";
+    (sql, vec![text(namespace.as_str())])
+}
+
 #[cfg(test)]
 mod tests {
     use rusqlite::types::Value;

@@ -11,6 +11,7 @@ use orama_proto::{ApiError, Namespace, Timestamp};
 use serde::Deserialize;
 
 use super::Usage;
+use super::retention::MONTHS_KEPT;
 use super::tables::integer;
 use crate::database::api_error;
 
@@ -21,6 +22,10 @@ const PAGE_ROWS: usize = 5_000;
 const NEXT_NAME: &str = "SELECT min(name) AS name FROM (\
     SELECT min(namespace) AS name FROM usage_counts WHERE month = ?1 AND namespace > ?2 UNION ALL \
     SELECT min(namespace) FROM usage_storage WHERE month = ?1 AND namespace > ?2)";
+/// The months are listed so that the primary key is used.
+const ANY_ROW: &str = "WITH RECURSIVE months(month) AS (SELECT ?1 UNION ALL SELECT month - 1 FROM months LIMIT ?2) \
+    SELECT namespace AS name FROM usage_counts WHERE month IN months AND namespace = ?3 UNION ALL \
+    SELECT namespace FROM usage_storage WHERE month IN months AND namespace = ?3 LIMIT 1";
 const COUNTS: &str = "SELECT coalesce(first_born, born) AS created, hour - (hour - ?3) % ?4 AS start, \
     sum(requests) AS requests, sum(invocations) AS invocations, sum(failed_invocations) AS failed_invocations, \
     sum(cpu_micros) AS cpu_micros, sum(memory_mib_millis) AS memory_mib_millis, sum(sql_micros) AS sql_micros, \
@@ -76,6 +81,7 @@ impl Usage {
     ///
     /// # Errors
     /// `SERVICE_UNAVAILABLE` while an older member exists or the platform's database has no quorum.
+    /// `NOT_FOUND` for a name that neither exists nor has usage in any month.
     pub async fn report(&self, query: UsageQuery) -> Result<UsageReport, ApiError> {
         self.meta.require(Release::PLATFORM_DATABASE)?;
         let UsageQuery { month, by, of } = query;
@@ -85,10 +91,13 @@ impl Usage {
         };
         let page = match of {
             UsageOf::All { after } => self.page(month, by, after).await,
-            UsageOf::Named(name) => self
-                .rows_of(&name, month, by)
-                .await
-                .map(|rows| (rows, None)),
+            UsageOf::Named(name) => {
+                let rows = self.rows_of(&name, month, by).await;
+                if rows.as_ref().is_ok_and(Vec::is_empty) {
+                    self.check_known(&name).await?;
+                }
+                rows.map(|rows| (rows, None))
+            }
             UsageOf::Tenant(name) => {
                 let born = self.meta.existing_namespace(&name)?.created_at;
                 let own = self.rows_of_tenant(&name, born, month, by).await;
@@ -103,6 +112,20 @@ impl Usage {
             next: next.map(String::from),
             silent,
         })
+    }
+
+    /// Rejects a misspelt name, because an empty report would look as if nothing had been used.
+    async fn check_known(&self, name: &Namespace) -> Result<(), ApiError> {
+        let (now, name_text) = (
+            Month::of(Timestamp::now()),
+            SqlValue::Text(name.to_string()),
+        );
+        let args = vec![integer(now.0), integer(MONTHS_KEPT + 1), name_text];
+        let any = self.db.rows::<NextName>(ANY_ROW, args).await;
+        if any.map_err(|error| api_error(&error))?.is_empty() {
+            self.meta.namespace_confirmed(name).await?;
+        }
+        Ok(())
     }
 
     /// The rows of the next namespaces, and the last one's name unless it is known that none follows.

@@ -8,7 +8,7 @@ use super::Usage;
 use super::tables::integer;
 
 /// The complete months that are kept before the current one.
-const MONTHS_KEPT: u32 = 13;
+pub(super) const MONTHS_KEPT: u32 = 13;
 /// Beyond this, the oldest month is deleted early, so that usage leaves room for the audit log.
 pub(super) const ROWS_MAX: u64 = 10_000_000;
 

@@ -29,6 +29,43 @@ fn checked(name: &str) -> Result<Namespace, CliError> {
     Namespace::parse(name).map_err(|e| CliError::Usage(e.to_string()))
 }
 
+/// The namespace that the command line names, as an argument or with `--namespace`; never that of a credential.
+///
+/// The flag is consumed, so that it does not conflict with an API key that the operator happens to have set.
+pub(super) fn named(app: &mut App, argument: Option<&str>) -> Result<Option<Namespace>, CliError> {
+    let flag = app.global.namespace.take();
+    match (argument, flag.as_deref()) {
+        (Some(argument), Some(flag)) if argument != flag => Err(CliError::Usage(format!(
+            "two namespaces are named, {argument:?} and {flag:?}; name only one"
+        ))),
+        (argument, flag) => argument.or(flag).map(checked).transpose(),
+    }
+}
+
+/// The client of a command that shows something both to the operator and to the tenant.
+pub(super) enum Viewer {
+    Operator(Client),
+    Tenant(Client),
+}
+
+impl Viewer {
+    /// Uses the admin token if there is one, and otherwise the API key of the named namespace, or the default key.
+    pub(super) fn of(app: &mut App, name: Option<&Namespace>) -> Result<Self, CliError> {
+        match operator(app) {
+            Err(missing @ CliError::Operator(_)) => {
+                app.global.namespace = name.map(Namespace::to_string);
+                let client = app.client();
+                app.global.namespace = None;
+                match client {
+                    Err(_) if name.is_some() => Err(missing),
+                    client => client.map(Self::Tenant),
+                }
+            }
+            found => found.map(|(_, client)| Self::Operator(client)),
+        }
+    }
+}
+
 /// Prints the response of a request that returns only a confirmation.
 pub(super) fn done(app: &mut App, answer: &Response, sentence: String) -> Result<(), CliError> {
     if app.out.json() {
@@ -100,8 +137,8 @@ pub async fn namespace(app: &mut App, command: NamespaceCommand) -> Result<(), C
         }
         NamespaceCommand::Usage(args) => super::usage::run(app, args).await,
         NamespaceCommand::Limits(args) => super::quotas::run(app, *args).await,
-        NamespaceCommand::Suspend { name } => change_state(app, &name, "suspend").await,
-        NamespaceCommand::Unsuspend { name } => change_state(app, &name, "unsuspend").await,
+        NamespaceCommand::Suspend { name } => change_suspension(app, name, "suspend").await,
+        NamespaceCommand::Unsuspend { name } => change_suspension(app, name, "unsuspend").await,
         NamespaceCommand::Pause { name } => change_state(app, &name, "pause").await,
         NamespaceCommand::Resume { name } => change_state(app, &name, "resume").await,
         NamespaceCommand::Delete { name, force } => {
@@ -130,6 +167,16 @@ pub async fn namespace(app: &mut App, command: NamespaceCommand) -> Result<(), C
 pub(super) fn scope_names(scopes: &[Scope]) -> String {
     let names: Vec<_> = scopes.iter().map(|scope| scope.as_str()).collect();
     names.join(",")
+}
+
+async fn change_suspension(
+    app: &mut App,
+    name: Option<String>,
+    what: &str,
+) -> Result<(), CliError> {
+    let name = named(app, name.as_deref())?;
+    let name = name.ok_or_else(|| CliError::Usage(format!("name the namespace to {what}")))?;
+    change_state(app, name.as_str(), what).await
 }
 
 /// Pauses, resumes, suspends or unsuspends a namespace.

@@ -59,6 +59,8 @@ pub struct AuditArgs {
 struct Reader {
     client: Client,
     filters: Vec<(&'static str, String)>,
+    /// Whether an API key narrows the log for an operator who did not name a namespace.
+    is_narrowed: bool,
 }
 
 impl Reader {
@@ -82,6 +84,10 @@ impl Reader {
         ];
         let given = |(name, value): (_, &Option<String>)| Some((name, value.clone()?));
         Ok(Self {
+            is_narrowed: !args.all
+                && target.named_namespace().is_none()
+                && target.credential().is_some()
+                && target.require_admin().is_ok(),
             client: Client::new(target.url, Some(token))?,
             filters: filters.into_iter().filter_map(given).collect(),
         })
@@ -115,6 +121,12 @@ pub async fn run(app: &mut App, args: AuditArgs) -> Result<(), CliError> {
     }
     let reader = Reader::new(app, &args)?;
     let mut page = reader.newest(args.limit).await?;
+    if reader.is_narrowed {
+        app.out.progress(format_args!(
+            "Showing only namespace {:?}, that of your API key; --all shows all namespaces and the cluster.",
+            page.namespace
+        ));
+    }
     if app.out.json() && !args.follow {
         return app.out.value(&serde_json::json!(page));
     }

@@ -3,21 +3,22 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
-use orama_proto::Namespace;
 use orama_proto::api::quotas::{LimitList, REMOVE_LIMIT, SetLimitsRequest};
 use orama_proto::quotas::Limit;
 use reqwest::Method;
 
 use super::App;
-use super::admin::operator;
+use super::admin::{Viewer, named, operator};
 use super::client::Response;
 use super::error::CliError;
 use super::table::Table;
 
+const OWN_LIMITS: [&str; 2] = ["namespace", "limits"];
+
 /// `orama namespace limits …`
 #[derive(Debug, Args)]
 pub struct LimitsArgs {
-    /// The namespace. Without it, shows the limits of your API key's namespace
+    /// The namespace; the same as --namespace. Without either, shows the limits of your API key's namespace
     name: Option<String>,
     /// Show or change the defaults for all namespaces
     #[arg(long, conflicts_with = "name")]
@@ -73,20 +74,29 @@ impl LimitsArgs {
     }
 }
 
-async fn send(app: &App, args: &LimitsArgs) -> Result<Response, CliError> {
+async fn send(app: &mut App, args: &LimitsArgs) -> Result<Response, CliError> {
     let limits = args.changes()?;
-    let path = match &args.name {
-        Some(name) => {
-            Namespace::parse(name).map_err(|error| CliError::Usage(error.to_string()))?;
-            vec!["admin", "namespaces", name, "limits"]
+    let name = named(app, args.name.as_deref())?;
+    let path = match (&name, args.defaults) {
+        (Some(name), false) => vec!["admin", "namespaces", name.as_str(), "limits"],
+        (None, true) => vec!["admin", "limits"],
+        (Some(_), true) => {
+            return Err(CliError::Usage(
+                "use either --defaults or a namespace".into(),
+            ));
         }
-        None if args.defaults => vec!["admin", "limits"],
-        None if limits.is_empty() => return app.client()?.get(&["namespace", "limits"], &[]).await,
-        None => {
+        (None, false) if limits.is_empty() => return app.client()?.get(&OWN_LIMITS, &[]).await,
+        (None, false) => {
             let text = "name the namespace whose limits to change, or pass --defaults";
             return Err(CliError::Usage(text.into()));
         }
     };
+    if limits.is_empty() && name.is_some() {
+        return match Viewer::of(app, name.as_ref())? {
+            Viewer::Operator(client) => client.get(&path, &[]).await,
+            Viewer::Tenant(client) => client.get(&OWN_LIMITS, &[]).await,
+        };
+    }
     let (_, client) = operator(app)?;
     if limits.is_empty() {
         return client.get(&path, &[]).await;
@@ -103,9 +113,13 @@ pub async fn run(app: &mut App, args: LimitsArgs) -> Result<(), CliError> {
         return app.out.raw(&response.body);
     }
     let list: LimitList = response.parse()?;
-    if list.suspended {
-        app.out.line("The namespace is suspended.")?;
-    }
+    app.out.line(match &list.namespace {
+        Some(name) if list.suspended => {
+            format!("Limits of namespace {name:?}, which is suspended:")
+        }
+        Some(name) => format!("Limits of namespace {name:?}:"),
+        None => "Default limits of all namespaces:".to_owned(),
+    })?;
     let mut table = Table::new(&["LIMIT", "VALUE", "SET BY", "USED"]);
     for limit in list.limits {
         let [source, used] = [limit.source, limit.used].map(|cell| cell.unwrap_or("-".into()));

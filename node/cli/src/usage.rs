@@ -1,13 +1,12 @@
 //! `orama namespace usage`: the disk usage of namespaces now, or their usage in a month.
 
 use clap::Args;
-use orama_proto::Timestamp;
 use orama_proto::api::UsageList;
 use orama_proto::api::usage::{Month, UsagePeriod, UsageReport, UsageRow};
+use orama_proto::{Namespace, Timestamp};
 
 use super::App;
-use super::admin::operator;
-use super::client::Client;
+use super::admin::{Viewer, named, operator};
 use super::csv_cell::csv_cell;
 use super::error::CliError;
 use super::output::short_time;
@@ -20,6 +19,8 @@ const CSV_HEAD: &str = "namespace,created_at,start,requests,invocations,failed_i
 /// `orama namespace usage …`
 #[derive(Debug, Args)]
 pub struct UsageArgs {
+    /// Only this namespace; the same as --namespace
+    name: Option<String>,
     /// Report the usage in this month, in UTC [default with --by or --csv: the current month]
     #[arg(long, value_name = "YYYY-MM")]
     month: Option<Month>,
@@ -32,11 +33,12 @@ pub struct UsageArgs {
 }
 
 pub async fn run(app: &mut App, args: UsageArgs) -> Result<(), CliError> {
+    let name = named(app, args.name.as_deref())?;
     if args.month.is_none() && args.by.is_none() && !args.csv {
-        return disk_usage(app).await;
+        return disk_usage(app, name.as_ref()).await;
     }
     let month = args.month.unwrap_or_else(|| Month::of(Timestamp::now()));
-    let report = fetch(app, month, args.by.unwrap_or_default()).await?;
+    let report = fetch(app, name.as_ref(), month, args.by.unwrap_or_default()).await?;
     if !report.silent.is_empty() {
         let silent = report.silent.join(", ");
         app.out.warn(format_args!(
@@ -55,15 +57,20 @@ pub async fn run(app: &mut App, args: UsageArgs) -> Result<(), CliError> {
 }
 
 /// Requests all pages: those of the operator if there is an admin token, and otherwise the API key's own.
-async fn fetch(app: &App, month: Month, by: UsagePeriod) -> Result<UsageReport, CliError> {
-    let (target, month) = (app.target()?, month.to_string());
+async fn fetch(
+    app: &mut App,
+    name: Option<&Namespace>,
+    month: Month,
+    by: UsagePeriod,
+) -> Result<UsageReport, CliError> {
+    let month = month.to_string();
     let mut query = vec![("by", by.as_str())];
-    let Ok(token) = target.require_admin() else {
-        return app.client()?.get(&["usage", &month], &query).await?.parse();
+    let client = match Viewer::of(app, name)? {
+        Viewer::Operator(client) => client,
+        Viewer::Tenant(client) => return client.get(&["usage", &month], &query).await?.parse(),
     };
-    let client = Client::new(target.url.clone(), Some(token))?;
     let path = ["admin", "usage", &month];
-    query.extend(target.named_namespace().map(|name| ("namespace", name)));
+    query.extend(name.map(|name| ("namespace", name.as_str())));
     let mut report: UsageReport = client.get(&path, &query).await?.parse()?;
     while let Some(after) = report.next.take() {
         let query = [("by", by.as_str()), ("after", &after)];
@@ -137,13 +144,23 @@ fn table(report: &UsageReport) -> Table {
     table
 }
 
-async fn disk_usage(app: &mut App) -> Result<(), CliError> {
+async fn disk_usage(app: &mut App, name: Option<&Namespace>) -> Result<(), CliError> {
     let (_, client) = operator(app)?;
     let response = client.get(&["admin", "usage"], &[]).await?;
-    if app.out.json() {
+    if app.out.json() && name.is_none() {
         return app.out.raw(&response.body);
     }
-    let list: UsageList = response.parse()?;
+    let mut list: UsageList = response.parse()?;
+    if let Some(name) = name.map(Namespace::as_str) {
+        list.namespaces.retain(|one| one.name == name);
+        list.count = list.namespaces.len();
+        if list.count == 0 {
+            return Err(CliError::NotFound(format!("Namespace not found: {name:?}")));
+        }
+    }
+    if app.out.json() {
+        return app.out.value(&serde_json::json!(list));
+    }
     let mut table = Table::new(&["NAME", "TOTAL", "DATABASE", "FILES", "MODULES", "RECORDS"]);
     for one in &list.namespaces {
         table.row([

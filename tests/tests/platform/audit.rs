@@ -187,6 +187,9 @@ async fn readers_see_their_own_records_as_plain_text_and_floods_are_sampled() {
     blog.set_secret("OLD", "1").await;
     let deleted = node.admin(Method::DELETE, "/v1/admin/namespaces/blog", None);
     deleted.await.expect(200);
+    assert_eq!(records(&operator, "namespace=blog&action=push").await, []);
+    let typo = operator_cli(&node).run(&["audit", "-n", "shpo"]).await;
+    assert!(typo.expect_code(4).stderr.contains("not found: \"shpo\""));
     let blog = node.tenant("blog").await;
     let own = summaries(&records(&blog, "").await);
     assert_eq!((own.len(), &*own[0]), (2, "namespace.create blog"));
@@ -272,6 +275,13 @@ async fn readers_see_their_own_records_as_plain_text_and_floods_are_sampled() {
     assert_eq!(both.json(&anonymous).await["count"], 0);
     let all = ["audit", "--all", "--principal", "anonymous"];
     assert_eq!(both.json(&all).await, sampled);
+    let hint = both.run(&anonymous).await.stderr;
+    assert!(
+        hint.contains("\"shop\"") && hint.contains("--all"),
+        "{hint}"
+    );
+    assert_eq!(both.run(&all).await.stderr, "");
+    assert_eq!(orama.run(&anonymous).await.stderr, "");
 }
 
 #[tokio::test(flavor = "multi_thread")]

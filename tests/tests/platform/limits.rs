@@ -83,7 +83,11 @@ async fn rates_have_defaults_and_overrides_and_never_lock_the_owner_out() {
             .await
     };
 
-    namespace(&node, "limits shop --requests 3/h").await;
+    let table = namespace(&node, "limits -n shop --requests 3/h").await;
+    assert!(
+        table.starts_with("Limits of namespace \"shop\":"),
+        "{table}"
+    );
     anonymous().await.expect(200);
     shop.invoke("echo", "1").await.expect(200);
     assert!(socket.ask("1").await.contains("success"));
@@ -134,6 +138,12 @@ async fn rates_have_defaults_and_overrides_and_never_lock_the_owner_out() {
     shop.deploy(echo()).await;
     let own = Orama::of(&shop).ok(&["namespace", "limits"]).await;
     assert_eq!(row(&own, "requests"), ["3/h", "override", "3/h"]);
+    for name in ["shop", "--namespace=shop"] {
+        let named = Orama::of(&shop).ok(&["namespace", "limits", name]).await;
+        assert_eq!(row(&named, "requests")[0], "3/h");
+    }
+    let foreign = Orama::of(&shop).run(&["namespace", "limits", "blog"]).await;
+    foreign.expect_code(3);
     let expected = json!({
         "namespace": "shop", "requests_per_minute": 1, "burst": 3, "source": "override", "scope": "cluster",
     });
@@ -198,7 +208,23 @@ async fn rates_have_defaults_and_overrides_and_never_lock_the_owner_out() {
     assert!(began.elapsed() >= Duration::from_millis(500));
     assert_eq!(socket.ask("d").await, "rejected");
 
-    // Bad input changes nothing.
+    // Bad input changes nothing. The namespace of an API key is never changed implicitly, and conflicts with no name.
+    let with_key = operator(&node).env("ORAMA_TOKEN", &shop.credential);
+    for (words, code, expected) in [
+        ("limits shop -n blog --cpu 1ms/s", 2, "two namespaces"),
+        ("limits --defaults -n shop --cpu 1ms/s", 2, "either"),
+        ("limits --cpu 1ms/s", 2, "name the namespace"),
+        ("suspend shop -n blog", 2, "two namespaces"),
+        ("suspend", 2, "name the namespace"),
+        ("limits blog -n blog --cpu 1ms/s", 0, "namespace \"blog\""),
+        ("suspend -n blog", 0, "\"blog\" suspended"),
+        ("limits blog", 0, "\"blog\", which is suspended"),
+        ("unsuspend -n blog", 0, "\"blog\" is no longer suspended"),
+    ] {
+        let words: Vec<_> = ["namespace"].into_iter().chain(words.split(' ')).collect();
+        let said = with_key.run(&words).await.expect_code(code).all();
+        assert!(said.contains(expected), "{words:?}: {said}");
+    }
     let fortnight = ["namespace", "limits", "shop", "--requests", "100/fortnight"];
     let said = operator(&node).run(&fortnight).await.expect_code(2).all();
     assert!(
@@ -357,6 +383,14 @@ async fn a_suspended_namespace_above_its_size_limits_keeps_its_data_through_a_re
         true
     );
     assert_eq!(node.metric("orama_namespace_suspended").await, 1.0);
+    let new_key = ["key", "create", "-n", "shop", "--scope", "read"];
+    let key = operator(&node).json(&new_key).await;
+    let reader = Orama::of(&shop.with_credential(key["api_key"].as_str().unwrap()));
+    reader.ok(&["logs"]).await;
+    reader.ok(&["function", "logs", "streams"]).await;
+    reader.ok(&["namespace", "usage", "--csv"]).await;
+    let deletion = shop.call(Method::DELETE, "/v1/logs?function=streams", "");
+    deletion.await.expect_error(Forbidden, &["is suspended"]);
 
     let backup = tempfile::tempdir().unwrap();
     let backup = backup.path().to_str().unwrap();

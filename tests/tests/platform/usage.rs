@@ -56,6 +56,19 @@ async fn the_operator_sees_all_usage_and_a_tenant_its_own() {
     assert_eq!(invocations(&orama, &[]).await, all);
     assert_eq!(invocations(&orama, &["-n", "shop"]).await, all[1..]);
     assert_eq!(invocations(&Orama::of(&shop), &[]).await, all[2..]);
+    assert_eq!(invocations(&orama, &["shop"]).await, all[1..]);
+    assert_eq!(invocations(&Orama::of(&shop), &["shop"]).await, all[2..]);
+    let disk = orama.json(&["namespace", "usage", "shop"]).await;
+    assert!(disk["count"] == 1 && disk["namespaces"][0]["name"] == "shop");
+    for (words, code, expected) in [
+        (&["--csv", "-n", "shpo"][..], 4, "not found: \"shpo\""),
+        (&["shpo"], 4, "not found: \"shpo\""),
+        (&["shop", "-n", "blog"], 2, "two namespaces"),
+    ] {
+        let said = orama.run(&[&REPORT[..2], words].concat()).await;
+        let said = said.expect_code(code);
+        assert!(said.stderr.contains(expected), "{said:?}");
+    }
 
     // Its namesake can neither read the platform's database nor take it along.
     let tables = "SELECT count(*) AS n FROM sqlite_master WHERE name LIKE 'usage%'";
@@ -74,6 +87,10 @@ async fn the_operator_sees_all_usage_and_a_tenant_its_own() {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     assert_eq!(invocations(&orama, &[]).await, all);
+    assert_eq!(invocations(&orama, &[NAMESAKE]).await, all[..1]);
+    // A deleted namespace is known from its other months.
+    let idle = invocations(&orama, &[NAMESAKE, "--month", "2020-01"]).await;
+    assert!(idle.is_empty());
 
     // The CSV has the same fields as the JSON, once the storage has been sampled.
     let month = Month::of(Timestamp::now()).to_string();

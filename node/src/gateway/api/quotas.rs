@@ -20,8 +20,8 @@ const DRAINED_MAX_BYTES: usize = 64 * KIB;
 enum Kind {
     /// It is about the node, also on a namespace's host.
     Exempt,
-    /// It shows the limits, also to a suspended namespace.
-    Limits,
+    /// It shows limits, usage or logs, also to a suspended namespace.
+    Report,
     /// A tenant needs it to find and fix the cause of a flood.
     Management,
     /// It runs the tenant's SQL.
@@ -33,7 +33,9 @@ fn kind(endpoint: Endpoint) -> Kind {
     use Endpoint as E;
     match endpoint {
         E::Health | E::CacheHealth | E::Version | E::Status | E::OpenApi | E::Jwks => Kind::Exempt,
-        E::OwnLimits | E::RequestRateLimit => Kind::Limits,
+        E::OwnLimits | E::RequestRateLimit | E::OwnUsage | E::Logs | E::SearchLogs | E::Stats => {
+            Kind::Report
+        }
         E::WhoAmI
         | E::ListFunctions
         | E::GetFunction
@@ -52,9 +54,8 @@ fn kind(endpoint: Endpoint) -> Kind {
         | E::ListSecrets
         | E::SetSecret
         | E::DeleteSecret
-        | E::AuditLog
-        | E::Logs
-        | E::SearchLogs => Kind::Management,
+        | E::OwnKeys
+        | E::AuditLog => Kind::Management,
         E::DbQuery
         | E::DbExec
         | E::DbFind
@@ -90,7 +91,7 @@ impl Api {
         let named = super::backup::named_namespace(call);
         let own = principal.namespace().or(call.host_namespace.as_ref());
         let own = own.map(Namespace::as_str);
-        if kind != Kind::Limits {
+        if kind != Kind::Report {
             let mut names = [named.as_deref(), own].into_iter().flatten();
             names.try_for_each(|name| quotas.check_suspended(name))?;
         }
@@ -100,7 +101,7 @@ impl Api {
         if kind == Kind::Sql {
             quotas.check_sql(namespace)?;
         }
-        let manages = matches!(kind, Kind::Limits | Kind::Management);
+        let manages = matches!(kind, Kind::Report | Kind::Management);
         quotas.admit_request(namespace, manages && principal.key_limits().is_some())
     }
 
@@ -137,9 +138,9 @@ impl Api {
         admin
             .set_suspended(&call.request_id, &namespace, suspended)
             .await?;
-        message(match suspended {
-            true => "Namespace suspended",
-            false => "Namespace no longer suspended",
+        message(&match suspended {
+            true => format!("Namespace \"{namespace}\" suspended"),
+            false => format!("Namespace \"{namespace}\" is no longer suspended"),
         })
     }
 
