@@ -227,3 +227,43 @@ tests:
               description: >-
                 At the limit, writes that need more space are rejected. Ask the tenant to delete data, or raise the
                 limit with `orama namespace limits`.
+
+  # A burst that drains raises nothing. The replicated outbox raises one alert, and so does each node's buffer.
+  - interval: 1m
+    input_series:
+      - series: orama_cluster_members{instance="1",cluster_id="a",state="active"}
+        values: 2x60
+      - series: orama_cluster_members{instance="2",cluster_id="a",state="active"}
+        values: 2x60
+      - series: orama_cluster_workers{instance="worker"}
+        values: 1x60
+      - series: orama_audit_outbox_records{instance="1"}
+        values: 500x9 3x9 0+20x40
+      - series: orama_audit_outbox_records{instance="2"}
+        values: 500x9 3x9 0+20x40
+      - series: orama_audit_outbox_records{instance="worker"}
+        values: 500x9 3x9 0+20x40
+      - series: orama_audit_buffered_records{instance="1"}
+        values: 5x60
+      - series: orama_audit_buffered_records{instance="worker"}
+        values: 0x19 0+30x40
+    alert_rule_test:
+      - alertname: OramaAuditBacklog
+        eval_time: 18m
+      - alertname: OramaAuditBacklog
+        eval_time: 35m
+      - alertname: OramaAuditBacklog
+        eval_time: 45m
+        exp_alerts:
+          - exp_labels: {severity: ticket, cluster_id: a}
+            exp_annotations:
+              summary: "500 audit records wait to be stored"
+              description: >-
+                The platform's database cannot be written, or an upgrade is unfinished. Check `orama cluster status`
+                and the nodes' logs. A tenant with 1,000 waiting changes gets 503 for further ones.
+          - exp_labels: {severity: ticket, instance: worker}
+            exp_annotations:
+              summary: "750 audit records wait to be stored"
+              description: >-
+                The platform's database cannot be written, or an upgrade is unfinished. Check `orama cluster status`
+                and the nodes' logs. A tenant with 1,000 waiting changes gets 503 for further ones.
