@@ -22,7 +22,7 @@ command -v node >/dev/null && command -v npm >/dev/null || missing+=(nodejs npm)
 # Commands that the documents print.
 command -v curl >/dev/null || missing+=(curl)
 command -v openssl >/dev/null || missing+=(openssl)
-# The example application is tried in a browser.
+# The console and the example application are tried in a browser.
 command -v chromium >/dev/null || missing+=(chromium)
 sbin="$PATH:/usr/sbin:/sbin"
 # Cut and lossy links between the nodes of a test cluster.
@@ -50,8 +50,9 @@ scripts/install-nextest.sh
 scripts/install-helm.sh >/dev/null
 scripts/install-promtool.sh >/dev/null
 scripts/install-promtool.sh prometheus >/dev/null
-# Packages that functions in JavaScript must be able to use, and the bundler that brings them.
-packages="esbuild@0.28.2 hono@4.13.28 itty-router@5.0.24 jose@6.3.1 zod@4.6.7"
+# Packages that functions in JavaScript must be able to use, and the bundler that brings them. axe-core checks
+# the console's accessibility.
+packages="axe-core@4.14.1 esbuild@0.28.2 hono@4.13.28 itty-router@5.0.24 jose@6.3.1 zod@4.6.7"
 if [ "$(cat .build/npm/installed 2>/dev/null)" != "$packages" ]; then
     mkdir -p .build/npm
     # shellcheck disable=SC2086

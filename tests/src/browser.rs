@@ -16,8 +16,8 @@ use tokio_tungstenite::{WebSocketStream, client_async};
 use crate::http_client;
 
 /// Nothing takes longer to happen.
-const LIMIT: Duration = Duration::from_secs(120);
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
+pub(crate) const LIMIT: Duration = Duration::from_secs(120);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(40);
 const FLAGS: &[&str] = &[
     "--headless",
     "--remote-debugging-port=0",
@@ -25,7 +25,7 @@ const FLAGS: &[&str] = &[
     "--disable-dev-shm-usage",
     "--no-first-run",
     // It reaches this machine and nothing else.
-    "--host-resolver-rules=MAP *.localhost 127.0.0.1, MAP * ~NOTFOUND",
+    "--host-resolver-rules=MAP *.localhost 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
     "--no-proxy-server",
     "--disable-quic",
     "--disable-background-networking",
@@ -94,7 +94,11 @@ impl Browser {
         let (socket, _) = client_async(commands, stream)
             .await
             .expect("the tab's socket");
-        let mut tab = Tab { socket, asked: 0 };
+        let mut tab = Tab {
+            socket,
+            asked: 0,
+            errors: Vec::new(),
+        };
         tab.go(url).await;
         tab
     }
@@ -111,11 +115,12 @@ impl Drop for Browser {
 pub struct Tab {
     socket: WebSocketStream<TcpStream>,
     asked: u64,
+    errors: Vec<String>,
 }
 
 impl Tab {
     /// The result of a command; null when it failed, as while a page is loaded.
-    async fn ask(&mut self, method: &str, params: Value) -> Value {
+    pub async fn ask(&mut self, method: &str, params: Value) -> Value {
         self.asked += 1;
         let command = json!({"id": self.asked, "method": method, "params": params});
         let sent = self.socket.send(Message::text(command.to_string())).await;
@@ -128,7 +133,34 @@ impl Tab {
             if answer["id"] == self.asked {
                 return answer["result"].take();
             }
+            let event = &answer["params"];
+            let error = match answer["method"].as_str() {
+                Some("Runtime.exceptionThrown") => &event["exceptionDetails"],
+                Some("Runtime.consoleAPICalled") if event["type"] == "error" => &event["args"],
+                Some("Log.entryAdded") if event["entry"]["level"] == "error" => &event["entry"],
+                _ => continue,
+            };
+            // Times and line numbers are left out, so that a test can look for a status.
+            self.errors.push(match error["text"].as_str() {
+                Some(text) => format!(
+                    "{text} {} {}",
+                    error["url"], error["exception"]["description"]
+                ),
+                None => error.to_string(),
+            });
         }
+    }
+
+    /// Starts to collect what the browser's console shows as an error, which includes failed requests and violations
+    /// of the Content Security Policy.
+    pub async fn watch_errors(&mut self) {
+        self.ask("Runtime.enable", json!({})).await;
+        self.ask("Log.enable", json!({})).await;
+    }
+
+    /// The errors that arrived before the result of the last command.
+    pub fn take_errors(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.errors)
     }
 
     /// Goes to a page.

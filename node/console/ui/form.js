@@ -84,7 +84,8 @@ export function form(fields, label, action, { danger, buttons } = {}) {
     );
   });
   element.addEventListener("keydown", (event) => {
-    if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) element.requestSubmit();
+    // A key that is held down must not also submit the confirmation that the form opens.
+    if (event.key === "Enter" && !event.repeat && (event.ctrlKey || event.metaKey)) element.requestSubmit();
   });
   return element;
 }

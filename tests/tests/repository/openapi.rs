@@ -4,6 +4,8 @@ use std::path::Path;
 use std::process::{Command, Output};
 
 use orama_tests::Node;
+use reqwest::Method;
+use serde_json::Value;
 
 const INSTALLED: &str = "import openapi_spec_validator";
 const VALIDATE: &str = "import json, sys; from openapi_spec_validator import validate; validate(json.load(open(sys.argv[1])))";
@@ -33,4 +35,20 @@ async fn the_description_of_the_api_is_valid() {
     let wrong = description.text().replace("\"3.1.0\"", "3");
     std::fs::write(file.path(), wrong).unwrap();
     assert!(!python(VALIDATE, &[file.path()]).status.success());
+}
+
+/// `scripts/lint-js` checks the console against this copy, without building a node.
+#[tokio::test]
+async fn the_stored_description_is_current() {
+    let node = Node::start().await;
+    let response = node.anonymous(Method::GET, "/v1/openapi.json", "").await;
+    let mut description = response.expect(200).json();
+    // Otherwise every release would change the file.
+    description["info"]["version"] = "".into();
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/openapi.json");
+    let stored = std::fs::read(&path).unwrap_or_default();
+    if serde_json::from_slice::<Value>(&stored).ok().as_ref() != Some(&description) {
+        std::fs::write(&path, format!("{description:#}\n")).unwrap();
+        panic!("docs/reference/openapi.json was out of date. It has been regenerated: commit it.");
+    }
 }

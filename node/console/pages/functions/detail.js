@@ -29,7 +29,7 @@ function invocationsTab(view, name) {
   const list = stream(view, () => ({ ...filterOf(view), function: name }), nothing);
   const charts = region(view, async () => trafficCharts(await view.api.get("/v1/stats", { function: name })), 5000);
   const version = input("version", { type: "number", min: 1, placeholder: "Version", "aria-label": "Version" });
-  return [charts, filters(view, [commonFilters(), version], list.restart), list];
+  return [h("div.optional", charts), filters(view, [commonFilters(), version], list.restart), list];
 }
 
 /** @param {View} view @param {Version} version */

@@ -66,5 +66,5 @@ export default function functions(view) {
       },
     ],
   });
-  return [header("Functions", { about: "Counts and durations cover the last 24 hours." }), notes, list];
+  return [header("Functions", { about: "Counts and durations cover 24 hours, or the time since the nodes restarted." }), notes, list];
 }

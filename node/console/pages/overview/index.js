@@ -64,7 +64,7 @@ async function traffic(view) {
 async function failures(view) {
   const { functions } = await view.api.get("/v1/functions", { calls: 1 });
   const failing = functions.flatMap(({ name, calls }) => (calls?.failed ? [{ name, ...calls }] : []));
-  if (!failing.length) return empty("No failures", "No function has failed in the last 24 hours.");
+  if (!failing.length) return empty("No failures", "The counts cover 24 hours, or the time since the nodes restarted.");
   return grid(
     "Failing functions",
     [

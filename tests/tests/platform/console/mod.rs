@@ -1,0 +1,8 @@
+//! The web console, in Chromium against real nodes.
+
+mod database;
+mod files_and_topics;
+mod functions;
+mod operator;
+mod queues_and_security;
+mod session;
