@@ -35,6 +35,7 @@ pub mod rate_limit;
 pub mod runtime;
 pub mod secrets;
 pub mod sockets;
+pub mod stats;
 pub mod storage;
 pub mod telemetry;
 pub mod usage;

@@ -103,6 +103,11 @@ baseDomain: ""
 # the client's address and scheme from their X-Forwarded-For and X-Forwarded-Proto. Rate limits by address need this.
 trustedProxies: []
 
+# Serves the web console on 127.0.0.1:6100 inside each member's pod, for `kubectl port-forward`. No Service exposes it.
+# See docs/operations/console.md.
+console:
+  enabled: false
+
 # Other node settings, by their snake_case name. Examples are `max_running: 512`, `database_max_bytes: 4GiB` and
 # `egress_allow: "10.96.0.0/12,db.example"` (destinations that functions may reach besides the public Internet). See
 # docs/reference/configuration.md.

@@ -12,8 +12,10 @@ pub mod node;
 pub mod push;
 pub mod quotas;
 pub mod sites;
+pub mod stats;
 pub mod storage;
 pub mod usage;
+pub mod warnings;
 
 use std::collections::BTreeMap;
 

@@ -12,6 +12,7 @@
 //! - [`Upstream`]: a server of the outside world.
 //! - [`collector`]: an OpenTelemetry collector.
 //! - [`browser`]: a headless Chromium.
+//! - [`console`]: the web console in that browser.
 //! - [`raw`]: requests no decent client would send.
 
 pub mod browser;
@@ -20,6 +21,7 @@ pub mod cli;
 mod client;
 pub mod cluster;
 pub mod collector;
+pub mod console;
 pub mod documented;
 pub mod gate;
 pub mod guests;

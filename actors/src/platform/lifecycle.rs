@@ -37,6 +37,7 @@ impl Platform {
             tokio::spawn(quotas.run(services.cluster.clone(), metering)).abort_handle(),
             services.events.start(),
             services.metering.start(),
+            services.statistics.start(),
         ]);
         tasks.extend(services.deployer.start());
         tasks.extend(services.storage.start());

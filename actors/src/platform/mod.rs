@@ -33,9 +33,10 @@ use crate::quotas::Quotas;
 use crate::rate_limit::RateLimiter;
 use crate::secrets::Secrets;
 use crate::sockets::Clients;
+use crate::stats::Statistics;
 use crate::storage::Storage;
-use crate::usage::Usage;
 use crate::telemetry::Telemetry;
+use crate::usage::Usage;
 
 struct Services {
     cluster: Cluster,
@@ -57,6 +58,7 @@ struct Services {
     rate_limiter: Arc<RateLimiter>,
     logs: LogReader,
     usage: Arc<Usage>,
+    statistics: Arc<Statistics>,
     host_for_tests: HostForTests,
     /// Background tasks, which a drain ends.
     tasks: Mutex<Vec<AbortHandle>>,
@@ -149,6 +151,10 @@ impl Platform {
 
     pub fn usage(&self) -> &Usage {
         &self.0.usage
+    }
+
+    pub fn statistics(&self) -> &Statistics {
+        &self.0.statistics
     }
 
     pub fn host_for_tests(&self) -> &HostForTests {

@@ -41,9 +41,10 @@ use crate::runtime::{self, Runtime, RuntimeOptions};
 use crate::secrets::vault::{VaultError, VaultOptions, Vaults};
 use crate::secrets::{MasterKeys, Secrets};
 use crate::sockets::Clients;
+use crate::stats::Statistics;
 use crate::storage::Storage;
-use crate::usage::Usage;
 use crate::telemetry::Telemetry;
+use crate::usage::Usage;
 
 /// Functions that other functions may call at once on the smallest node.
 const CALLED_MIN: usize = 16;
@@ -151,7 +152,13 @@ impl Platform {
             options.storage_max_bytes,
             registry,
         )?;
-        let clients = Clients::new(cluster.clone(), metering.clone(), quotas.clone(), sql.clone(), registry)?;
+        let clients = Clients::new(
+            cluster.clone(),
+            metering.clone(),
+            quotas.clone(),
+            sql.clone(),
+            registry,
+        )?;
         let secrets = Arc::new(Secrets {
             meta: meta.clone(),
             vaults: vaults.clone(),
@@ -286,6 +293,7 @@ impl Platform {
             meta: meta.clone(),
             gather,
         };
+        let statistics = Statistics::new(&cluster, &metering, &invoker, options.cpu.cores);
         let platform = Self(Arc::new(Services {
             cluster,
             meta,
@@ -306,6 +314,7 @@ impl Platform {
             logs,
             rate_limiter,
             usage,
+            statistics,
             host_for_tests,
             tasks: parking_lot::Mutex::default(),
         }));

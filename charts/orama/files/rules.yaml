@@ -323,6 +323,19 @@ groups:
           description: >-
             At the limit, writes that need more space are rejected. Ask the tenant to delete data, or raise the
             limit with `orama namespace limits`.
+      # The outbox is replicated, so it is one series for the cluster. Each node has its own buffer.
+      - alert: OramaAuditBacklog
+        expr: >-
+          max by (cluster_id) (orama_audit_outbox_records * on (instance) group_left (cluster_id) orama:member) > 100
+          or max by (cluster_id, instance) (orama_audit_buffered_records
+          * on (instance) group_left (cluster_id) orama:node) > 100
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $value }} audit records wait to be stored"
+          description: >-
+            The platform's database cannot be written, or an upgrade is unfinished. Check `orama cluster status`
+            and the nodes' logs. A tenant with 1,000 waiting changes gets 503 for further ones.
 
   - name: orama-events
     rules:

@@ -109,6 +109,10 @@ spec:
         - name: ORAMA_TRUSTED_PROXIES
           value: {{ join "," . | quote }}
         {{- end }}
+        {{- if and .Values.console.enabled (not .worker) }}
+        - name: ORAMA_CONSOLE_ADDR
+          value: 127.0.0.1:6100
+        {{- end }}
         {{- with .Values.baseDomain }}
         - name: ORAMA_BASE_DOMAIN
           value: {{ . | quote }}

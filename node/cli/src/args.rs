@@ -85,6 +85,10 @@ pub enum Command {
     /// that other commands use it. If another running node is already `local`, this node registers under a different
     /// environment name and prints that name.
     Dev(Box<DevArgs>),
+    /// Print a new sign-in link for the web console of `orama dev`
+    ///
+    /// The link works once and expires after an hour. It replaces the previous link.
+    Console,
     /// Run a node in production
     #[command(subcommand, arg_required_else_help = true)]
     Node(NodeCommand),
@@ -172,6 +176,7 @@ impl Command {
         match self {
             Self::Auth(AuthCommand::Login { .. }) | Self::Db(DbCommand::Copy(_)) => None,
             Self::Audit(AuditArgs { all: true, .. })
+            | Self::Console
             | Self::Namespace(_)
             | Self::Key(_)
             | Self::Domain(_)

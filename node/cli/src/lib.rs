@@ -13,6 +13,7 @@ mod backup;
 mod cache;
 mod client;
 mod cluster;
+mod console;
 mod credentials;
 mod csv_cell;
 mod db;
@@ -52,6 +53,7 @@ use clap::{CommandFactory, Parser};
 
 use args::{Cli, Command, GlobalArgs, NodeCommand};
 use client::Client;
+pub use cluster::warnings::{LastBackup, cluster_warnings};
 use error::{CliError, Exit};
 use files::Home;
 use node_settings::{DevArgs, NodeRecoverArgs, NodeRunArgs};
@@ -196,6 +198,7 @@ async fn run(app: &mut App, command: Command) -> Result<(), CliError> {
 
 async fn dispatch(app: &mut App, command: Command) -> Result<(), CliError> {
     match command {
+        Command::Console => console::run(app).await,
         Command::Deploy(args) => function::deploy_all(app, &args).await,
         Command::Function(command) => function::run(app, command).await,
         Command::Logs(command) => logs::run(app, command).await,

@@ -109,6 +109,10 @@ setting_args! {
         /// [default: 0.0.0.0:9090, dev: 127.0.0.1:6002]
         #[arg(long, value_name = "ADDR")]
         metrics_addr,
+        /// Listen address of the web console, or `off`; port 0 picks a free port [env: ORAMA_CONSOLE_ADDR]
+        /// [default: off, dev: 127.0.0.1:6100, or a free port if that is taken]
+        #[arg(long, value_name = "ADDR")]
+        console_addr,
         /// Route the host `ns-NAME.DOMAIN` to the namespace NAME [env: ORAMA_BASE_DOMAIN]
         #[arg(long, value_name = "DOMAIN")]
         base_domain,
@@ -266,5 +270,9 @@ setting_args! {
         /// repeated [env: ORAMA_TRUSTED_PROXIES, comma-separated] [default: none]
         #[arg(long, value_name = "NETWORK")]
         trusted_proxies,
+        /// A host name of the web console, besides localhost and IP addresses; may be repeated
+        /// [env: ORAMA_CONSOLE_HOSTS, comma-separated] [default: none]
+        #[arg(long, value_name = "HOST")]
+        console_hosts,
     }
 }

@@ -20,7 +20,7 @@ use zeroize::Zeroizing;
 use super::stored_secret;
 use super::watch::Watch;
 use crate::config::{Config, Secret};
-use crate::gateway::Reload;
+use crate::gateway::{Gateway, Reload, SignIn};
 
 /// The namespace for development.
 const NAMESPACE: &str = "default";
@@ -67,14 +67,15 @@ pub(super) struct Development {
 pub(super) async fn prepare(
     platform: &Platform,
     dir: &DataDir,
-    addr: SocketAddr,
+    gateway: &Gateway,
+    sign_in: &SignIn,
     base_domain: &str,
     admin_token: &Secret,
     watched: Option<(PathBuf, Arc<Reload>)>,
 ) -> anyhow::Result<Development> {
     let namespace = Namespace::parse(NAMESPACE)?;
     let key = api_key(platform, dir, &namespace).await?;
-    let url = format!("http://{}", reachable(addr));
+    let url = format!("http://{}", reachable(gateway.addr));
     let key_text = key.expose().as_str();
     let admin_token = admin_token.expose().split_whitespace().next();
     let admin_token = admin_token.unwrap_or_default();
@@ -83,11 +84,19 @@ pub(super) async fn prepare(
     let mut text = Vec::new();
     writeln!(text, "\nOrama is running.\n")?;
     writeln!(text, "  URL        {url}")?;
+    if let Some(console) = gateway.console {
+        sign_in.enable(reachable(console), key_text, admin_token);
+        writeln!(text, "  Console    {}", sign_in.new_link()?)?;
+        writeln!(
+            text,
+            "             (signs in once; `orama console` prints a new link)"
+        )?;
+    }
     writeln!(text, "  Namespace  {NAMESPACE}")?;
     writeln!(
         text,
         "  Site       http://ns-{NAMESPACE}.{base_domain}:{}/",
-        addr.port()
+        gateway.addr.port()
     )?;
     writeln!(text, "  API key    {key_text}")?;
     let token_file = data.join(ADMIN_TOKEN_FILE);

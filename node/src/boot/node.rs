@@ -27,7 +27,7 @@ use super::stop::{self, Parts, Reason, StopTimes};
 use super::{dev, pod_names, statefulset};
 use crate::config::{ADMIN_TOKEN, Config, MASTER_KEY, Mode};
 use crate::gateway::health::Health;
-use crate::gateway::{self, Gateway, GatewayOptions, NodeFacts, Reload};
+use crate::gateway::{self, Gateway, GatewayOptions, NodeFacts, Reload, SignIn};
 use crate::metrics::{self, MetricsServer};
 
 /// How long one request to leave the cluster waits for the end of it.
@@ -274,9 +274,12 @@ async fn start(mut config: Config, watched: Option<PathBuf>) -> anyhow::Result<R
         .await
         .map_err(plain)?;
     let watched = watched.map(|dir| (dir, Arc::<Reload>::default()));
+    let sign_in = Arc::<SignIn>::default();
     let gateway = gateway::start(
         GatewayOptions {
             addr: config.http_addr,
+            console: config.console.clone(),
+            sign_in: Arc::clone(&sign_in),
             workers: config.workers,
             max_connections: config.max_connections,
             rebalance_connections: config.rebalance_connections,
@@ -300,19 +303,31 @@ async fn start(mut config: Config, watched: Option<PathBuf>) -> anyhow::Result<R
         Mode::Node => None,
         Mode::Dev => {
             let domain = config.base_domain.as_deref().unwrap_or("localhost");
-            let settled =
-                dev::prepare(&platform, &dir, gateway.addr, domain, &admin_token, watched);
+            let settled = dev::prepare(
+                &platform,
+                &dir,
+                &gateway,
+                &sign_in,
+                domain,
+                &admin_token,
+                watched,
+            );
             Some(settled.await?)
         }
     };
     let greeting = development.as_ref().map_or("", |settled| &settled.greeting);
-    let announcement = announcement(gateway.addr, metrics.addr, mesh.as_deref(), greeting);
+    let console = gateway
+        .console
+        .map(|addr| format!("console on http://{addr}\n"));
+    let rest = console.unwrap_or_default() + greeting;
+    let announcement = announcement(gateway.addr, metrics.addr, mesh.as_deref(), &rest);
     tracing::info!(
         version = env!("CARGO_PKG_VERSION"),
         node = %node_id,
         name = config.node_name,
         http = %gateway.addr,
         metrics = %metrics.addr,
+        console = gateway.console.map(tracing::field::display),
         mesh = mesh.unwrap_or_default().join(" "),
         data_dir = %dir.path().display(),
         workers = config.workers,
@@ -351,12 +366,12 @@ fn announcement(
     http: SocketAddr,
     metrics: SocketAddr,
     mesh: Option<&[String]>,
-    greeting: &str,
+    rest: &str,
 ) -> String {
     let mesh = mesh
         .map(|addresses| format!("mesh on {}\n", addresses.join(" ")))
         .unwrap_or_default();
-    format!("listening on http://{http}\nmetrics on http://{metrics}\n{mesh}{greeting}")
+    format!("listening on http://{http}\nmetrics on http://{metrics}\n{mesh}{rest}")
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 //! here before anything starts, and every error names the setting and where its value came from.
 
 mod cluster;
+mod console;
 mod layers;
 mod memory;
 mod outbound;

@@ -17,10 +17,10 @@ use orama_proto::topology::Location;
 
 use super::layers::{FoundValue, Layers};
 use super::{
-    ADMIN_TOKEN, ConfigError, Environment, MASTER_KEY, Secret, cluster, memory, outbound,
+    ADMIN_TOKEN, ConfigError, Environment, MASTER_KEY, Secret, cluster, console, memory, outbound,
     resources, secrets,
 };
-use crate::gateway::TrustedProxies;
+use crate::gateway::{ConsoleOptions, TrustedProxies};
 
 /// The data directory of a node in production.
 const DATA_DIR: &str = "/var/lib/orama";
@@ -60,6 +60,8 @@ pub struct Config {
     pub http_addr: SocketAddr,
     /// The address of /metrics, /livez and /readyz.
     pub metrics_addr: SocketAddr,
+    /// `None` if the web console is off.
+    pub console: Option<ConsoleOptions>,
     /// Hosts `ns-NAME.DOMAIN` select a namespace; lower case.
     pub base_domain: Option<String>,
     /// Whether responses are kept from setting or clearing the cookies of other namespaces.
@@ -202,6 +204,7 @@ impl Config {
                     "0.0.0.0:9090"
                 },
             )?,
+            console: console::options(&layers, mode)?,
             base_domain: domain(&layers)?,
             isolate_cookies: switch(&layers, "isolate_cookies", false)?,
             trusted_proxies: trusted_proxies(&layers)?,
@@ -413,7 +416,11 @@ fn is_node_name(name: &str) -> bool {
         && !an_id
 }
 
-fn address(layers: &Layers<'_>, name: &str, default: &str) -> Result<SocketAddr, ConfigError> {
+pub(super) fn address(
+    layers: &Layers<'_>,
+    name: &str,
+    default: &str,
+) -> Result<SocketAddr, ConfigError> {
     let found = layers.find(name).unwrap_or_else(|| FoundValue {
         text: default.to_owned(),
         origin: format!("default of --{}", name.replace('_', "-")),
@@ -446,12 +453,15 @@ fn domain(layers: &Layers<'_>) -> Result<Option<String>, ConfigError> {
     let Some(found) = layers.find("base_domain") else {
         return Ok(None);
     };
-    let domain = found.text.trim().trim_matches('.').to_ascii_lowercase();
+    let wrong = || found.wrong("must be a domain name such as example.com");
+    domain_name(&found.text).ok_or_else(wrong).map(Some)
+}
+
+/// The name in lower case, if it is valid.
+pub(super) fn domain_name(text: &str) -> Option<String> {
+    let domain = text.trim().trim_matches('.').to_ascii_lowercase();
     let plain = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'.';
-    if domain.is_empty() || domain.len() > 253 || !domain.bytes().all(plain) {
-        return Err(found.wrong("must be a domain name such as example.com"));
-    }
-    Ok(Some(domain))
+    ((1..=253).contains(&domain.len()) && domain.bytes().all(plain)).then_some(domain)
 }
 
 fn log_format(layers: &Layers<'_>) -> Result<Option<LogFormat>, ConfigError> {

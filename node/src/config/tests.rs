@@ -63,6 +63,36 @@ fn shedding_is_off_and_rebalancing_is_on_unless_set() {
 }
 
 #[test]
+fn the_console_is_on_only_in_development_unless_set() {
+    let console = |flags| Config::for_node(&with(flags), &environment).map(|it| it.console);
+    assert!(console(&[]).unwrap().is_none());
+    let set = console(&[
+        ("console_addr", "10.0.0.1:80"),
+        ("console_hosts", "A.example, b"),
+    ]);
+    let set = set.unwrap().unwrap();
+    assert_eq!((set.addr.port(), set.may_change_port), (80, false));
+    assert_eq!(set.hosts, ["a.example", "b"]);
+    let error = console(&[("console_hosts", "a.example:443")]).unwrap_err();
+    assert!(
+        error
+            .to_string()
+            .starts_with("--console-hosts: must be host names")
+    );
+
+    let dev = Config::for_dev(&DevArgs::default(), &|_| None).unwrap();
+    let dev = dev.console.unwrap();
+    assert!(dev.addr.ip().is_loopback() && dev.may_change_port);
+    let off = |name: &str| (name == "ORAMA_CONSOLE_ADDR").then(|| "off".to_owned());
+    assert!(
+        Config::for_dev(&DevArgs::default(), &off)
+            .unwrap()
+            .console
+            .is_none()
+    );
+}
+
+#[test]
 fn trusted_proxies_are_addresses_or_networks() {
     let error = |value: &str| {
         let config = Config::for_node(&with(&[("trusted_proxies", value)]), &environment);

@@ -9,6 +9,7 @@ mod batching;
 mod body;
 mod client_address;
 mod connection;
+mod console;
 mod cookies;
 mod credential;
 mod deploy;
@@ -46,6 +47,7 @@ use health::Health;
 use pipeline::{Pipeline, PipelineOptions};
 
 pub use client_address::TrustedProxies;
+pub use console::{ConsoleOptions, SignIn};
 pub use orama_proto::api::node::NodeFacts;
 pub use reload::Reload;
 pub use sockets::Sockets;
@@ -57,6 +59,9 @@ const UPLOADS_MAX_BYTES: usize = 256 * MIB;
 pub struct GatewayOptions {
     /// The address to listen on.
     pub addr: SocketAddr,
+    /// The second port, if the web console is on.
+    pub console: Option<ConsoleOptions>,
+    pub sign_in: Arc<SignIn>,
     pub workers: usize,
     /// Most connections of one thread.
     pub max_connections: usize,
@@ -81,7 +86,9 @@ pub struct GatewayOptions {
 pub struct Gateway {
     /// The address with the port that was picked.
     pub addr: SocketAddr,
-    /// Stops the server. Close the sockets first.
+    /// The same for the web console.
+    pub console: Option<SocketAddr>,
+    /// Stops the server on both ports. Close the sockets first.
     pub handle: ServerHandle,
     pub sockets: Arc<Sockets>,
     /// Resolves when the server has stopped.
@@ -94,6 +101,13 @@ pub enum GatewayError {
     /// It cannot listen on the address.
     #[error("cannot listen on {addr}: {source}; choose another address with --http-addr")]
     Listen {
+        addr: SocketAddr,
+        source: std::io::Error,
+    },
+    #[error(
+        "cannot listen for the console on {addr}: {source}; choose another address with --console-addr"
+    )]
+    ListenConsole {
         addr: SocketAddr,
         source: std::io::Error,
     },
@@ -131,6 +145,7 @@ pub fn start(
         uploads,
         options.body_max_bytes,
         Arc::clone(&sockets),
+        Arc::clone(&options.sign_in),
     );
     let front_options = PipelineOptions {
         base_domain: options.base_domain.clone(),

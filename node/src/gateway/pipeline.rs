@@ -10,7 +10,7 @@ use std::time::Instant;
 use actix_web::dev::Payload;
 use actix_web::http::header::{HOST, HeaderValue};
 use actix_web::http::{ConnectionType, Method, StatusCode};
-use actix_web::{HttpRequest, HttpResponse};
+use actix_web::{HttpMessage, HttpRequest, HttpResponse};
 use futures::FutureExt;
 use orama_actors::auth::is_expiry;
 use orama_actors::invoke::{Bodies, Share};
@@ -31,6 +31,9 @@ use super::{body, cookies, respond, sockets, traffic};
 
 /// How much of a client's own request id is logged.
 const CLIENT_ID_LOGGED: usize = 64;
+
+/// Marks a request whose host name selects neither a namespace nor a site.
+pub(crate) struct NoSites;
 
 /// An authorized request with its route and caller.
 pub(crate) struct Call {
@@ -360,6 +363,9 @@ impl<B: Backend> Pipeline<B> {
 impl<B: Backend> Pipeline<B> {
     /// The namespace that the host name selects.
     fn host_namespace(&self, request: &HttpRequest) -> Result<Option<Namespace>, ApiError> {
+        if request.extensions().contains::<NoSites>() {
+            return Ok(None);
+        }
         let host = host(request);
         let own = credential::host_namespace(host, self.options.base_domain.as_deref())?;
         let name = host.split_once(':').map_or(host, |(name, _)| name);

@@ -214,6 +214,7 @@ settings! {
     /// Whether the static assets `_headers` and `_redirects` are applied as rules instead of being served.
     asset_rules: bool, since ASSET_RULES;
     /// Limits on the requests of each caller and each client address, counted across the cluster.
+    #[in_metadata(serde(deserialize_with = "crate::rate_limit::unless_off"))]
     rate_limit: RateLimit, since RATE_LIMITS;
 }
 

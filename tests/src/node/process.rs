@@ -74,6 +74,18 @@ impl Node {
         self.announced("mesh on ")
     }
 
+    /// `http://ADDRESS` of the console, once it was announced.
+    pub async fn console_url(&self) -> String {
+        let began = Instant::now();
+        loop {
+            if let Some(url) = self.announced("console on ") {
+                return url;
+            }
+            assert!(began.elapsed() < self.builder.ready_within, "no console");
+            tokio::time::sleep(Duration::from_millis(2)).await;
+        }
+    }
+
     /// Waits until the process started last is ready; answers how long it took.
     pub async fn await_ready(&mut self) -> Result<Duration, Refusal> {
         loop {

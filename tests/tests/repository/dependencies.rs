@@ -96,7 +96,7 @@ const MODULES: &[(&str, &[&str])] = &[
     ("last_uses", &[]),
     ("log_limiter", &[]),
     ("media_type", &[]),
-    ("rate_limit", &[]),
+    ("rate_limit", &["log_limiter"]),
     ("telemetry", &["log_limiter"]),
     ("metering", &[]),
     ("quotas", &["metering"]),
@@ -236,6 +236,7 @@ const MODULES: &[(&str, &[&str])] = &[
         "usage",
         &["admin", "database", "metadata", "metering", "platform_db"],
     ),
+    ("stats", &["invoke", "metering"]),
     (
         "deploy",
         &[
@@ -276,6 +277,7 @@ const MODULES: &[(&str, &[&str])] = &[
             "runtime",
             "secrets",
             "sockets",
+            "stats",
             "storage",
             "telemetry",
             "usage",

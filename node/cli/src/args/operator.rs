@@ -23,7 +23,7 @@ pub enum NamespaceCommand {
     List,
     /// Show the disk usage of each namespace, or with --month, its invocations, CPU time, traffic and storage
     ///
-    /// A monthly report covers all namespaces, or the one given by --namespace. Without the admin token, it covers the
+    /// A monthly report covers all namespaces, or the one that you name. Without the admin token, it covers the
     /// namespace of the API key.
     Usage(crate::usage::UsageArgs),
     /// Show or change the limits of a namespace, or the defaults
@@ -33,13 +33,13 @@ pub enum NamespaceCommand {
     Limits(Box<crate::quotas::LimitsArgs>),
     /// Stop all traffic of a namespace, and keep its data
     Suspend {
-        /// The namespace
-        name: String,
+        /// The namespace; the same as --namespace
+        name: Option<String>,
     },
     /// Lift the suspension of a namespace
     Unsuspend {
-        /// The namespace
-        name: String,
+        /// The namespace; the same as --namespace
+        name: Option<String>,
     },
     /// Stop schedules, triggers and events from invoking functions; events stay queued
     Pause {

@@ -23,6 +23,7 @@ mod quotas;
 mod read_consistency;
 mod secrets;
 mod static_assets;
+mod stats;
 mod status;
 mod storage;
 mod streams;
@@ -31,8 +32,8 @@ mod usage;
 
 use std::sync::Arc;
 
-use actix_web::{HttpRequest, HttpResponse};
 use actix_web::http::{Method, StatusCode};
+use actix_web::{HttpRequest, HttpResponse};
 use orama_actors::Platform;
 use orama_actors::invoke::BodyMemory;
 use orama_actors::metering::Metering;
@@ -42,6 +43,7 @@ use orama_proto::invocation::Principal;
 use orama_proto::{ApiError, ErrorCode, Namespace, RequestId};
 
 use super::client_address::ClientAddress;
+use super::console::SignIn;
 use super::health::Health;
 use super::path::FunctionRef;
 use super::pipeline::{Backend, Call};
@@ -59,6 +61,7 @@ pub(crate) struct Api {
     /// Largest body of an invocation.
     body_max_bytes: usize,
     sockets: Arc<Sockets>,
+    sign_in: Arc<SignIn>,
 }
 
 impl Api {
@@ -69,6 +72,7 @@ impl Api {
         uploads: BodyMemory,
         body_max_bytes: usize,
         sockets: Arc<Sockets>,
+        sign_in: Arc<SignIn>,
     ) -> Self {
         Self {
             platform,
@@ -77,6 +81,7 @@ impl Api {
             uploads,
             body_max_bytes,
             sockets,
+            sign_in,
         }
     }
 }
@@ -189,6 +194,7 @@ endpoints! { |api, call|
 
     SearchLogs => api.search_logs(&call).await,
     DeleteLogs => api.delete_logs(&call).await,
+    Stats => api.own_stats(&call).await,
     AuditLog => api.audit_log(&call).await,
 
     Publish => api.publish(call).await,
@@ -196,6 +202,7 @@ endpoints! { |api, call|
     AddTrigger => api.add_trigger(call).await,
     ListTriggers => api.list_triggers(&call).await,
     DeleteTrigger => api.delete_trigger(&call).await,
+    Queues => api.queues(&call).await,
     DeadLetters => api.dead_letters(&call).await,
     DeadLetter => api.dead_letter(&call).await,
     RetryDeadLetters => api.move_dead_letters(&call, true).await,
@@ -251,6 +258,7 @@ endpoints! { |api, call|
     OwnLimits => api.own_limits(&call).await,
     RequestRateLimit => api.request_rate_limit(&call),
     ListKeys => api.list_keys(&call).await,
+    OwnKeys => api.own_keys(&call).await,
     CreateKey => api.create_key(call).await,
     RevokeKey => api.revoke_key(&call).await,
     CreateToken => api.create_token(call).await,
@@ -278,6 +286,9 @@ endpoints! { |api, call|
     EndRestore => api.end_restore(&call).await,
 
     ClusterStatus => api.cluster_status().await,
+    ClusterStats => api.cluster_stats(&call).await,
+    Warnings => api.warnings().await,
+    ConsoleLink => api.console_link(),
     DrainNode => api.drain_node(call).await,
     RemoveNode => api.remove_node(&call).await,
     TransferGroup => api.transfer_group(call).await,

@@ -132,6 +132,27 @@ pub(super) const OF_PUBLIC_FILE: &[Parameter] = &[
     ),
 ];
 pub(super) const USED: Parameter = query("used", "`1` includes when each item was last used.");
+pub(super) const OF_FILES: &[Parameter] = &[
+    query(
+        "prefix",
+        "Only files whose name starts with this text, which may be empty. Sorts the files by name.",
+    ),
+    query(
+        "limit",
+        "With `prefix`: the maximum number of files, 1 to 1,000. Default: 1,000.",
+    ),
+    query(
+        "after",
+        "Pagination cursor: the last content id of the previous response, or its `next` with `prefix`.",
+    ),
+    USED,
+];
+const MINUTES: Parameter = query("minutes", "The length of the period, 1 to 60. Default: 60.");
+pub(super) const OF_STATS: &[Parameter] = &[FUNCTION, MINUTES];
+pub(super) const OF_CLUSTER_STATS: &[Parameter] = &[
+    query("namespace", "Only the traffic of this namespace."),
+    MINUTES,
+];
 pub(super) const USAGE_PERIOD: Parameter = query(
     "by",
     "The time that one row covers: `month`, `day` or `hour`. Default: `month`.",
@@ -202,8 +223,5 @@ pub(super) const OF_AUDIT: &[Parameter] = &[
         "after",
         "Only records with a higher `sequence`, oldest first.",
     ),
-    query(
-        "limit",
-        "Maximum number of records, 1 to 200. Default: 50.",
-    ),
+    query("limit", "Maximum number of records, 1 to 200. Default: 50."),
 ];

@@ -17,21 +17,23 @@ use orama_proto::api::database::{
 use orama_proto::api::events::{
     AddTriggerRequest, AddTriggerResponse, DeadLetter, DeadLetterChoice, DeadLetterList,
     DeadLettersMoved, InvocationAccepted, InvocationState, PublishBatchRequest, PublishRequest,
-    Published, PublishedBatch, ResultsDeleted, TriggerList,
+    Published, PublishedBatch, QueueList, ResultsDeleted, TriggerList,
 };
 use orama_proto::api::host_call::{HostAnswer, HostCall};
-use orama_proto::api::node::{Health, NetworkStatus, PeerList, Status, Version};
+use orama_proto::api::node::{ConsoleLink, Health, NetworkStatus, PeerList, Status, Version};
 use orama_proto::api::push::{
     DeviceList, PushConfig, PushStatus, RegisterDeviceRequest, RegisterDeviceResponse,
     SendPushRequest, SetPushConfigRequest,
 };
 use orama_proto::api::quotas::{LimitList, RequestRateLimit, SetLimitsRequest};
 use orama_proto::api::sites::{DomainInfo, DomainList, PagesStored};
+use orama_proto::api::stats::{ClusterStats, Stats};
 use orama_proto::api::storage::{
     FileList, FileStatus, FileUrl, FileUrlRequest, PinRequest, Pinned, Unpinned, UploadForm,
     Uploaded,
 };
 use orama_proto::api::usage::UsageReport;
+use orama_proto::api::warnings::WarningList;
 use orama_proto::api::{
     ActorList, ClusterStatus, CreateKeyRequest, CreateKeyResponse, CreateNamespaceRequest,
     CreateNamespaceResponse, CreateTokenRequest, DeployForm, DeployResponse, DrainRequest,
@@ -46,13 +48,12 @@ use orama_proto::function::FunctionInfo;
 use serde_json::Value;
 
 use super::Policy::{self, Admin, AnyCredential, Key, Optional, Owner, Public, Topic, User};
-use super::parameters::OF_AUDIT;
 use super::contents::{archive, content, database, form, input, json, module, output, socket};
+use super::parameters::OF_AUDIT;
 use super::parameters::{
-    OF_USAGE, USAGE_PERIOD,
-    AFTER, BACKUP_KEY, CALLS, IF_VERSION, LATER, OF_DEAD_LETTERS, OF_DELETION, OF_FUNCTION_SOCKET,
-    OF_INVOKE, OF_LOGS, OF_PUBLIC_FILE, OF_READS, OF_SEARCH, OF_SUBSCRIBE, REPEATABLE, SETTINGS,
-    USED,
+    AFTER, BACKUP_KEY, CALLS, IF_VERSION, LATER, OF_CLUSTER_STATS, OF_DEAD_LETTERS, OF_DELETION,
+    OF_FILES, OF_FUNCTION_SOCKET, OF_INVOKE, OF_LOGS, OF_PUBLIC_FILE, OF_READS, OF_SEARCH,
+    OF_STATS, OF_SUBSCRIBE, OF_USAGE, REPEATABLE, SETTINGS, USAGE_PERIOD, USED,
 };
 use super::{DELETE, Endpoint, GET, PATCH, POST, PUT, Route, on, query};
 
@@ -87,6 +88,8 @@ pub(crate) const ROUTES: &[Route] = &[
         .returns("Alias of `/v1/auth/jwks`.", &[(200, json::<Value>)]),
     on(GET, "/v1/auth/whoami", AnyCredential, Endpoint::WhoAmI)
         .returns("Returns the identity behind the request's credential.", &[(200, json::<WhoAmI>)]),
+    on(GET, "/v1/auth/keys", Owner, Endpoint::OwnKeys)
+        .returns("Lists the API keys of the namespace, without their secret values. Only the operator can change them.", &[(200, json::<KeyList>)]),
     on(POST, "/v1/auth/token", ANY_KEY, Endpoint::IssueToken)
         .returns("Exchanges an API key for a JWT that expires after 15 minutes.", &[(200, json::<TokenResponse>)]),
     on(POST, "/v1/auth/tokens", Owner, Endpoint::IssueUsersToken)
@@ -165,6 +168,9 @@ pub(crate) const ROUTES: &[Route] = &[
     on(GET, "/v1/usage/{month}", READ, Endpoint::OwnUsage)
         .with(&[USAGE_PERIOD])
         .returns("Reports what the namespace used in a month.", &[(200, json::<UsageReport>)]),
+    on(GET, "/v1/stats", READ, Endpoint::Stats)
+        .with(OF_STATS)
+        .returns("Returns the namespace's requests, errors, latency and CPU time for each minute of the last hour.", &[(200, json::<Stats>)]),
     on(GET, "/v1/logs", READ, Endpoint::SearchLogs)
         .with(OF_SEARCH)
         .returns("Searches the invocation logs of all functions in the namespace.", &[(200, json::<LogsPage>)]),
@@ -251,6 +257,8 @@ pub(crate) const ROUTES: &[Route] = &[
         ),
     on(DELETE, "/v1/functions/{function}/triggers/{trigger}", DEPLOY, Endpoint::DeleteTrigger)
         .returns("Removes a trigger.", &[(200, json::<Message>)]),
+    on(GET, "/v1/queues", READ, Endpoint::Queues)
+        .returns("Lists the functions that have queued events or dead letters.", &[(200, json::<QueueList>)]),
     on(GET, "/v1/functions/{function}/dead-letters", READ, Endpoint::DeadLetters)
         .with(OF_DEAD_LETTERS)
         .returns("Lists a function's dead letters (events that it failed to handle), newest first.", &[(200, json::<DeadLetterList>)]),
@@ -310,7 +318,7 @@ pub(crate) const ROUTES: &[Route] = &[
     on(GET, "/v1/storage/status/{cid}", READ, Endpoint::FileStatus)
         .returns("Returns a file's metadata and the nodes that store it.", &[(200, json::<FileStatus>)]),
     on(GET, "/v1/storage/files", READ, Endpoint::ListFiles)
-        .with(&[AFTER, USED])
+        .with(OF_FILES)
         .returns("Lists the files of the namespace.", &[(200, json::<FileList>)]),
     on(POST, "/v1/storage/pin", Owner, Endpoint::Pin)
         .takes(json::<PinRequest>)
@@ -452,6 +460,13 @@ pub(crate) const ROUTES: &[Route] = &[
     on(GET, "/v1/admin/actors", Admin, Endpoint::Actors)
         .returns("Lists the long-lived actors of the node that handles the request.", &[(200, json::<ActorList>)]),
 
+    on(POST, "/v1/admin/console/link", Admin, Endpoint::ConsoleLink)
+        .returns("Creates a sign-in link for the web console. Returns 404 except under `orama dev`.", &[(200, json::<ConsoleLink>)]),
+    on(GET, "/v1/admin/stats", Admin, Endpoint::ClusterStats)
+        .with(OF_CLUSTER_STATS)
+        .returns("Returns the traffic and the nodes' load for each minute of the last hour, and the busiest namespaces.", &[(200, json::<ClusterStats>)]),
+    on(GET, "/v1/admin/warnings", Admin, Endpoint::Warnings)
+        .returns("Lists the cluster's problems, with advice and commands that fix them.", &[(200, json::<WarningList>)]),
     on(GET, "/v1/admin/cluster", Admin, Endpoint::ClusterStatus)
         .returns("Returns the cluster's members and Raft groups.", &[(200, json::<ClusterStatus>)]),
     on(POST, "/v1/admin/cluster/nodes/{node}/drain", Admin, Endpoint::DrainNode)
