@@ -31,7 +31,7 @@ export default function backups(view) {
       });
       return { rows: events, next };
     },
-    empty: empty("No exports yet", "Each namespace that orama backup reads is listed here."),
+    empty: empty("No exports yet", ["Run ", h("code", "orama backup"), ". It exports each namespace."]),
     columns: [
       { title: "Namespace", cell: ({ namespace }) => namespace },
       { title: "Time", cell: ({ created_at }) => ago(created_at) },

@@ -26,12 +26,12 @@ async function lastHour(view) {
       "div.stats",
       stat("CPU now", format.percent(used / (cores || 1)), `of ${format.plural(cores, "core")}`),
       stat("Memory now", format.bytes(memory), `on ${format.plural(nodes.length, "node")}`),
-      stat("Invocations", format.number(total.invocations), format.plural(total.requests, "HTTP request")),
+      stat("Invocations, last hour", format.number(total.invocations), format.plural(total.requests, "HTTP request")),
       stat("Error rate", errorRate, `${format.number(total.failed)} failed`, total.failed ? "bad" : undefined),
     ),
-    trafficCharts(stats),
     nodeCharts(stats),
     h("div.columns", card("Namespaces by CPU time", namespaces), card("Functions by CPU time", functions)),
+    trafficCharts(stats),
   ];
 }
 

@@ -1,6 +1,7 @@
 // Raft groups: their leaders and replicas.
 import { badge, button, field, format, formDialog, h, header, select, table, text, toast } from "../../ui.js";
 import { REFRESH_MILLIS } from "./load.js";
+import { clusterStatus } from "./status.js";
 
 /** @param {View} view */
 export default function groups(view) {
@@ -34,7 +35,7 @@ export default function groups(view) {
   const list = table(view, {
     label: "Raft groups",
     async load() {
-      const status = await view.api.get("/v1/admin/cluster");
+      const status = await clusterStatus(view);
       nodes = new Map(status.nodes.map((node) => [node.id, node]));
       return status.groups;
     },
@@ -50,7 +51,7 @@ export default function groups(view) {
       {
         title: "Replicas",
         cell: ({ voters, learners }) => [
-          voters.map((id) => replica(id)),
+          voters.toSorted((a, b) => nameOf(a).localeCompare(nameOf(b))).map((id) => replica(id)),
           learners.map((id) => replica(id, " (learner)")),
         ],
       },

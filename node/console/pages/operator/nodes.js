@@ -1,6 +1,7 @@
 // Nodes: the state, load, disk and version of members and workers.
 import { badge, button, confirm, format, h, header, region, table, text, toast } from "../../ui.js";
 import { nodeCharts, REFRESH_MILLIS } from "./load.js";
+import { clusterStatus } from "./status.js";
 import { problemsOf, warningNotice } from "./warnings.js";
 
 /** @type {Record<string, Tone>} */
@@ -8,10 +9,9 @@ const TONES = { active: "good", draining: "warn", leaving: "warn" };
 
 /** @param {View} view */
 async function loadNodes(view) {
-  const { nodes, workers = [], groups, silent } = await view.api.get("/v1/admin/cluster");
+  const { nodes, workers = [], groups } = await clusterStatus(view);
   return [...nodes, ...workers].map((node) => ({
     ...node,
-    state: node.state === "active" && silent.includes(node.name) ? "not responding" : node.state,
     leads: groups.filter(({ leader }) => leader === node.id).length,
     canDrain: nodes.length > 1 && node.role !== "worker",
   }));
