@@ -42,6 +42,7 @@ async function render(signInReason) {
   if (!frame.isConnected) app.replaceChildren(frame);
   app.ariaBusy = "true";
   const view = createView(signal, navigate);
+  view.every(HEARTBEAT_MILLIS, () => heartbeat(signal));
   const content = await page(route, view).catch((error) => [
     header(route?.title),
     errorState(error, () => location.reload()),
@@ -56,7 +57,6 @@ async function render(signInReason) {
     title?.focus();
   }
   shownPath = path;
-  view.every(HEARTBEAT_MILLIS, () => heartbeat(signal));
 }
 
 /** @param {import("./core/routes.js").Route | undefined} route @param {View} view */

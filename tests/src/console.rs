@@ -12,7 +12,8 @@ use crate::{Node, NodeBuilder};
 const AXE: &str = "../.build/npm/node_modules/axe-core/axe.min.js";
 /// `preload` would fetch the style sheets again, only for experimental rules.
 const RUN_AXE: &str = "axe.run({ preload: false, resultTypes: ['violations'] }).then(({ violations }) => \
-    violations.flatMap(({ id, nodes }) => nodes.map(node => `${id}: ${node.html.slice(0, 200)} ${node.failureSummary}`)))";
+    violations.flatMap(({ id, nodes }) => \
+    nodes.map(node => `${id}: ${node.html.slice(0, 200)} ${node.failureSummary}`)))";
 /// An open dialog makes the rest of the page inert.
 const ACTIVE: &str = "([...document.querySelectorAll('dialog[open]')].at(-1) ?? document)";
 

@@ -29,7 +29,10 @@ export function parseJson(text) {
 export const toJson = (value, indent) =>
   JSON.stringify(value, (_, one) => (typeof one === "bigint" ? JSON.rawJSON(String(one)) : one), indent);
 
-/** Fills the `{captures}` of a path, and appends the other parameters as a query. @param {string} path @param {Query} params */
+/**
+ * Fills the `{captures}` of a path, and appends the other parameters as a query.
+ * @param {string} path @param {Query} params
+ */
 export function url(path, params = {}) {
   const isQuery = (/** @type {[string, unknown]} */ [name, value]) =>
     (value ?? "") !== "" && !path.includes(`{${name}}`);
@@ -55,7 +58,10 @@ function recovery() {
   })());
 }
 
-/** Notices a revoked credential or a stopped node on an idle page, and a node that hangs. @param {AbortSignal} signal */
+/**
+ * Notices a revoked credential or a stopped node on an idle page, and a node that hangs.
+ * @param {AbortSignal} signal
+ */
 export async function heartbeat(signal) {
   const timer = setTimeout(recovery, PATIENCE_MILLIS);
   const api = client(signal, credential("key") ? "key" : "admin");

@@ -17,7 +17,10 @@ export const namespace = () => stored.key?.identity.namespace ?? "";
 
 export const scopes = () => stored.key?.identity.scopes ?? [];
 
-/** Whether the tab has any of these permissions. The scope `admin` includes the other scopes. @param {Permission[]} any */
+/**
+ * Whether the tab has any of these permissions. The scope `admin` includes the other scopes.
+ * @param {Permission[]} any
+ */
 export const can = (...any) =>
   any.some((one) => (one === "operator" ? stored.admin : scopes().includes(one) || scopes().includes("admin")));
 

@@ -2,7 +2,9 @@
 import { fill, h, svg } from "../core/dom.js";
 import * as format from "../core/format.js";
 
-/** @typedef {{ name: string, values: (number | null | undefined)[], tone?: Tone }} Series a missing value leaves a gap */
+/**
+ * @typedef {{ name: string, values: (number | null | undefined)[], tone?: Tone }} Series a missing value leaves a gap
+ */
 
 /**
  * @param {string} title @param {format.Moment[]} times evenly spaced @param {Series[]} series
@@ -22,7 +24,7 @@ export function chart(title, times, series, { unit = format.compact, bars, max }
   const paths = series.map(({ values }, nth) => {
     const steps = values.map((value, at) => {
       if (value == null) return "";
-      if (bars) return value ? `M${at + 0.15} 100V${y(Math.max(value, top / 100))}h.7V100z` : "";
+      if (bars) return value ? `M${at + 0.15} 100V${y(Math.max(value, top / 40))}h.7V100z` : "";
       return `${values[at - 1] == null ? "M" : "L"}${at + 0.5} ${y(value)}h0`;
     });
     return svg("path", { class: `${bars ? "bars" : "line"} ${colour(nth)}`, d: steps.join("") });

@@ -3,7 +3,10 @@ import { h } from "../core/dom.js";
 import { button, form } from "./form.js";
 import { text } from "./text.js";
 
-/** Opens a dialog. Leaving the view closes it. @param {Child} title @param {Child} body @param {{ wide?: boolean }} [options] */
+/**
+ * Opens a dialog. Leaving the view closes it.
+ * @param {Child} title @param {Child} body @param {{ wide?: boolean }} [options]
+ */
 export function dialog(title, body, { wide } = {}) {
   const heading = h("h2", title);
   const close = button("Close", () => element.close(), { icon: "close", kind: "icon" });

@@ -6,7 +6,10 @@ import { messageOf, notice, toast } from "./page.js";
 /** @param {Error} error */
 const report = (error) => error.name === "AbortError" || toast(messageOf(error), "bad");
 
-/** Runs an action once at a time. `aria-disabled` keeps the focus, unlike `disabled`. @param {Element} control @param {() => unknown} action */
+/**
+ * Runs an action once at a time. `aria-disabled` keeps the focus, unlike `disabled`.
+ * @param {Element} control @param {() => unknown} action
+ */
 async function busy(control, action) {
   if (control.ariaDisabled) return;
   control.ariaDisabled = "true";
@@ -50,7 +53,10 @@ export const input = (name, attributes) =>
 export const textarea = (name, value, attributes) =>
   h("textarea", { name, rows: 6, spellcheck: "false", ...attributes }, value);
 
-/** @param {string} name @param {Record<string, string>} options labels by value @param {string | null} [value] @param {Attributes} [attributes] */
+/**
+ * @param {string} name @param {Record<string, string>} options labels by value @param {string | null} [value]
+ * @param {Attributes} [attributes]
+ */
 export function select(name, options, value, attributes) {
   const all = Object.entries(options).map(([one, label]) =>
     h("option", { value: one, selected: one === value }, label),

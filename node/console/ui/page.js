@@ -33,7 +33,10 @@ export function tabs(view, titles, keep = []) {
   return { current, element: h("nav.tabs", { "aria-label": "Tabs" }, ids.map(tab)) };
 }
 
-/** A titled box. Tables reach its edges, and other content is padded. @param {Child} title @param {Child} body @param {Child} [actions] */
+/**
+ * A titled box. Tables reach its edges, and other content is padded.
+ * @param {Child} title @param {Child} body @param {Child} [actions]
+ */
 export const card = (title, body, actions) =>
   h(
     "section.card",
@@ -44,7 +47,10 @@ export const card = (title, body, actions) =>
 /** @param {Child} label @param {Tone} [tone] */
 export const badge = (label, tone = "neutral") => h("span.badge", { class: tone }, label);
 
-/** A large number. Put several in a `div.stats`. @param {string} label @param {Child} value @param {Child} [detail] @param {Tone} [tone] */
+/**
+ * A large number. Put several in a `div.stats`.
+ * @param {string} label @param {Child} value @param {Child} [detail] @param {Tone} [tone]
+ */
 export const stat = (label, value, detail, tone) =>
   h("div.card.stat", { class: tone }, h("span.muted", label), h("strong", value), h("small.muted", detail));
 
@@ -100,7 +106,9 @@ export const messageOf = (error) => (error instanceof Error ? error.message : St
 export const loading = () =>
   h("div.skeleton", { role: "status", "aria-busy": "true", "aria-label": "Loading" }, h("i"), h("i"), h("i"));
 
-/** @param {Child} title @param {Child} advice how to fill the list @param {Child[]} more such as a command or a button */
+/**
+ * @param {Child} title @param {Child} advice how to fill the list @param {Child[]} more such as a command or a button
+ */
 export const empty = (title, advice, ...more) => h("div.state", h("strong", title), h("p.muted", advice), more);
 
 /** @param {unknown} error @param {() => unknown} retry */

@@ -12,7 +12,10 @@ const BLOCK_PARTS = /.{1,20000}(\n|$)|.{1,20000}/gsu;
 const visible = (value) =>
   value.replace(/[\u202a-\u202e\u2066-\u2069]/g, (one) => `\\u${one.charCodeAt(0).toString(16)}`);
 
-/** Text with its own direction. Beyond `max` characters it is cut, and a button shows the rest. @param {string} value */
+/**
+ * Text with its own direction. Beyond `max` characters it is cut, and a button shows the rest.
+ * @param {string} value
+ */
 export function text(value, max = 200) {
   if (value.length <= max) return h("bdi", visible(value));
   const showAll = () => dialog(format.plural(value.length, "character"), code(value), { wide: true });

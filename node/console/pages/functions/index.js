@@ -18,7 +18,10 @@ export const badges = (one) => [
   one.is_internal && badge("internal"),
 ];
 
-/** @param {string} title @param {(calls: Schemas["FunctionCalls"]) => number} value @param {(value: number) => Child} show @returns {Column<Version>} */
+/**
+ * @param {string} title @param {(calls: Schemas["FunctionCalls"]) => number} value
+ * @param {(value: number) => Child} show @returns {Column<Version>}
+ */
 const measure = (title, value, show, more = "") => ({
   title,
   class: `number ${more}`,
@@ -66,5 +69,9 @@ export default function functions(view) {
       },
     ],
   });
-  return [header("Functions", { about: "Counts and durations cover 24 hours, or the time since the nodes restarted." }), notes, list];
+  return [
+    header("Functions", { about: "Counts and durations cover 24 hours, or the time since the nodes restarted." }),
+    notes,
+    list,
+  ];
 }

@@ -10,7 +10,10 @@ export async function existingVersions(view, name) {
   return versions.filter(({ status }) => status !== "deleted");
 }
 
-/** As in `orama function versions`, which does not show the values of variables either. @param {Version} before @param {Version} after */
+/**
+ * As in `orama function versions`, which does not show the values of variables either.
+ * @param {Version} before @param {Version} after
+ */
 function changes(before, after) {
   /** @param {Record<string, string>} a @param {Record<string, string>} b */
   const different = (a = {}, b = {}) => Object.keys({ ...a, ...b }).filter((key) => a[key] !== b[key]);
@@ -31,7 +34,8 @@ export async function rollBack(view, current, target) {
     "div.stack",
     h(
       "p",
-      `A copy of version ${version} becomes the current version, and its triggers are restored. Data does not change. It differs from version ${current.version} in:`,
+      `A copy of version ${version} becomes the current version, and its triggers are restored. `,
+      `Data does not change. Compared with version ${current.version}, this changes:`,
     ),
     changes(current, target),
   );

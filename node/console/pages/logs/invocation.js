@@ -33,7 +33,10 @@ async function deadLetterOf(view, last) {
   return dead_letters.find((letter) => letter.event_id === last.request_id);
 }
 
-/** The actions that may fix a failure, and advice. @param {View} view @param {Invocation} one @param {Invocation} last */
+/**
+ * The actions that may fix a failure, and advice.
+ * @param {View} view @param {Invocation} one @param {Invocation} last
+ */
 async function remedies(view, one, last) {
   // The function may have been deleted, and its logs are still worth showing.
   const [[current, previous], letter] = await Promise.all([
@@ -119,7 +122,8 @@ export default async function invocation(view) {
     " ",
     copyButton(request, "Copy the request ID"),
   ];
-  const extent = `${format.plural(spans.length, "invocation")}${trace?.next ? " (the newest)" : ""} in ${format.duration(drawn.millis)}`;
+  const count = format.plural(spans.length, "invocation");
+  const extent = [!!trace?.next && "Incomplete: ", count, " in ", format.duration(drawn.millis)];
   return [
     header(one.function, { parent, about, badges: statusBadge(one), actions: remedy?.actions }),
     silentNodes(trace?.silent),

@@ -9,7 +9,10 @@ const CAUSE_MASK = 2 ** 22 - 1;
 /** Milliseconds with their fraction, which `Date` drops. @param {string} time */
 const millis = (time) => Date.parse(time.replace(/\.\d+/, "")) + Number(time.match(/\.\d+/) ?? 0) * 1000;
 
-/** `RequestId::mark` in proto/src/id.rs: the bits by which later ids refer to this invocation. @param {Invocation} one */
+/**
+ * `RequestId::mark` in proto/src/id.rs: the bits by which later ids refer to this invocation.
+ * @param {Invocation} one
+ */
 function mark(one) {
   const bytes = new TextEncoder().encode(`${one.request_id}\0${one.function}`);
   const hash = bytes.reduce((hash, byte) => Math.imul(hash ^ byte, 0x01000193), 0x811c9dc5);
