@@ -125,15 +125,9 @@ function tableCard(view, table) {
   );
 
   async function addFilter() {
+    const names = table.columns.map(({ name }) => new Option(name, name));
     const fields = [
-      field(
-        "Column",
-        h(
-          "select",
-          { name: "column" },
-          table.columns.map(({ name }) => new Option(name, name)),
-        ),
-      ),
+      field("Column", h("select", { name: "column" }, names)),
       field("Operator", select("operator", Object.fromEntries(OPERATORS.map((one) => [one, one])))),
       field("Value", input("value"), "Write a BLOB as x'00ff'."),
     ];

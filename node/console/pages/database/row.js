@@ -36,14 +36,8 @@ export async function rowPage(view, table) {
   const from = id
     ? { ...byKey, sql: `FROM ${aliased(table)} WHERE ${byKey.sql}` }
     : selection(view, table).range(Number(view.query.get("offset")), 1);
-  const read = async () =>
-    (
-      await selectCells(
-        view,
-        columns.map((one) => column(one.name)),
-        from,
-      )
-    )[0];
+  const expressions = columns.map((one) => column(one.name));
+  const read = async () => (await selectCells(view, expressions, from))[0];
 
   let row = isNew ? [] : await read();
   if (!row)
@@ -52,10 +46,8 @@ export async function rowPage(view, table) {
       h("div.card", empty("There is no such row", "It may have been deleted.")),
     ];
   let fields = columns.map((one, at) => valueField(one, row[at], canEdit));
-  const list = h(
-    "div.stack",
-    fields.map(({ element }) => element),
-  );
+  const elements = () => fields.map(({ element }) => element);
+  const list = h("div.stack", elements());
 
   /** Fails if someone else has changed the row. Fields that the user has not edited then show their new values. */
   async function ensureCurrent() {
@@ -67,10 +59,7 @@ export async function rowPage(view, table) {
     row = current;
     if (!changed.length) return;
     fields = fields.map((field, at) => (field.isEdited() ? field : valueField(columns[at], row[at], canEdit)));
-    fill(
-      list,
-      fields.map(({ element }) => element),
-    );
+    fill(list, elements());
     const values = changed.map(
       (at) => `${columns[at].name} is now ${row[at].value === null ? "NULL" : toInput(row[at]).slice(0, 60)}`,
     );
