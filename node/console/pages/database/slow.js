@@ -28,7 +28,7 @@ const explain = ({ sql }) =>
 export const slowStatements = (view) => [
   h(
     "p.muted",
-    "By total time since the nodes started, except the queries of the Rows tab. Many scanned rows per run suggest a missing index.",
+    "By total time since the nodes started, without the Rows tab. Many scanned rows suggest a missing index.",
   ),
   table(view, {
     label: "Statements",
