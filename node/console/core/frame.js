@@ -56,7 +56,7 @@ export function drawSidebar(current) {
     button("Sign out", () => signOut(["key", "admin"]), { icon: "sign-out", kind: "icon" }),
   );
   const identity =
-    namespace() && h("div.identity", h("strong", namespace()), h("span", `API key: ${scopes().join(", ")}`));
+    namespace() && h("div.identity", h("strong", namespace()), h("span", `Scopes: ${scopes().join(", ")}`));
   fill(sidebar, identity, sections, h("div.last", missing && entry("sign-in", missing), tools));
   openMenu(false);
 }

@@ -27,7 +27,10 @@ export function chart(title, times, series, { unit = format.compact, bars, max }
       if (bars) return value ? `M${at + 0.15} 100V${y(Math.max(value, top / 40))}h.7V100z` : "";
       return `${values[at - 1] == null ? "M" : "L"}${at + 0.5} ${y(value)}h0`;
     });
-    return svg("path", { class: `${bars ? "bars" : "line"} ${colour(nth)}`, d: steps.join("") });
+    const path = (/** @type {string} */ kind, /** @type {string[]} */ parts) =>
+      svg("path", { class: `${kind} ${colour(nth)}`, d: parts.join("") });
+    const alone = steps.filter((_, at) => !steps[at - 1] && !steps[at + 1]);
+    return bars ? path("bars", steps) : [path("line", steps), path("line dots", alone)];
   });
   const cursor = svg("path", { class: "cursor" });
   const summary = series.map(({ name }, nth) => `${name}: at most ${unit(peaks[nth])}`).join(". ");
@@ -72,7 +75,7 @@ export function chart(title, times, series, { unit = format.compact, bars, max }
   const axes = [
     axis(
       "y",
-      [top, top / 2, 0].map((value) => unit(value)),
+      [top, top / 2, 0].map((value) => (unit === format.compact && value % 1 ? "" : unit(value))),
     ),
     plot,
     axis("x", [0, times.length >> 1, times.length - 1].map(label)),

@@ -33,8 +33,14 @@ const DAY_SECONDS = 86_400;
 const EXPIRY_DAYS = { 1: "In 1 day", 30: "In 30 days", 90: "In 90 days", 365: "In 1 year", "": "Never" };
 
 /** @param {string} key */
-export const showNewKey = (key) =>
-  dialog("New API key", [notice("warn", "Copy the key now. It is not shown again."), code(key)], { wide: true });
+export function showNewKey(key, title = "New API key") {
+  const element = dialog(title, [notice("warn", "Copy the API key now. It is not shown again."), code(key)], {
+    wide: true,
+  });
+  // With the focus on Close, a second Enter would lose the key.
+  element.querySelector("pre")?.focus();
+  return element;
+}
 
 /** @param {Schemas["KeyInfo"]} key */
 const expiry = ({ expires_at }) =>

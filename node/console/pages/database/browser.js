@@ -21,7 +21,7 @@ import {
 import { argument, column, query, selectCells, showCell } from "./cells.js";
 import { exportTable } from "./csv.js";
 import { describe } from "./schema.js";
-import { condition, filtersOf, OPERATORS, selection } from "./selection.js";
+import { condition, filtersOf, OPERATORS, preferredType, selection } from "./selection.js";
 
 const PAGE_ROWS = 50;
 
@@ -126,10 +126,15 @@ function tableCard(view, table) {
 
   async function addFilter() {
     const names = table.columns.map(({ name }) => new Option(name, name));
+    const hint = h("span", "Write a BLOB as x'00ff'.");
+    const showHint = (at = 0) => (hint.hidden = (preferredType(table.columns[at]) ?? "blob") !== "blob");
+    /** @type {HTMLSelectElement} */
+    const chooser = h("select", { name: "column", onchange: () => showHint(chooser.selectedIndex) }, names);
+    showHint();
     const fields = [
-      field("Column", h("select", { name: "column" }, names)),
+      field("Column", chooser),
       field("Operator", select("operator", Object.fromEntries(OPERATORS.map((one) => [one, one])))),
-      field("Value", input("value"), "Write a BLOB as x'00ff'."),
+      field("Value", input("value"), hint),
     ];
     await formDialog("Filter rows", fields, "Apply", ({ column, operator, value }) => {
       /** @type {import("./selection.js").Filter} */

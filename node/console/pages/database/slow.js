@@ -28,7 +28,8 @@ const explain = ({ sql }) =>
 export const slowStatements = (view) => [
   h(
     "p.muted",
-    "By total time since the nodes started, without the Rows tab. Many scanned rows suggest a missing index.",
+    "By total time since the nodes started. The queries of the Rows tab are not listed. ",
+    "Many scanned rows suggest a missing index.",
   ),
   table(view, {
     label: "Statements",
@@ -41,7 +42,7 @@ export const slowStatements = (view) => [
       measure("Total", "total_ms", format.duration),
       measure("Mean", "mean_ms", format.duration),
       measure("Longest", "longest_ms", format.duration),
-      measure("Scanned rows", "scanned_rows", format.number),
+      measure("Scanned rows per run", "scanned_rows", format.number),
       { title: "Query plan", class: "actions", cell: explain },
     ],
     empty: empty("No statements yet", "Statements appear here once a function or the SQL editor has run them."),

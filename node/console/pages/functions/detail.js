@@ -2,7 +2,7 @@
 import { ago, button, can, confirm, fill, filters, h, header, input, link, region, tabs, text } from "../../ui.js";
 import { commonFilters, filterOf, neverInvoked, noMatch } from "../logs/index.js";
 import { stream } from "../logs/stream.js";
-import { trafficCharts } from "../overview/traffic.js";
+import { RESTART_NOTE, trafficCharts } from "../overview/traffic.js";
 import { badges, noFunctions } from "./index.js";
 import { invokeTab } from "./invoke.js";
 import { settingsTab } from "./settings.js";
@@ -29,7 +29,11 @@ function invocationsTab(view, name) {
   const list = stream(view, () => ({ ...filterOf(view), function: name }), nothing);
   const charts = region(view, async () => trafficCharts(await view.api.get("/v1/stats", { function: name })), 5000);
   const version = input("version", { type: "number", min: 1, placeholder: "Version", "aria-label": "Version" });
-  return [h("div.optional", charts), filters(view, [commonFilters(), version], list.restart), list];
+  return [
+    h("div.optional", charts, h("small.muted", RESTART_NOTE)),
+    filters(view, [commonFilters(), version], list.restart),
+    list,
+  ];
 }
 
 /** @param {View} view @param {Version} version */
@@ -72,7 +76,7 @@ export default async function detail(view) {
     const about = [
       "Deployed ",
       ago(version.created_at),
-      version.deployed_by && [" by ", text(version.deployed_by, 60)],
+      version.deployed_by && [" with the key “", text(version.deployed_by, 60), "”"],
     ];
     return header(name, {
       parent: ["Functions", link("functions")],

@@ -5,7 +5,7 @@ import { badge, can, card, code, field, fill, form, format, h, link, parseJson, 
 const inputs = new Map();
 
 /** Indents JSON, unless that would change one of its numbers or strings. @param {string} body */
-function readable(body) {
+export function readable(body) {
   try {
     const value = parseJson(body);
     return toJson(value) === body.trim() ? toJson(value, 2) : body;

@@ -19,8 +19,8 @@ function changes(before, after) {
   const different = (a = {}, b = {}) => Object.keys({ ...a, ...b }).filter((key) => a[key] !== b[key]);
   const [old, now] = [settingsOf(before), settingsOf(after)];
   const all = [
-    before.wasm_cid !== after.wasm_cid && "code",
-    before.pages_cid !== after.pages_cid && "static assets",
+    before.wasm_cid !== after.wasm_cid && "code changed",
+    before.pages_cid !== after.pages_cid && "static assets changed",
     ...different(old, now).map((key) => `${key}: ${old[key] || "none"} → ${now[key] || "none"}`),
     ...different(before.settings?.env_vars, after.settings?.env_vars).map((name) => `env ${name}`),
   ].filter((change) => change !== false);
@@ -35,7 +35,7 @@ export async function rollBack(view, current, target) {
     h(
       "p",
       `A copy of version ${version} becomes the current version, and its triggers are restored. `,
-      `Data does not change. Compared with version ${current.version}, this changes:`,
+      `Your database and files stay as they are. Differences from version ${current.version}:`,
     ),
     changes(current, target),
   );
@@ -71,7 +71,7 @@ export function versionsTab(view, name) {
           ),
       },
       { title: "Deployed", cell: ({ one }) => ago(one.created_at) },
-      { title: "By", class: "optional", cell: ({ one }) => one.deployed_by },
+      { title: "API key", class: "optional", cell: ({ one }) => one.deployed_by },
       {
         title: "Actions",
         class: "actions",

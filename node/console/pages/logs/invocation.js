@@ -18,7 +18,7 @@ import {
 } from "../../ui.js";
 import { existingVersions, rollBack } from "../functions/versions.js";
 import { logLine, statusBadge } from "./lines.js";
-import { waterfall } from "./waterfall.js";
+import { millis, waterfall } from "./waterfall.js";
 
 /** @typedef {import("./lines.js").Invocation} Invocation */
 
@@ -27,7 +27,7 @@ const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/;
 /** The event's dead letter, if it has one. @param {View} view @param {Invocation} last its last attempt */
 async function deadLetterOf(view, last) {
   if (last.status === "success") return;
-  const around = (/** @type {number} */ millis) => new Date(Date.parse(last.completed_at) + millis).toJSON();
+  const around = (/** @type {number} */ offset) => new Date(Date.parse(last.completed_at) + offset).toJSON();
   const query = { function: last.function, since: around(-5000), until: around(30_000), limit: 1000 };
   const { dead_letters } = await view.api.get("/v1/functions/{function}/dead-letters", query);
   return dead_letters.find((letter) => letter.event_id === last.request_id);
@@ -100,7 +100,7 @@ export default async function invocation(view) {
   const details = facts({
     Function: h("a", { href: link("function", { name: one.function }) }, `${one.function} v${one.version}`),
     Trigger: `${one.trigger_type}, attempt ${one.attempt}`,
-    Duration: format.duration(one.duration_ms),
+    Duration: format.duration(millis(one.completed_at) - millis(one.started_at)),
     Memory: `${one.memory_used_mb} MiB`,
     "Input and output": `${format.bytes(one.input_size)}, ${format.bytes(one.output_size)}`,
     Caller: one.caller_wallet,

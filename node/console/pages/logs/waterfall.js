@@ -7,7 +7,7 @@ import { TONES } from "./lines.js";
 const CAUSE_MASK = 2 ** 22 - 1;
 
 /** Milliseconds with their fraction, which `Date` drops. @param {string} time */
-const millis = (time) => Date.parse(time.replace(/\.\d+/, "")) + Number(time.match(/\.\d+/) ?? 0) * 1000;
+export const millis = (time) => Date.parse(time.replace(/\.\d+/, "")) + Number(time.match(/\.\d+/) ?? 0) * 1000;
 
 /**
  * `RequestId::mark` in proto/src/id.rs: the bits by which later ids refer to this invocation.

@@ -22,7 +22,7 @@ async function lastBackup(view) {
 /** @param {View} view */
 export default function backups(view) {
   const exports = table(view, {
-    label: "Exports",
+    label: "Backups",
     async load(before) {
       const { events, next } = await view.operatorApi.get("/v1/audit", {
         action: "namespace.backup",
@@ -31,7 +31,7 @@ export default function backups(view) {
       });
       return { rows: events, next };
     },
-    empty: empty("No exports yet", ["Run ", h("code", "orama backup"), ". It exports each namespace."]),
+    empty: empty("No backups yet", ["Run ", h("code", "orama backup"), ". It backs up each namespace."]),
     columns: [
       { title: "Namespace", cell: ({ namespace }) => namespace },
       { title: "Time", cell: ({ created_at }) => ago(created_at) },
@@ -43,6 +43,6 @@ export default function backups(view) {
   return [
     header("Backups", { about: "The CLI takes encrypted, incremental backups while the cluster runs." }),
     region(view, () => lastBackup(view), 10_000),
-    h("div.columns", card("Exported namespaces", exports), card("Commands", commands)),
+    h("div.columns", card("Backups by namespace", exports), card("Commands", commands)),
   ];
 }

@@ -7,7 +7,7 @@ import { problemsOf, warningNotice } from "./warnings.js";
 /** @param {View} view */
 async function health(view) {
   const list = await view.api.get("/v1/admin/warnings");
-  return [!problemsOf(list).length && notice("good", list.summary), list.warnings.map(warningNotice)];
+  return [!problemsOf(list).length && notice("good", `Healthy. ${list.summary}`), list.warnings.map(warningNotice)];
 }
 
 /** @param {View} view */
@@ -26,7 +26,8 @@ async function lastHour(view) {
       "div.stats",
       stat("CPU now", format.percent(used / (cores || 1)), `of ${format.plural(cores, "core")}`),
       stat("Memory now", format.bytes(memory), `on ${format.plural(nodes.length, "node")}`),
-      stat("Invocations, last hour", format.number(total.invocations), format.plural(total.requests, "HTTP request")),
+      stat("HTTP requests", format.number(total.requests), "in the last hour"),
+      stat("Invocations", format.number(total.invocations), "in the last hour"),
       stat("Error rate", errorRate, `${format.number(total.failed)} failed`, total.failed ? "bad" : undefined),
     ),
     nodeCharts(stats),

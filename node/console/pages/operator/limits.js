@@ -1,5 +1,5 @@
 // The limits of a namespace, or the defaults, with their use and a form to change them.
-import { button, card, checkbox, field, formDialog, h, input, meter, table, toast } from "../../ui.js";
+import { button, card, checkbox, field, format, formDialog, h, input, meter, table, toast } from "../../ui.js";
 import { REFRESH_MILLIS } from "./load.js";
 
 /** @type {Record<string, [title: string, example: string]>} */
@@ -13,9 +13,15 @@ const LIMITS = {
   file_bytes: ["File storage", "2GiB"],
 };
 /** @type {Record<string, string>} */
-const SOURCES = { override: "This namespace", default: "Default", node: "Node setting" };
+const SOURCES = { override: "Operator, for this namespace", default: "Default", node: "Node setting" };
 
-const titleOf = (/** @type {string} */ name) => LIMITS[name]?.[0] ?? name;
+export const titleOf = (/** @type {string} */ name) => LIMITS[name]?.[0] ?? name;
+
+/** Shows a size such as `1145KiB` as `1.12 MiB`, and other amounts as they are. @param {string} amount */
+export const amountOf = (amount) =>
+  amount.replace(/^(\d+)([KMGT]i)?B$/, (_, count, prefix = "") =>
+    format.bytes(count * 1024 ** ["", "Ki", "Mi", "Gi", "Ti"].indexOf(prefix)),
+  );
 
 /** @param {View} view @param {string} [namespace] omitted for the defaults */
 export function limitsCard(view, namespace) {
@@ -59,8 +65,8 @@ export function limitsCard(view, namespace) {
     empty: "There are no limits.",
     columns: [
       { title: "Limit", cell: ({ name }) => titleOf(name) },
-      { title: "Value", cell: ({ value }) => h("span", { class: value === "unlimited" && "muted" }, value) },
-      !!namespace && { title: "In use", cell: ({ used }) => used },
+      { title: "Value", cell: ({ value }) => h("span", { class: value === "unlimited" && "muted" }, amountOf(value)) },
+      !!namespace && { title: "In use", cell: ({ used }) => used && amountOf(used) },
       !!namespace && {
         title: "Utilization",
         class: "wide optional",

@@ -107,7 +107,7 @@ function create(view) {
   const fields = field("Name", input("name", { required: true }), "Lower-case letters, digits and hyphens.");
   return formDialog("Create a namespace", fields, "Create namespace", async ({ name }) => {
     const { api_key } = await view.api.post("/v1/admin/namespaces", {}, { name: name.trim() });
-    showNewKey(api_key).addEventListener("close", view.reload);
+    showNewKey(api_key, `Namespace ${name.trim()} was created`).addEventListener("close", view.reload);
   });
 }
 

@@ -16,7 +16,8 @@ import {
   select,
   stat,
 } from "../../ui.js";
-import { trafficCharts } from "./traffic.js";
+import { amountOf, titleOf } from "../operator/limits.js";
+import { RESTART_NOTE, trafficCharts } from "./traffic.js";
 
 const REFRESH_MILLIS = 5000;
 const ROWS = 8;
@@ -32,14 +33,15 @@ async function traffic(view) {
   const duration = (/** @type {number | null | undefined} */ millis) =>
     millis == null ? "–" : format.duration(millis);
   const totals = [
-    stat("Invocations", format.number(invocations), format.plural(requests, "HTTP request")),
+    stat("HTTP requests", format.number(requests), "To functions and the API"),
+    stat("Invocations", format.number(invocations), "From all triggers"),
     stat(
       "Error rate",
       format.percent(failed / (invocations || 1)),
       `${format.number(failed)} failed`,
       failed ? "bad" : undefined,
     ),
-    stat("95th percentile", duration(p95_ms), `Mean duration ${duration(mean_ms)}`),
+    stat("Mean duration", duration(mean_ms), `Estimated 95th percentile: ${duration(p95_ms)}`),
     stat("CPU time", duration(cpu_ms), `SQL time ${duration(sql_ms)}`),
   ];
   const busiest = grid(
@@ -47,7 +49,7 @@ async function traffic(view) {
     [
       { title: "Function", cell: (one) => functionLink(one.function) },
       { title: "Invocations", class: "number", cell: (one) => format.number(one.invocations) },
-      { title: "95th percentile", class: "number optional", cell: (one) => duration(one.p95_ms) },
+      { title: "Mean duration", class: "number optional", cell: (one) => duration(one.mean_ms) },
       { title: "CPU time", class: "number", cell: (one) => duration(one.cpu_ms) },
     ],
     stats.functions.slice(0, ROWS),
@@ -87,8 +89,8 @@ async function limits(view) {
   const gauges = set.map(({ name, value, used, utilization }) =>
     h(
       "div",
-      h("div.row.spread", h("span.mono", name), h("span.muted", used && `${used} of `, value)),
-      meter(utilization ?? 0, name),
+      h("div.row.spread", titleOf(name), h("span.muted", used && `${amountOf(used)} of `, amountOf(value))),
+      meter(utilization ?? 0, titleOf(name)),
     ),
   );
   return [
@@ -119,7 +121,7 @@ export default function overview(view) {
   );
   const period = filters(view, select("minutes", PERIODS, "", { "aria-label": "Period" }), top.reload);
   return [
-    header("Overview", { about: `Namespace ${namespace()}`, actions: period }),
+    header("Overview", { about: `Namespace ${namespace()}. ${RESTART_NOTE}`, actions: period }),
     top,
     h("div.columns", failing, card("Busiest functions", busiest)),
     card(

@@ -20,6 +20,7 @@ import {
   text,
   toast,
 } from "../../ui.js";
+import { readable } from "../functions/invoke.js";
 
 const PAGE_ROWS = 50;
 const MOVES = {
@@ -84,7 +85,7 @@ export function deadLetters(view, name) {
         h(
           "div.stack.tight",
           h("h3", letter.input_base64 ? "Input in base64" : "Input"),
-          code(letter.input ?? letter.input_base64 ?? ""),
+          code(letter.input_base64 ?? readable(letter.input ?? "")),
         ),
         h(
           "div.row.buttons",

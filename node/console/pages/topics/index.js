@@ -46,16 +46,18 @@ export default function topics(view) {
       ],
       search: (topic) => topic,
       empty: empty(
-        "No topic has subscribers",
+        "No topic has WebSocket subscribers",
         "A topic is listed while a client subscribes to it:",
         code("orama pubsub subscribe orders"),
       ),
       refreshMillis: 5000,
     });
   return [
-    header("Topics", { about: "Listen to the messages of a topic, and publish on it." }),
+    header("Topics", {
+      about: "Listen to a topic, and publish on it. A function's Triggers tab lists the topics that invoke it.",
+    }),
     h("div.card.padded", chooser),
-    can("read") && card("Topics with subscribers", active()),
+    can("read") && card("Topics with WebSocket subscribers", active()),
   ];
 }
 

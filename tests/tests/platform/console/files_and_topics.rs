@@ -69,7 +69,7 @@ async fn files_and_messages_are_only_text_and_images() {
     page.sees("No name starts with this prefix").await;
 
     page.visit("topics").await;
-    page.sees("No topic has subscribers").await;
+    page.sees("No topic has WebSocket subscribers").await;
     page.enter("topic", "orders/<b>").await;
     page.press("Open topic").await;
     page.sees("Listening").await;

@@ -103,7 +103,7 @@ async fn the_busiest_tenant_is_found_limited_suspended_and_opened() {
     page.resize(1440).await;
     page.press("Open as developer").await;
     page.press("Open namespace").await;
-    page.sees("API key: read").await;
+    page.sees("Scopes: read").await;
     let issued = shop.get("/v1/audit?action=key.issue&limit=1").await.json();
     let key = issued["events"][0]["resource"].as_str().unwrap();
     assert!(
@@ -117,7 +117,7 @@ async fn the_busiest_tenant_is_found_limited_suspended_and_opened() {
     page.sees("namespace.suspend").await;
 
     page.visit("backups").await;
-    page.sees("No exports yet").await;
+    page.sees("No backups yet").await;
     let orama = Orama::new()
         .env("ORAMA_API_URL", node.url())
         .env("ORAMA_ADMIN_TOKEN", node.admin_token())

@@ -71,7 +71,7 @@ async fn dead_letters_are_inspected_retried_and_discarded() {
     shop.deploy(mailer("works")).await;
     let url = format!("queues?function=mailer&event={id}");
     page.visit(&url).await;
-    page.sees(r#""padding":1048576"#).await;
+    page.sees(r#""padding": 1048576"#).await;
     page.check().await;
     page.press("Retry").await;
     page.sees(&format!("Retry event {id}?")).await;
