@@ -109,7 +109,7 @@ spec:
         - name: ORAMA_TRUSTED_PROXIES
           value: {{ join "," . | quote }}
         {{- end }}
-        {{- if and .Values.console.enabled (not .worker) }}
+        {{- if and (.Values.console).enabled (not .worker) }}
         - name: ORAMA_CONSOLE_ADDR
           value: 127.0.0.1:6100
         {{- end }}
