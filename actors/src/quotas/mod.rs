@@ -12,13 +12,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use arc_swap::{ArcSwap, Guard};
+use hashlink::DefaultHashBuilder;
 use orama_cluster::MetaStore;
 use orama_cluster::meta::LimitedNamespace;
 use orama_proto::quotas::Limit;
 use orama_proto::{ApiError, ErrorCode, Namespace};
 use parking_lot::Mutex;
 use prometheus::Registry;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 
 use tenant::Tenant;
@@ -48,11 +49,18 @@ struct Inner {
 /// The namespaces that have a limit or are suspended.
 #[derive(Default)]
 struct Table {
-    /// The index of the metadata that the table was built from.
-    applied: u64,
-    tenants: HashMap<Namespace, Arc<Tenant>>,
+    /// Has seen the metadata that the table was built from. Checking it takes no lock, unlike reading the index.
+    changes: Option<watch::Receiver<u64>>,
+    tenants: HashMap<Namespace, Arc<Tenant>, DefaultHashBuilder>,
     /// Whether any namespace has a limit of CPU time or SQL time.
     limits_time: bool,
+}
+
+impl Table {
+    fn is_stale(&self) -> bool {
+        let changes = self.changes.as_ref();
+        changes.is_none_or(|changes| changes.has_changed().unwrap_or(false))
+    }
 }
 
 impl Inner {
@@ -60,11 +68,10 @@ impl Inner {
     fn table(&self) -> Guard<Arc<Table>> {
         let table = self.table.load();
         match &self.meta {
-            Some(meta) if meta.applied_index() != table.applied => {
+            Some(meta) if table.is_stale() => {
                 let _rebuilding = self.rebuilding.lock();
-                let applied = meta.applied_index();
-                if applied != self.table.load().applied {
-                    self.rebuild(applied, meta.limited_namespaces());
+                if self.table.load().is_stale() {
+                    self.rebuild(Some(meta.changes()), meta.limited_namespaces());
                 }
                 self.table.load()
             }
@@ -72,10 +79,10 @@ impl Inner {
         }
     }
 
-    fn rebuild(&self, applied: u64, namespaces: Vec<LimitedNamespace>) {
+    fn rebuild(&self, changes: Option<watch::Receiver<u64>>, namespaces: Vec<LimitedNamespace>) {
         let before = self.table.load();
         let mut table = Table {
-            applied,
+            changes,
             ..Table::default()
         };
         for namespace in namespaces {
@@ -239,7 +246,10 @@ impl Quotas {
         let Some(tenant) = self.tenant(namespace) else {
             return Ok(None);
         };
-        // Boxed, so that the future of an invocation without limits stays small.
+        if let Ok(Some(running)) = tenant.try_start(Instant::now()) {
+            return Ok(Some(running));
+        }
+        // Boxed, so that the future of an invocation that does not wait stays small.
         let started = Box::pin(tenant.start()).await;
         started
             .map(Some)

@@ -228,7 +228,7 @@ fn slots_of_a_peer_count_until_a_newer_report_or_their_expiry() {
     let quotas = Quotas::default();
     quotas
         .0
-        .rebuild(1, vec![limited("shop", r#"{"concurrency":"3"}"#)]);
+        .rebuild(None, vec![limited("shop", r#"{"concurrency":"3"}"#)]);
     let (shop, now) = (quotas.tenant("shop").unwrap(), Instant::now());
     let starts = |now| shop.try_start(now).unwrap().is_some();
     let own = shop.try_start(now).unwrap();
@@ -255,9 +255,10 @@ async fn a_function_waits_for_its_messages_until_its_deadline() {
         ("shop", r#"{"messages":"20/s"}"#),
         ("blog", r#"{"messages":"1/h"}"#),
     ];
-    quotas
-        .0
-        .rebuild(1, limits.map(|(name, limits)| limited(name, limits)).into());
+    quotas.0.rebuild(
+        None,
+        limits.map(|(name, limits)| limited(name, limits)).into(),
+    );
     let (began, minute) = (Instant::now(), Duration::from_secs(60));
     quotas.admit_messages("shop", 20).unwrap();
     quotas
@@ -275,7 +276,7 @@ fn the_reserve_for_management_is_bounded() {
     let quotas = Quotas::default();
     quotas
         .0
-        .rebuild(1, vec![limited("shop", r#"{"requests":"1/h"}"#)]);
+        .rebuild(None, vec![limited("shop", r#"{"requests":"1/h"}"#)]);
     let admitted = |manages| {
         (0..1000)
             .filter(|_| quotas.admit_request("shop", manages).is_ok())
@@ -290,7 +291,7 @@ fn only_the_namespaces_nearest_to_a_limit_have_series() {
     let (quotas, registry) = (Quotas::default(), Registry::new());
     metrics::register(&quotas.0, &registry).unwrap();
     let tenants = (100..300).map(|n| limited(&format!("n{n}"), r#"{"requests":"10/h"}"#));
-    quotas.0.rebuild(1, tenants.collect());
+    quotas.0.rebuild(None, tenants.collect());
     quotas.admit_request("n299", false).unwrap();
     let families = registry.gather();
     assert_eq!(families.len(), 3);
