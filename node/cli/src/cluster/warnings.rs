@@ -52,8 +52,16 @@ pub fn cluster_warnings(status: &ClusterStatus, backup: LastBackup) -> WarningLi
     let summary = sentence(worst.unwrap_or(&verdict.healthy), status);
     let problems = verdict.problems.iter().map(|it| (Severity::Problem, it));
     let notes = verdict.notes.iter().map(|it| (Severity::Note, it));
+    let mut causes = verdict.problems.iter().map(|(_, cause)| cause);
+    let lacks_quorum = causes.any(|cause| matches!(cause, Cause::NoLeader));
     let warnings = problems.chain(notes).map(|(severity, (text, cause))| {
-        let (advice, command) = remedy(cause);
+        let (advice, command) = match cause {
+            // Removing a node needs a quorum.
+            Cause::Unreachable(_) if lacks_quorum => {
+                ("Start the node again, or check its network.", None)
+            }
+            _ => remedy(cause),
+        };
         Warning {
             severity,
             message: sentence(text, status),
