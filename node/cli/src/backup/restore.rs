@@ -110,11 +110,18 @@ impl Restore {
         if !self.is_single && !manifest.platform_database.is_empty() {
             app.out.progress("Usage and audit log");
             let pieces = &manifest.platform_database;
-            if let Err(error) = restore_platform_database(&self.client, &self.store, pieces).await {
-                app.out.warn(format_args!(
-                    "{PLATFORM_DATABASE} was not restored: {error}"
-                ));
-                self.platform_failed = true;
+            match restore_platform_database(&self.client, &self.store, pieces).await {
+                Ok(()) => {}
+                // A retry cannot help, and the namespaces can still be restored.
+                Err(CliError::Api(failure)) if failure.status == 404 => app.out.warn(format_args!(
+                    "{PLATFORM_DATABASE} was skipped: the cluster runs a release before 0.2.12"
+                )),
+                Err(error) => {
+                    app.out.warn(format_args!(
+                        "{PLATFORM_DATABASE} was not restored: {error}"
+                    ));
+                    self.platform_failed = true;
+                }
             }
         }
         for (old_name, pieces) in &manifest.namespaces {
