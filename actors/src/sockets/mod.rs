@@ -32,8 +32,8 @@ use client_entries::ClientEntries;
 pub use host::SocketClients;
 
 use crate::database::Sql;
-use crate::quotas::Quotas;
 use crate::metering::Metering;
+use crate::quotas::Quotas;
 use metrics::Metrics;
 use outbox::{Outbox, OutboxReceiver};
 

@@ -83,7 +83,11 @@ async fn the_page_has_every_metric() {
     let limits = Some(serde_json::json!({"limits": {"requests": "1/s"}}));
     let limited = node.admin(reqwest::Method::PATCH, "/v1/admin/limits", limits);
     limited.await.expect(200);
-    let suspended = node.admin(reqwest::Method::POST, "/v1/admin/namespaces/shop/suspend", None);
+    let suspended = node.admin(
+        reqwest::Method::POST,
+        "/v1/admin/namespaces/shop/suspend",
+        None,
+    );
     suspended.await.expect(200);
     // Storage is sampled in the background.
     let (began, storage) = (Instant::now(), "orama_namespace_storage_bytes{");

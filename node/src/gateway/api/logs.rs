@@ -215,7 +215,9 @@ pub(super) fn time(text: &str, name: &str) -> Result<Timestamp, ApiError> {
     // A bare number might be meant as seconds since 1970.
     let time = parse_duration(text).filter(|_| text.ends_with(|c: char| c.is_alphabetic()));
     let day = || Timestamp::parse(&format!("{text}T00:00:00Z"));
-    let at = Timestamp::parse(text).or_else(day).or_else(|| time.map(ago));
+    let at = Timestamp::parse(text)
+        .or_else(day)
+        .or_else(|| time.map(ago));
     at.ok_or_else(|| {
         ApiError::validation(format!(
             "{name} must be a time such as 2026-01-31T18:00:00Z, a day such as 2026-01-31, or an age \
