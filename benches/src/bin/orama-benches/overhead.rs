@@ -1,4 +1,4 @@
-//! What limits, metering and tracing cost the echo. `OVERHEAD_ROUNDS` (40) is the number of rounds.
+//! What limits, metering and tracing cost the echo. `OVERHEAD_ROUNDS` (100) is the number of rounds.
 //!
 //! Metering cannot be turned off. To measure it, set `ORAMA_OLDER` to a release build from before 0.2.12.
 
@@ -70,7 +70,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     set.await.expect(200);
 
     let (rounds, count) = (
-        usize::try_from(setting("OVERHEAD_ROUNDS", 40))?,
+        usize::try_from(setting("OVERHEAD_ROUNDS", 100))?,
         variants.len(),
     );
     // Each node is the first of a round equally often.
