@@ -175,14 +175,21 @@ async fn logs_and_stats_are_gathered_and_say_who_is_silent() {
     assert_eq!(stats["functions"][0]["invocations"], 3, "{stats}");
     cluster.kill(2);
     let admin = async |path| cluster.node(0).admin(Method::GET, path, None).await;
-    let (stats, warnings) = tokio::join!(admin("/v1/admin/stats"), admin("/v1/admin/warnings"));
-    let (stats, warnings) = (stats.expect(200).json(), warnings.expect(200));
+    let stats = admin("/v1/admin/stats").await.expect(200).json();
     assert_eq!(stats["silent"], json!(["n3"]));
     assert_eq!(stats["nodes"][1]["name"], "n2");
-    assert!(
-        warnings.text().contains("orama cluster leave n3 --force"),
-        "{warnings:?}"
-    );
+    // Removing the node is advised only once its groups have elected new leaders.
+    let began = std::time::Instant::now();
+    loop {
+        let warnings = admin("/v1/admin/warnings").await.expect(200);
+        let has_leaders = !warnings.text().contains("orama node recover");
+        if warnings.text().contains("orama cluster leave n3 --force") {
+            assert!(has_leaders, "{warnings:?}");
+            break;
+        }
+        assert!(began.elapsed() < Duration::from_secs(60), "{warnings:?}");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
     let logs: LogsResponse = tenants[0].logs("echo").await;
     assert_eq!(logs.silent, ["n3"]);
     assert!(!logs.invocations.is_empty());
