@@ -183,7 +183,7 @@ async fn panels_and_alerts_have_their_series_from_the_start() {
 fn dashboards_are_json_without_two_panels_of_one_id() {
     for file in files()
         .iter()
-        .filter(|f| f.extension().is_some_and(|e| e == "json"))
+        .filter(|f| f.starts_with(root().join("deploy/grafana")))
     {
         let text = std::fs::read_to_string(file).unwrap();
         let board: serde_json::Value = serde_json::from_str(&text).unwrap();
