@@ -57,5 +57,8 @@ jobs:
           restore-keys: rust-1.95-full-${{ env.FULL }}-
       - if: env.FULL != 'true'
         run: ./check
+      - name: Install micromamba, which the full check needs for Jaeger
+        if: env.FULL == 'true'
+        uses: mamba-org/setup-micromamba@v2
       - if: env.FULL == 'true'
         run: ./check --full
