@@ -13,7 +13,7 @@ use crate::journal::FunctionCalls;
 use crate::limits::{self, MIB};
 use crate::trigger::TriggerSource;
 use crate::{ContentId, FunctionName, Namespace, Timestamp};
-pub use settings::KnownOptions;
+pub use settings::{Compatibility, KnownOptions};
 use settings::Range;
 
 /// The immutable settings of one version.

@@ -5,7 +5,7 @@
 
 use crate::api::DeployMetadata;
 use crate::function::settings::{NOT_OFFERED, Range};
-use crate::function::{FunctionSpec, KnownOptions};
+use crate::function::{Compatibility, FunctionSpec, KnownOptions};
 use crate::rate_limit::{self, RateLimit, RateLimitRule};
 use crate::trigger::TriggerSource;
 use crate::yaml::{self, Mapping, Yaml};
@@ -358,6 +358,19 @@ impl FromYaml for Vec<String> {
         match value {
             Yaml::List(names) => names.iter().map(name).collect(),
             single => Ok(vec![name(single)?]),
+        }
+    }
+}
+
+impl FromYaml for Compatibility {
+    fn from_yaml(key: &str, value: &Yaml, _: Range) -> Result<Self, ManifestError> {
+        match value.text() {
+            Some("orama") => Ok(Self::Orama),
+            Some("workers") => Ok(Self::Workers),
+            _ => Err(wrong(
+                key,
+                format!("must be workers or orama (got {value})"),
+            )),
         }
     }
 }

@@ -121,6 +121,10 @@ impl Release {
     pub const PLATFORM_DATABASE: Self = Self(0, 2, 12);
     /// Reads scripts whose engine is stored once, apart from their blobs.
     pub const SHARED_ENGINES: Self = Self(0, 2, 12);
+    /// Introduced `compatibility: workers`, and the host functions for asynchronous I/O and Web APIs.
+    pub const ASYNC_IO: Self = Self(0, 2, 13);
+    /// Passes `Authorization` and `X-API-Key` to functions with `own_auth`.
+    pub const OWN_AUTH: Self = Self(0, 2, 13);
 
     /// The release of a version. An unknown version counts as the first release.
     pub fn of(version: &str) -> Self {

@@ -216,6 +216,22 @@ settings! {
     /// Limits on the requests of each caller and each client address, counted across the cluster.
     #[in_metadata(serde(deserialize_with = "crate::rate_limit::unless_off"))]
     rate_limit: RateLimit, since RATE_LIMITS;
+    /// Whose rules a JavaScript function follows for I/O and for the end of an invocation.
+    compatibility: Compatibility, since ASYNC_IO;
+    /// Whether a public function authenticates its callers itself: it receives `Authorization` and `X-API-Key`.
+    own_auth: bool, since OWN_AUTH;
+}
+
+/// The rules that a JavaScript function follows for I/O and for the end of an invocation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Compatibility {
+    /// I/O is serial, the response waits for `waitUntil`, and an unhandled rejection fails the invocation.
+    #[default]
+    Orama,
+    /// As in Cloudflare Workers: I/O is concurrent, `waitUntil` continues after the response, and an unhandled
+    /// rejection is logged.
+    Workers,
 }
 
 impl DeployMetadata {
