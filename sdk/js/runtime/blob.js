@@ -1,9 +1,20 @@
 // `Blob` and `File`.
 import { bytesOf, concat, decode, encode, isBinary, tag } from "./bytes.js";
-import { streamOf } from "./readable-stream.js";
+import { dictionary, isObject } from "./streams/arguments.js";
+import { ReadableStream, streamOf } from "./streams/readable.js";
 
 /** Returns a blob's bytes without copying them. Callers must not modify them. */
 export let contentOf;
+
+const mediaType = (type) => (/^[ -~]*$/.test((type = `${type}`)) ? type.toLowerCase() : "");
+const textOf = (bytes) => decode(bytes).replace(/^\ufeff/, "");
+
+/** Web IDL rounds the offsets of `slice` to the nearest integer, and a half to the even one. */
+function offset(value) {
+  if (value === undefined) return;
+  const rounded = Math.round((value = +value));
+  return rounded - value === 0.5 && rounded % 2 !== 0 ? rounded - 1 : rounded;
+}
 
 export class Blob {
   #bytes;
@@ -13,11 +24,21 @@ export class Blob {
     contentOf = (blob) => blob.#bytes;
   }
 
-  constructor(parts = [], { type = "" } = {}) {
-    if (typeof parts !== "object") throw new TypeError("the parts of a Blob are a list");
-    const bytes = (part) => (part instanceof Blob ? part.#bytes : isBinary(part) ? bytesOf(part) : encode(`${part}`));
-    this.#bytes = concat([...parts].map(bytes));
-    this.#type = /^[ -~]*$/.test(type) ? `${type}`.toLowerCase() : "";
+  /** @param {any} parts @param {any} options */
+  constructor(parts = [], options = undefined) {
+    if (!isObject(parts)) throw new TypeError("the parts of a Blob must be a list");
+    const list = [];
+    for (const part of parts) list.push(isBinary(part) || part instanceof Blob ? part : `${part}`);
+    const { endings: given = "transparent", type = "" } = dictionary(options, "the options");
+    const endings = `${given}`;
+    if (endings !== "transparent" && endings !== "native")
+      throw new TypeError('endings must be "transparent" or "native"');
+    const bytes = (part) => {
+      if (typeof part === "string") return encode(endings === "native" ? part.replace(/\r\n?/g, "\n") : part);
+      return part instanceof Blob ? part.#bytes : bytesOf(part);
+    };
+    this.#type = mediaType(type);
+    this.#bytes = concat(list.map(bytes));
   }
 
   get size() {
@@ -28,12 +49,15 @@ export class Blob {
     return this.#type;
   }
 
-  slice(start, end, type) {
-    return new Blob([this.#bytes.subarray(start, end)], { type });
+  slice(start = undefined, end = undefined, type = "") {
+    const blob = new Blob();
+    blob.#bytes = this.#bytes.subarray(offset(start), offset(end));
+    blob.#type = mediaType(type);
+    return blob;
   }
 
   async text() {
-    return decode(this.#bytes).replace(/^\ufeff/, "");
+    return textOf(this.#bytes);
   }
 
   async bytes() {
@@ -47,16 +71,23 @@ export class Blob {
   stream() {
     return streamOf(this.#bytes.slice());
   }
+
+  textStream() {
+    return ReadableStream.from([textOf(this.#bytes)].filter(Boolean));
+  }
 }
 
 export class File extends Blob {
   #name;
   #lastModified;
 
-  constructor(parts, name, options) {
+  /** @param {any} options */
+  constructor(parts, name, options = undefined) {
+    // biome-ignore lint/complexity/noArguments: an undefined name is allowed, but a missing one is not.
+    if (arguments.length < 2) throw new TypeError("a File needs its parts and a name");
     super(parts, options);
-    this.#name = `${name}`;
-    this.#lastModified = Number(options?.lastModified ?? Date.now());
+    this.#name = `${name}`.toWellFormed();
+    this.#lastModified = Math.trunc(+(options?.lastModified ?? Date.now())) || 0;
   }
 
   get name() {

@@ -1,9 +1,11 @@
 // The base class of `Request` and `Response`: a body that can be read once.
 import { Blob, contentOf } from "./blob.js";
-import { bytesOf, concat, decode, encode, isBinary } from "./bytes.js";
+import { bytesOf, concat, decode, encode, isBinary, tag } from "./bytes.js";
 import { FormData, readForm, writeForm } from "./form-data.js";
-import { ReadableStream, stateOf, streamOf } from "./readable-stream.js";
 import { URLSearchParams } from "./search-params.js";
+import { deferred, later } from "./streams/promises.js";
+import { ReadableStream, stateOf, streamOf } from "./streams/readable.js";
+import { tee } from "./streams/tee.js";
 
 /** Returns a body's content (null, a string, bytes or a stream) and its content type, if it has one. */
 export function extract(body) {
@@ -32,12 +34,26 @@ function asText(content) {
 }
 
 /** Calls a function with each chunk of a body's stream. */
-export async function eachChunk(stream, take) {
-  const reader = stream.getReader();
-  for (let read; !(read = await reader.read()).done; ) {
-    if (!(read.value instanceof Uint8Array)) throw new TypeError("Received non-Uint8Array chunk");
-    take(read.value);
-  }
+export function eachChunk(stream, take) {
+  const source = stateOf(stream);
+  const { promise, resolve, reject } = deferred();
+  const read = () => source.read(request);
+  const request = {
+    chunk(value) {
+      try {
+        if (!(value instanceof Uint8Array)) throw new TypeError("Received non-Uint8Array chunk");
+        take(value);
+        later(read);
+      } catch (error) {
+        reject(error);
+      }
+    },
+    close: resolve,
+    error: reject,
+  };
+  source.lock();
+  read();
+  return promise;
 }
 
 async function collect(stream) {
@@ -46,7 +62,7 @@ async function collect(stream) {
   return concat(chunks);
 }
 
-export let setContent;
+export let setContent, hasContent;
 /** Returns the content and marks the body as used. */
 export let takeContent;
 /** Returns a copy of the content, for `clone()`. */
@@ -63,6 +79,7 @@ export class Body {
 
   static {
     setContent = (body, content) => (body.#content = content);
+    hasContent = (body) => body.#content !== null;
     takeContent = (body) => {
       body.#checkUsable();
       body.#isUsed = body.#content !== null;
@@ -71,9 +88,9 @@ export class Body {
     copyContent = (body) => {
       body.#checkUsable();
       if (!isStream(body.#content)) return body.#content?.slice() ?? null;
-      const [own, copy] = body.#content.tee();
-      body.#content = own;
-      return copy;
+      const [own, copy] = tee(stateOf(body.#content), true);
+      body.#content = new ReadableStream(own);
+      return new ReadableStream(copy);
     };
     isUnfinished = (body) => isStream(body.#content) && stateOf(body.#content).isOpen;
     consume = (body) => {
@@ -94,8 +111,9 @@ export class Body {
 
   get body() {
     if (this.#content !== null && !isStream(this.#content)) {
-      this.#content = streamOf(asBytes(this.#content));
-      if (this.#isUsed) this.#content.getReader();
+      // Used bytes belong to whoever has read them.
+      this.#content = streamOf(this.#isUsed ? new Uint8Array() : asBytes(this.#content));
+      if (this.#isUsed) stateOf(this.#content).lock();
     }
     return this.#content;
   }
@@ -117,7 +135,10 @@ export class Body {
   }
 
   arrayBuffer() {
-    return this.#read((content) => asBytes(content).buffer);
+    return this.#read((content) => {
+      const bytes = asBytes(content);
+      return (bytes.length === bytes.buffer.byteLength ? bytes : bytes.slice()).buffer;
+    });
   }
 
   /** @this {Body & Pick<Response, "headers">} */
@@ -132,3 +153,5 @@ export class Body {
     return this.#read((content) => readForm(asBytes(content), this.headers.get("content-type") ?? ""));
   }
 }
+
+tag(Body);

@@ -30,9 +30,11 @@ export function latin1(bytes) {
   return text;
 }
 
-/** Sets each class's `Symbol.toStringTag` to its name. */
+/** Makes classes look like Web IDL interfaces: their members are enumerable, and `Symbol.toStringTag` is their name. */
 export function tag(...classes) {
   for (const { name, prototype } of classes) {
+    for (const key of Object.getOwnPropertyNames(prototype))
+      if (key !== "constructor") Object.defineProperty(prototype, key, { enumerable: true });
     Object.defineProperty(prototype, Symbol.toStringTag, { value: name, configurable: true });
   }
 }

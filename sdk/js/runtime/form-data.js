@@ -1,7 +1,7 @@
 // `FormData`, and its multipart and URL-encoded body formats.
+import { system } from "orama:native";
 import { Blob, File, contentOf } from "./blob.js";
 import { concat, decode, encode, latin1, tag } from "./bytes.js";
-import { crypto } from "./crypto.js";
 import { PairList, URLSearchParams, wellFormed } from "./search-params.js";
 
 function entry(value, name) {
@@ -12,6 +12,11 @@ function entry(value, name) {
 }
 
 export class FormData extends PairList {
+  constructor(form = undefined) {
+    super();
+    if (form !== undefined) throw new TypeError("FormData takes no argument, because there are no HTML forms");
+  }
+
   append(name, value, fileName) {
     super.append(name, entry(value, fileName));
   }
@@ -28,7 +33,9 @@ const quoted = (name) => `"${name.replace(/["\r\n]/g, encodeURIComponent)}"`;
 
 /** Encodes a form as multipart. Returns the bytes and the content type. */
 export function writeForm(form) {
-  const boundary = `----form-${crypto.randomUUID()}`;
+  const random = new Uint8Array(16);
+  system.fill(random);
+  const boundary = `----form-${random.toHex()}`;
   const pieces = [...form].flatMap(([name, value]) => {
     const head = `--${boundary}\r\nContent-Disposition: form-data; name=${quoted(withCrLf(name))}`;
     if (typeof value === "string") return [encode(`${head}\r\n\r\n${withCrLf(value)}\r\n`)];

@@ -1,60 +1,121 @@
 // `Headers`.
 import { tag } from "./bytes.js";
+import { isObject } from "./streams/arguments.js";
 
 export const TOKEN = /^[\w!#$%&'*+.^`|~-]+$/;
+const VALUE = /^(?![\t ])[^\0\r\n\u0100-\uffff]*(?<![\t ])$/;
+const isEnumerable = Object.prototype.propertyIsEnumerable;
 
 function checkedName(name) {
-  if (!TOKEN.test(name)) throw new TypeError(`${JSON.stringify(`${name}`)} is an invalid header name`);
-  return `${name}`.toLowerCase();
+  name = `${name}`;
+  if (!TOKEN.test(name)) throw new TypeError(`${JSON.stringify(name)} is an invalid header name`);
+  return name.toLowerCase();
 }
 
-function checkedValue(value) {
-  value = `${value}`.replace(/^[\t\n\r ]+|[\t\n\r ]+$/g, "");
-  if (/[\0\r\n]|[^\0-\xff]/.test(value)) throw new TypeError(`${JSON.stringify(value)} is an invalid header value`);
+function checkedValue(name, value) {
+  value = `${value}`;
+  if (VALUE.test(value)) return value;
+  value = value.replace(/^[\t\n\r ]+|(?<![\t\n\r ])[\t\n\r ]+$/g, "");
+  // The value may be a credential, so the message leaves it out.
+  if (!VALUE.test(value)) throw new TypeError(`the value of the header "${name}" is invalid`);
   return value;
 }
 
-const joined = (name, values) => values.join(name === "cookie" ? "; " : ", ");
+const joined = (name, values) => (values.length === 1 ? values[0] : values.join(name === "cookie" ? "; " : ", "));
 
 /** Returns the headers in the host's format: an object with an array of values for each name. */
 export let listsOf;
 /** Builds `Headers` from the host's format, without validation. */
 export let headersFrom;
+/** @type {(headers: Headers, original?: Headers) => Headers} Makes them immutable, or as immutable as `original`. */
+export let guarded;
+/** Returns the sorted pairs of names and values. */
+let pairsOf;
 
-export class Headers {
-  /** Names are in lower case. */
-  #lists = { __proto__: null };
+/** Sees changes that are made while it iterates. */
+class HeadersIterator {
+  #headers;
+  #pick;
+  #at = 0;
 
-  static {
-    listsOf = (headers) => headers.#lists;
-    headersFrom = (lists) => {
-      const headers = new Headers();
-      for (const name in lists) headers.#lists[name.toLowerCase()] = [...lists[name]];
-      return headers;
-    };
+  constructor(headers, pick) {
+    this.#headers = headers;
+    this.#pick = pick;
   }
 
-  constructor(init) {
+  next() {
+    const pair = pairsOf(this.#headers)[this.#at];
+    if (!pair) return { value: undefined, done: true };
+    this.#at++;
+    return { value: this.#pick(pair), done: false };
+  }
+}
+
+export class Headers {
+  /** @type {any} Names are in lower case. */
+  #lists = { __proto__: null };
+  /** A cache of `pairsOf`. */
+  #pairs;
+  #isImmutable = false;
+
+  static {
+    listsOf = (headers) => ((headers.#pairs = undefined), headers.#lists);
+    headersFrom = (lists) => {
+      const headers = new Headers();
+      for (const name in lists) headers.#lists[name.toLowerCase()] = lists[name].slice();
+      return headers;
+    };
+    guarded = (headers, original) => ((headers.#isImmutable = original ? original.#isImmutable : true), headers);
+    pairsOf = (headers) =>
+      (headers.#pairs ??= Object.keys(headers.#lists)
+        .sort()
+        .flatMap((name) => {
+          const values = headers.#lists[name];
+          return name === "set-cookie" ? values.map((value) => [name, value]) : [[name, joined(name, values)]];
+        }));
+  }
+
+  /** @param {any} init */
+  constructor(init = undefined) {
     if (init === undefined) return;
-    if (typeof init !== "object" || init === null) throw new TypeError("headers are an object, or a list of pairs");
-    for (const entry of init[Symbol.iterator] ? init : Object.entries(init)) {
-      const pair = typeof entry === "object" ? [...entry] : [];
-      if (pair.length !== 2) throw new TypeError("a header is a pair of a name and a value");
-      this.append(...pair);
+    if (!isObject(init)) throw new TypeError("headers must be an object, or a list of pairs");
+    const iterate = init[Symbol.iterator];
+    if (iterate === undefined || iterate === null) {
+      for (const key of Reflect.ownKeys(init))
+        if (isEnumerable.call(init, key) && typeof key === "string") this.#add(checkedName(key), init[key]);
+    } else if (iterate === entries && #lists in init) {
+      for (const name in init.#lists) this.#lists[name] = init.#lists[name].slice();
+    } else {
+      for (const entry of init) {
+        const pair = isObject(entry) ? [...entry] : [];
+        if (pair.length !== 2) throw new TypeError("a header must be a pair of a name and a value");
+        this.#add(checkedName(pair[0]), pair[1]);
+      }
     }
   }
 
+  #add(name, value) {
+    value = checkedValue(name, value);
+    (this.#lists[name] ??= []).push(value);
+  }
+
+  /** Prepares a change, and returns the name in lower case. */
+  #change(name) {
+    if (this.#isImmutable) throw new TypeError("Can't modify immutable headers");
+    this.#pairs = undefined;
+    return checkedName(name);
+  }
+
   append(name, value) {
-    value = checkedValue(value);
-    (this.#lists[checkedName(name)] ??= []).push(value);
+    this.#add(this.#change(name), value);
   }
 
   set(name, value) {
-    this.#lists[checkedName(name)] = [checkedValue(value)];
+    this.#lists[this.#change(name)] = [checkedValue(name, value)];
   }
 
   delete(name) {
-    delete this.#lists[checkedName(name)];
+    delete this.#lists[this.#change(name)];
   }
 
   has(name) {
@@ -63,33 +124,30 @@ export class Headers {
 
   get(name) {
     name = checkedName(name);
-    return name in this.#lists ? joined(name, this.#lists[name]) : null;
+    const values = this.#lists[name];
+    return values ? joined(name, values) : null;
   }
 
   getSetCookie() {
-    return [...(this.#lists["set-cookie"] ?? [])];
+    return this.#lists["set-cookie"]?.slice() ?? [];
   }
 
-  forEach(callback, self) {
-    for (const [name, value] of this) callback.call(self, value, name, this);
+  forEach(callback, self = undefined) {
+    if (typeof callback !== "function") throw new TypeError("forEach needs a function");
+    for (let at = 0, pair; (pair = pairsOf(this)[at]); at++) callback.call(self, pair[1], pair[0], this);
   }
 
+  /** @returns {any} */
   entries() {
-    const entries = Object.keys(this.#lists)
-      .sort()
-      .flatMap((name) => {
-        const values = this.#lists[name];
-        return name === "set-cookie" ? values.map((value) => [name, value]) : [[name, joined(name, values)]];
-      });
-    return entries.values();
+    return new HeadersIterator(this, (pair) => [pair[0], pair[1]]);
   }
 
   keys() {
-    return this.entries().map(([name]) => name);
+    return new HeadersIterator(this, (pair) => pair[0]);
   }
 
   values() {
-    return this.entries().map(([, value]) => value);
+    return new HeadersIterator(this, (pair) => pair[1]);
   }
 
   [Symbol.iterator]() {
@@ -97,4 +155,7 @@ export class Headers {
   }
 }
 
-tag(Headers);
+const entries = Headers.prototype[Symbol.iterator];
+
+Object.setPrototypeOf(HeadersIterator.prototype, Iterator.prototype);
+tag(Headers, HeadersIterator);

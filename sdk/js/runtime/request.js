@@ -1,15 +1,39 @@
 // `Request`.
-import { Body, copyContent, extract, setContent, takeContent } from "./body.js";
+import { Body, copyContent, extract, hasContent, setContent, takeContent } from "./body.js";
 import { decode, tag } from "./bytes.js";
 import { AbortSignal } from "./events.js";
 import { Headers, TOKEN, headersFrom, listsOf } from "./headers.js";
+import { dictionary } from "./streams/arguments.js";
 import { URL } from "./url.js";
 
 const METHODS = ["DELETE", "GET", "HEAD", "OPTIONS", "POST", "PUT"];
 /** Passed instead of a URL to construct an empty request, which the runtime then fills in. */
 const EMPTY = Symbol();
 
+/** The allowed values of options, starting with the default. Only `redirect` has an effect on a server. */
+const CHOICES = {
+  cache: ["default", "no-store", "reload", "no-cache", "force-cache", "only-if-cached"],
+  credentials: ["same-origin", "omit", "include"],
+  duplex: ["half"],
+  mode: ["cors", "same-origin", "no-cors"],
+  redirect: ["follow", "error", "manual"],
+};
+const OPTIONS = [...Object.keys(CHOICES), "cf", "integrity", "keepalive", "referrer", "referrerPolicy"];
+
+/** Returns `options` with the changes in `init`. Copies of a request share the object, so it is never modified. */
+function withOptions(options, init) {
+  for (const name of OPTIONS) {
+    const value = init[name];
+    if (value === undefined || value === null) continue;
+    if (CHOICES[name]?.includes(value) === false)
+      throw new TypeError(`${name} must be one of "${CHOICES[name].join('", "')}", not "${value}"`);
+    options = { ...options, [name]: value };
+  }
+  return options;
+}
+
 function checkedMethod(method) {
+  if (METHODS.includes(method)) return method;
   if (!TOKEN.test(method)) throw new TypeError(`'${method}' is not a valid HTTP method`);
   const upper = `${method}`.toUpperCase();
   return METHODS.includes(upper) ? upper : `${method}`;
@@ -31,7 +55,7 @@ export class Request extends Body {
   #head;
   #headers;
   #signal;
-  #redirect;
+  #options;
 
   static {
     incomingRequest = (head, body) => {
@@ -51,21 +75,27 @@ export class Request extends Body {
     };
   }
 
-  constructor(input, init) {
+  /** @param {any} init */
+  constructor(input, init = undefined) {
     super();
     if (input === EMPTY) return;
+    init = dictionary(init, "the options");
+    /** @type {any} */
     const from = input instanceof Request ? input : undefined;
-    const method = checkedMethod(init?.method ?? from?.method ?? "GET");
+    // A proxy of a request has no private fields, so it is read through its getters.
+    const own = from && #head in from ? from : undefined;
+    const method = checkedMethod(init.method ?? from?.method ?? "GET");
     this.#head = { method, url: from?.url ?? new URL(input).href };
-    this.#headers = new Headers(init?.headers ?? from?.headers);
-    this.#signal = init?.signal ?? (from ? from.#signal : undefined);
-    this.#redirect = init?.redirect ?? (from ? from.#redirect : undefined);
-    let [content, type] = extract(init?.body);
-    content ??= from ? takeContent(from) : null;
-    if (content !== null && (method === "GET" || method === "HEAD"))
+    this.#options = withOptions(own ? own.#options : from && withOptions(undefined, from), init);
+    const { body, headers, signal = from?.signal } = init;
+    this.#headers = new Headers(headers ?? from?.headers);
+    this.#signal = signal ?? undefined;
+    const [content, type] = extract(body ?? (own ? null : from?.body));
+    const inherits = content === null && own && hasContent(own);
+    if ((content !== null || inherits) && (method === "GET" || method === "HEAD"))
       throw new TypeError("Request with GET/HEAD method cannot have body");
     if (type) listsOf(this.#headers)["content-type"] ??= [type];
-    setContent(this, content);
+    setContent(this, inherits ? takeContent(own) : content);
   }
 
   get #parsed() {
@@ -104,17 +134,66 @@ export class Request extends Body {
     return (this.#signal ??= new AbortSignal());
   }
 
+  /** The option of Cloudflare Workers. It has no effect, and an incoming request has none. */
+  get cf() {
+    return this.#options?.cf;
+  }
+
   get redirect() {
-    return this.#redirect ?? "follow";
+    return this.#options?.redirect ?? "follow";
+  }
+
+  get cache() {
+    return this.#options?.cache ?? "default";
+  }
+
+  get credentials() {
+    return this.#options?.credentials ?? "same-origin";
+  }
+
+  get mode() {
+    return this.#options?.mode ?? "cors";
+  }
+
+  get integrity() {
+    return this.#options?.integrity ?? "";
+  }
+
+  get keepalive() {
+    return Boolean(this.#options?.keepalive);
+  }
+
+  get referrer() {
+    return this.#options?.referrer ?? "about:client";
+  }
+
+  get referrerPolicy() {
+    return this.#options?.referrerPolicy ?? "";
+  }
+
+  get destination() {
+    return "";
+  }
+
+  get duplex() {
+    return "half";
+  }
+
+  get isReloadNavigation() {
+    return false;
+  }
+
+  get isHistoryNavigation() {
+    return false;
   }
 
   clone() {
     const copy = new Request(EMPTY);
     setContent(copy, copyContent(this));
     copy.#head = this.#head;
-    copy.#headers = headersFrom(listsOf(this.headers));
-    copy.#signal = this.#signal;
-    copy.#redirect = this.#redirect;
+    copy.#headers = new Headers(this.headers);
+    copy.#signal = this.signal;
+    copy.#options = this.#options;
     return copy;
   }
 }

@@ -1,12 +1,17 @@
 // `Response`.
 import { Body, copyContent, extract, setContent } from "./body.js";
 import { tag } from "./bytes.js";
-import { Headers, headersFrom, listsOf } from "./headers.js";
+import { Headers, guarded, headersFrom, listsOf } from "./headers.js";
+import { isWorkers } from "./loop.js";
 import { withPrefix } from "./request.js";
 import { URL } from "./url.js";
 
 const WITHOUT_BODY = [204, 205, 304];
 const REDIRECTS = [301, 302, 303, 307, 308];
+const STATUS_TEXT = /^[\t -~\x80-\xff]*$/;
+
+/** Without `compatibility: workers`, scripts have always been able to change the headers of any response. */
+const immutable = (headers) => (isWorkers() ? guarded(headers) : headers);
 
 /** The response to a `fetch`. */
 export let fetchedResponse;
@@ -18,17 +23,20 @@ export class Response extends Body {
   #statusText = "";
   #url = "";
   #type = "default";
+  #redirected = false;
   /** Created on first use: most responses have only a content type, and never read it. */
   #headers;
   #contentType;
 
   static {
-    fetchedResponse = (url, status, headers, content) => {
+    fetchedResponse = (url, status, headers, content, { statusText = "", redirected = false } = {}) => {
       const response = new Response();
       response.#url = url;
       response.#type = "basic";
       response.#status = status;
-      response.#headers = headersFrom(headers);
+      response.#statusText = statusText;
+      response.#redirected = redirected;
+      response.#headers = immutable(headersFrom(headers));
       setContent(response, WITHOUT_BODY.includes(status) ? null : content);
       return response;
     };
@@ -42,7 +50,8 @@ export class Response extends Body {
     };
   }
 
-  constructor(body, init) {
+  /** @param {any} body @param {any} init */
+  constructor(body = undefined, init = undefined) {
     super();
     if (init !== undefined && init !== null) {
       const { status = 200, statusText = "", headers } = init;
@@ -50,8 +59,9 @@ export class Response extends Body {
       if (!(this.#status >= 200 && this.#status <= 599))
         throw new RangeError("the status must be in the range of 200 to 599");
       this.#statusText = `${statusText}`;
-      if (headers !== undefined)
-        this.#headers = headers instanceof Headers ? headersFrom(listsOf(headers)) : new Headers(headers);
+      if (statusText !== "" && !STATUS_TEXT.test(statusText) && isWorkers())
+        throw new TypeError("statusText has an invalid character");
+      if (headers !== undefined) this.#headers = new Headers(headers);
     }
     if (body !== undefined && body !== null) this.#fill(...extract(body));
   }
@@ -64,7 +74,7 @@ export class Response extends Body {
     if (type && this.#headers) listsOf(this.#headers)["content-type"] ??= [type];
   }
 
-  static json(value, init) {
+  static json(value, init = undefined) {
     const text = JSON.stringify(value);
     if (text === undefined) throw new TypeError("Value is not JSON serializable");
     const response = new Response(null, init);
@@ -73,14 +83,18 @@ export class Response extends Body {
   }
 
   static redirect(url, status = 302) {
-    if (!REDIRECTS.includes(status)) throw new RangeError(`Invalid status code ${status}`);
-    return new Response(null, { status, headers: { location: new URL(url).href } });
+    const location = new URL(url).href;
+    if (!REDIRECTS.includes(+status)) throw new RangeError(`Invalid status code ${status}`);
+    const response = new Response(null, { status, headers: { location } });
+    immutable(response.#headers);
+    return response;
   }
 
   static error() {
     const response = new Response();
     response.#status = 0;
     response.#type = "error";
+    response.#headers = guarded(new Headers());
     return response;
   }
 
@@ -109,13 +123,19 @@ export class Response extends Body {
   }
 
   get redirected() {
-    return false;
+    return this.#redirected;
   }
 
   clone() {
-    const copy = fetchedResponse(this.#url, this.#status, listsOf(this.headers), copyContent(this));
+    const copy = new Response();
+    setContent(copy, copyContent(this));
+    copy.#status = this.#status;
     copy.#statusText = this.#statusText;
+    copy.#url = this.#url;
     copy.#type = this.#type;
+    copy.#redirected = this.#redirected;
+    copy.#contentType = this.#contentType;
+    copy.#headers = this.#headers && guarded(new Headers(this.#headers), this.#headers);
     return copy;
   }
 }
