@@ -45,8 +45,7 @@ export class StreamIterator {
       return upon(cancelled, () => ({ value, done: true }));
     };
     // Never counted as finished, so that all later calls wait for it.
-    this.#pending++;
-    return (this.#latest = this.#latest ? upon(upon(this.#latest, ignore, ignore), end) : end());
+    return (this.#latest = this.#pending++ > 0 ? upon(upon(this.#latest, ignore, ignore), end) : end());
   }
 }
 
