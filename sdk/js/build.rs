@@ -1,7 +1,11 @@
-//! Compiles the engine for scripts to WebAssembly: QuickJS, and the C files of `engine/`.
+//! Compiles the engine for scripts to WebAssembly: QuickJS, and the C files of `engine/`. Also lists the files of
+//! `runtime/`.
 //!
 //! This needs clang with wasi-libc. Without them the program is built without an engine, and says so when it is given
 //! a script. `ORAMA_BUILD_JS_ENGINE=required` makes that an error here instead.
+
+#[path = "build/patches.rs"]
+mod patches;
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
@@ -11,10 +15,8 @@ use std::{env, fs};
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
 const QUICKJS: [&str; 4] = ["quickjs", "libregexp", "libunicode", "dtoa"];
-const OWN: [&str; 4] = ["main", "files", "host", "system"];
-/// The stack in the engine's memory. It is used up before the 512 KiB that a node gives to the machine code, so
-/// that a recursion without end is an exception with a line.
-const STACK_BYTES: usize = 192 * 1024;
+/// The size of a stack in the engine's memory, a multiple of 16 KiB. See `engine/stack.c`.
+const STACK_BYTES: usize = 160 * 1024;
 const TARGET: &str = "--target=wasm32-wasi";
 const FLAGS: &[&str] = &[
     TARGET,
@@ -30,8 +32,10 @@ const FLAGS: &[&str] = &[
 
 fn main() -> Result<()> {
     println!("cargo::rerun-if-changed=engine");
+    println!("cargo::rerun-if-changed=runtime");
     println!("cargo::rerun-if-env-changed=ORAMA_BUILD_JS_ENGINE");
     let out = PathBuf::from(env::var("OUT_DIR")?);
+    fs::write(out.join("runtime.rs"), runtime_list()?)?;
     let engine = out.join("engine.wasm");
     let quickjs = match can_compile(&out).and_then(|()| quickjs_sources()) {
         Ok(quickjs) => quickjs,
@@ -45,11 +49,11 @@ fn main() -> Result<()> {
         }
     };
     let mut objects = compile_quickjs(&quickjs, &out)?.to_vec();
-    for name in OWN {
-        let object = out.join(format!("{name}.o"));
+    for name in files_below("engine", "c")? {
+        let object = out.join(&name).with_extension("o");
         run(clang()
             .arg(format!("-DSTACK_BYTES={STACK_BYTES}"))
-            .args(["-c", &format!("engine/{name}.c"), "-I"])
+            .args(["-c", &format!("engine/{name}"), "-I"])
             .arg(&quickjs)
             .arg("-o")
             .arg(&object))?;
@@ -66,6 +70,33 @@ fn main() -> Result<()> {
         .arg("-o")
         .arg(engine))?;
     Ok(())
+}
+
+/// The files with this extension in a directory and its subdirectories, as sorted relative paths.
+fn files_below(root: &str, extension: &str) -> Result<Vec<String>> {
+    let (mut files, mut paths) = (Vec::new(), vec![PathBuf::from(root)]);
+    while let Some(path) = paths.pop() {
+        if path.is_dir() {
+            for entry in path.read_dir()? {
+                paths.push(entry?.path());
+            }
+        } else if path.extension().is_some_and(|found| found == extension) {
+            let name = path.strip_prefix(root)?.to_string_lossy();
+            files.push(name.replace('\\', "/"));
+        }
+    }
+    files.sort();
+    Ok(files)
+}
+
+/// A Rust expression with the name and the source of each file of the runtime.
+fn runtime_list() -> Result<String> {
+    let entry = |file: &String| {
+        let path = format!(r#"concat!(env!("CARGO_MANIFEST_DIR"), "/runtime/{file}")"#);
+        format!("(\"orama:{file}\", include_str!({path})),\n")
+    };
+    let entries: String = files_below("runtime", "js")?.iter().map(entry).collect();
+    Ok(format!("&[\n{entries}]\n"))
 }
 
 fn clang() -> Command {
@@ -118,15 +149,25 @@ fn quickjs_sources() -> Result<PathBuf> {
 fn compile_quickjs(sources: &Path, out: &Path) -> Result<[PathBuf; 4]> {
     let objects = QUICKJS.map(|name| out.join(format!("{name}.o")));
     let compiler = run(clang().arg("--version"))?;
-    let made_from = format!("{}\n{FLAGS:?}\n{compiler}", sources.display());
+    let hooks = fs::read_to_string("engine/hooks.h")?;
+    let patched = patches::apply(&fs::read_to_string(sources.join("quickjs.c"))?)?;
+    let patched = format!("{hooks}{patched}");
+    let made_from = format!("{}\n{FLAGS:?}\n{compiler}{patched}", sources.display());
     let record = out.join("quickjs.txt");
     if fs::read_to_string(&record).is_ok_and(|recorded| recorded == made_from) {
         return Ok(objects);
     }
     fs::write(&record, "")?;
+    fs::write(out.join("quickjs.c"), patched)?;
     for (name, object) in QUICKJS.iter().zip(&objects) {
-        let source = sources.join(format!("{name}.c"));
-        run(clang().args(["-w", "-c"]).arg(source).arg("-o").arg(object))?;
+        let directory = if *name == "quickjs" { out } else { sources };
+        run(clang()
+            .args(["-w", "-I"])
+            .arg(sources)
+            .arg("-c")
+            .arg(directory.join(format!("{name}.c")))
+            .arg("-o")
+            .arg(object))?;
     }
     fs::write(record, made_from)?;
     Ok(objects)

@@ -4,8 +4,9 @@
 use std::sync::{Arc, Weak};
 use std::time::Instant;
 
-use orama_proto::function::{FunctionVersion, StartInfo};
+use orama_proto::function::{FunctionSpec, FunctionVersion, StartInfo};
 use orama_proto::gather::Program;
+use orama_proto::{ApiError, ContentId, Namespace};
 use tokio::sync::mpsc;
 
 use super::Deployer;
@@ -20,12 +21,13 @@ impl Deployer {
             reason: Some(reason),
         };
         let module = self.runtime.loaded(&function.wasm_cid);
-        // A script always begins behind its top level.
-        if module.as_ref().is_some_and(|m| m.script.is_some()) {
+        if let Some(script) = module.as_ref().and_then(|module| module.script.as_ref()) {
+            let configured = self.configured(&function.namespace, &function.spec);
+            let read = script.description.env_reads.first_of(configured);
             return StartInfo {
-                snapshot: true,
+                snapshot: read.is_none(),
                 micros: None,
-                reason: None,
+                reason: read.map(|name| format!("its top level reads {name}")),
             };
         }
         let start = module.and_then(|module| module.starts.get(&function.name));
@@ -46,6 +48,41 @@ impl Deployer {
             Some(Start::Plain(_)) => plainly("a snapshot is put off until after more calls".into()),
             None => plainly("a snapshot is made at its first call on this node".into()),
         }
+    }
+
+    /// Rejects a script whose top level fails, unless the function has a variable or secret that it tried to read.
+    pub(super) fn check_top_level(
+        &self,
+        namespace: &Namespace,
+        spec: &FunctionSpec,
+        module: &ContentId,
+    ) -> Result<(), ApiError> {
+        if let Some(module) = self.runtime.loaded(module)
+            && let Some(script) = &module.script
+            && let reads = &script.description.env_reads
+            && let Some(failure) = reads.failure()
+            && reads.first_of(self.configured(namespace, spec)).is_none()
+        {
+            return Err(ApiError::validation(failure));
+        }
+        Ok(())
+    }
+
+    /// Says why a script cannot start from its snapshot.
+    pub(super) fn top_level_warning(&self, function: &FunctionVersion) -> Option<String> {
+        self.runtime.loaded(&function.wasm_cid)?.script.as_ref()?;
+        let (name, reason) = (&function.name, self.start_of(function).reason?);
+        Some(format!(
+            "function {name} runs its top-level code in every invocation, because {reason}; reading it in a handler is faster"
+        ))
+    }
+
+    /// The names of a function's variables and secrets.
+    fn configured(&self, namespace: &Namespace, spec: &FunctionSpec) -> std::vec::IntoIter<String> {
+        let mut names: Vec<String> = spec.env_vars.keys().cloned().collect();
+        let secrets = self.meta.secrets(namespace);
+        names.extend(secrets.iter().map(|name| name.as_str().to_owned()));
+        names.into_iter()
     }
 
     /// Makes a snapshot, or finds it on the disk. The work goes on when the caller stops waiting.

@@ -19,7 +19,10 @@ pub(crate) const MAX_TABLE_ELEMENTS: usize = 65_536;
 /// The stack of a guest; using more is a trap.
 pub(crate) const WASM_STACK_BYTES: usize = 512 * 1024;
 /// The stack of the fiber on which a guest runs. It has room for the guest's stack and for host functions.
-const FIBER_STACK_BYTES: usize = 1024 * 1024;
+pub(super) const FIBER_STACK_BYTES: usize = 1024 * 1024;
+/// The additional stacks that one script may use for deep recursion (see `script/stacks.rs`), and all together.
+pub(super) const STACKS_PER_INSTANCE: u32 = 24;
+pub(super) const SPARE_STACKS: u32 = 2048;
 /// Memory for managing one instance. It grows with the functions in a module's table and with its globals.
 const MAX_INSTANCE_BYTES: usize = 4 * MIB;
 /// An image up to this size is mapped copy-on-write, however sparse it is. With a higher limit, a module with
@@ -90,13 +93,14 @@ fn pool(max_instances: u32, share: WarmShares, scan: Enabled) -> PoolingAllocati
         _ => share.memory,
     };
     let warm_slots = u32::try_from(share.full_slots()).unwrap_or(u32::MAX);
+    let spare_stacks = SPARE_STACKS.min(max_instances.saturating_mul(STACKS_PER_INSTANCE));
     let mut pool = PoolingAllocationConfig::new();
     // A script is two instances: its state and its engine.
     pool.total_core_instances(max_instances.saturating_mul(2))
         .total_memories(max_instances)
         .total_tables(max_instances)
         // A host function that hands bytes to a guest calls its allocator on a second fiber.
-        .total_stacks(max_instances.saturating_mul(2))
+        .total_stacks(max_instances.saturating_mul(2).saturating_add(spare_stacks))
         .total_gc_heaps(0)
         .max_unused_warm_slots(warm_slots.min(max_instances))
         .max_memory_size(MAX_MEMORY_BYTES)

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use orama_proto::RequestId;
 use orama_proto::Timestamp;
-use orama_proto::function::FunctionVersion;
+use orama_proto::function::{Compatibility, FunctionVersion};
 use orama_proto::http::HttpHead;
 use orama_proto::invocation::{Lineage, LogLevel, Principal, Trigger};
 use wasmtime::{Memory, ModuleExport, TypedFunc};
@@ -19,7 +19,9 @@ use super::call::Call;
 use super::exchange::HttpExchange;
 use super::headroom::Headroom;
 use super::limiter::MemoryAccount;
+use super::operations::Operations;
 use super::output::{LineStream, Log, Output};
+use super::script::Stacks;
 use super::slices::{Activity, Lane};
 use super::wasi::Stdio;
 
@@ -94,6 +96,13 @@ impl Stopwatch {
         self.since = Some(Instant::now());
     }
 
+    /// Ends the current interval at a time that has passed.
+    pub(crate) fn stop_at(&mut self, end: Instant) {
+        if let Some(since) = self.since.take() {
+            self.total += end.saturating_duration_since(since);
+        }
+    }
+
     /// Returns the sum so far.
     pub(crate) fn stop(&mut self) -> Duration {
         if let Some(since) = self.since.take() {
@@ -124,10 +133,14 @@ pub(crate) struct Guest {
     /// The size of the result that a reactor returned, also when it is too large.
     pub(crate) returned: u64,
     pub(crate) http: Option<GuestResponse>,
+    /// Whether its response is final, so that a later failure is only logged.
+    pub(crate) has_responded: bool,
     pub(crate) stderr: LineStream,
     pub(crate) stdio: Stdio,
     pub(crate) log: Log,
     pub(crate) notes: Notes,
+    pub(crate) stacks: Stacks,
+    pub(crate) operations: Operations,
 
     pub(crate) started_at: Timestamp,
     pub(crate) started: Instant,
@@ -145,6 +158,11 @@ pub(crate) struct Guest {
 }
 
 impl Guest {
+    /// Whether the function has `compatibility: workers`.
+    pub(crate) fn is_workers(&self) -> bool {
+        self.function.spec.options.compatibility == Compatibility::Workers
+    }
+
     /// Prepares an instance that serves several calls for the next one, and drops the data of the one before.
     pub(crate) fn take(&mut self, call: Call) {
         // Its clock goes on.
@@ -162,7 +180,11 @@ impl Guest {
         let none = MemoryAccount::new(0, Headroom::default(), None);
         let account = std::mem::replace(account, none);
         let memory = self.memory;
+        let operations = std::mem::take(&mut self.operations);
+        let stacks = std::mem::take(&mut self.stacks);
         *self = next;
+        self.stacks = stacks;
+        self.operations = operations;
         self.account = account;
         self.account.refused = false;
         self.monotonic_start = shown;
@@ -203,10 +225,13 @@ impl Guest {
             stdout,
             returned: 0,
             http: None,
+            has_responded: false,
             stderr: LineStream::new(LogLevel::Error),
             stdio: Stdio::default(),
             log: Log::default(),
             notes: Notes::default(),
+            stacks: Stacks::default(),
+            operations: Operations::default(),
             started_at: Timestamp::now(),
             started,
             monotonic_start: MONOTONIC_START_NANOS,

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use orama_proto::limits::{KIB, MIB};
 use wasmtime::ResourceLimiter;
 
+use super::engine::WASM_STACK_BYTES;
 use super::failure::Stop;
 use super::headroom::Headroom;
 use crate::budget::Reservation;
@@ -35,6 +36,8 @@ pub(crate) struct MemoryAccount {
     reserved: Option<Arc<Reservation>>,
     /// The size of the linear memory, with what it had at the start.
     linear: usize,
+    /// The most memory that its additional stacks could take at once.
+    stacks: usize,
     /// The largest size that it had, in bytes.
     pub(crate) peak: usize,
     /// Whether the guest asked for more than its limit. `memory.grow` returns -1 then, as on a machine that is
@@ -55,13 +58,23 @@ impl MemoryAccount {
             headroom,
             reserved,
             linear: 0,
+            stacks: 0,
             peak: 0,
             refused: false,
         }
     }
 
+    pub(crate) fn reservation(&self) -> Option<&Reservation> {
+        self.reserved.as_deref()
+    }
+
     pub(crate) fn limit_mb(&self) -> u32 {
         u32::try_from(self.limit / MIB).unwrap_or(u32::MAX)
+    }
+
+    /// An empty reservation of the guest's namespace, for work that can outlive the guest.
+    pub(crate) fn separate_reservation(&self) -> Option<Reservation> {
+        self.reserved.as_ref().map(|reserved| reserved.split(0))
     }
 
     /// Counts the memory of a result that the host keeps for the guest.
@@ -70,6 +83,12 @@ impl MemoryAccount {
             0..=UNCOUNTED_OUTPUT => Ok(()),
             _ => self.cover(self.linear + output),
         }
+    }
+
+    /// Counts the memory of so many additional stacks.
+    pub(crate) fn count_stacks(&mut self, stacks: u32) -> Result<(), Stop> {
+        self.stacks = self.stacks.max(stacks as usize * WASM_STACK_BYTES);
+        self.cover(self.linear)
     }
 
     /// Returns the result with its part of the reserved memory, which is held until the result is sent.
@@ -84,7 +103,8 @@ impl MemoryAccount {
     }
 
     fn cover(&self, bytes: usize) -> Result<(), Stop> {
-        let covered = |reserved: &Arc<Reservation>| reserved.cover(bytes + GUEST_BYTES);
+        let bytes = bytes + self.stacks + GUEST_BYTES;
+        let covered = |reserved: &Arc<Reservation>| reserved.cover(bytes);
         match self.reserved.as_ref().is_none_or(covered) {
             true => Ok(()),
             false => Err(Stop::NodeMemory),

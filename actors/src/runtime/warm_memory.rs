@@ -11,8 +11,11 @@ use std::time::Instant;
 
 use orama_proto::limits::{KIB, MIB};
 use rustix::mm::{Advice, madvise};
-use wasmtime::{Engine, PoolingAllocationConfig, PoolingAllocatorMetrics, Store};
+use wasmtime::{
+    Caller, Engine, Func, PoolingAllocationConfig, PoolingAllocatorMetrics, Store, TypedFunc,
+};
 
+use super::engine::{FIBER_STACK_BYTES, WASM_STACK_BYTES};
 use super::guest::Guest;
 use super::written_regions::PageMap;
 
@@ -169,4 +172,27 @@ pub(super) fn give_back(store: &mut Store<Guest>) {
     if let Err(error) = given {
         tracing::debug!(%error, "the memory of an instance stays resident");
     }
+}
+
+/// Creates a function that returns the unused pages of the fiber on which it runs to the kernel.
+#[allow(unsafe_code)]
+pub(super) fn stack_releaser(
+    caller: &mut Caller<'_, Guest>,
+) -> wasmtime::Result<TypedFunc<(), ()>> {
+    /// Room for the frames of `madvise` itself.
+    const MARGIN: usize = 16 * KIB;
+    const _: () = assert!(WASM_STACK_BYTES + 16 * MARGIN <= FIBER_STACK_BYTES);
+    let release = Func::wrap(&mut *caller, || {
+        let mut here = 0_u8;
+        let here = std::hint::black_box(&raw mut here);
+        let start = |here: usize| (here - MARGIN - WASM_STACK_BYTES) / HOST_PAGE * HOST_PAGE;
+        let start = here.map_addr(start).cast();
+        // SAFETY: this store is async and no guest can reach this function, so it runs at the top of a new fiber.
+        // The range is within that fiber's stack, and below all of its frames.
+        let given = unsafe { madvise(start, WASM_STACK_BYTES, Advice::LinuxDontNeed) };
+        if let Err(error) = given {
+            tracing::debug!(%error, "a stack stays resident");
+        }
+    });
+    release.typed(&*caller)
 }

@@ -1,9 +1,11 @@
-//! `get_secret`: the host function that reads a secret of the namespace.
+//! The host functions that read a secret of the namespace, and that find the names of variables and secrets.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use orama_proto::journal::Used;
+use orama_proto::topology::Release;
 use orama_proto::{Namespace, SecretName};
 use wasmtime::Caller;
 use zeroize::Zeroizing;
@@ -23,10 +25,61 @@ pub trait SecretStore: Send + Sync + 'static {
         namespace: &'a Namespace,
         name: &'a SecretName,
     ) -> BoxFuture<'a, Result<Option<Zeroizing<Vec<u8>>>, String>>;
+
+    /// The names of a namespace's secrets.
+    fn names(&self, _: &Namespace) -> Vec<SecretName> {
+        Vec::new()
+    }
+
+    fn has(&self, namespace: &Namespace, name: &SecretName) -> bool {
+        self.names(namespace).contains(name)
+    }
 }
 
-pub(crate) const FAMILY: &[Import<Arc<dyn SecretStore>>] =
-    &[import!(bytes get_secret(name: u32, name_len: u32) = secret(secrets))];
+pub(crate) const FAMILY: &[Import<Arc<dyn SecretStore>>] = &[
+    import!(bytes get_secret(name: u32, name_len: u32) = secret(secrets)),
+    Import::<Arc<dyn SecretStore>>::since(
+        import!(bytes find_env(names: u32, names_len: u32) = find(secrets)),
+        Release::ASYNC_IO,
+    ),
+];
+
+/// Returns a JSON object that maps each of the names that is set to "variable" or "secret", or nothing if none is
+/// set. The names are separated by zero bytes. An empty list stands for all names.
+async fn find(
+    mut caller: Caller<'_, Guest>,
+    secrets: Arc<dyn SecretStore>,
+    ptr: u32,
+    len: u32,
+) -> Result<u64, wasmtime::Error> {
+    let Some(wanted) = name(&mut caller, "find_env", ptr, len) else {
+        return Ok(0);
+    };
+    let function = &caller.data().function;
+    let (namespace, variables) = (&function.namespace, &function.spec.env_vars);
+    let all_secrets = match wanted.is_empty() {
+        true => secrets.names(namespace),
+        false => Vec::new(),
+    };
+    let names: Vec<&str> = match wanted.is_empty() {
+        true => (all_secrets.iter().map(SecretName::as_str))
+            .chain(variables.keys().map(String::as_str))
+            .collect(),
+        false => wanted.split('\0').collect(),
+    };
+    let is_secret =
+        |name: &str| SecretName::parse(name).is_ok_and(|name| secrets.has(namespace, &name));
+    let kind = |name| match variables.contains_key::<str>(name) {
+        true => Some((name, "variable")),
+        false => is_secret(name).then_some((name, "secret")),
+    };
+    let found: BTreeMap<&str, &str> = names.into_iter().filter_map(kind).collect();
+    if found.is_empty() {
+        return Ok(0);
+    }
+    let found = serde_json::to_vec(&found)?;
+    give(&mut caller, &found).await
+}
 
 async fn secret(
     mut caller: Caller<'_, Guest>,
@@ -57,6 +110,14 @@ async fn secret(
 }
 
 impl SecretStore for Secrets {
+    fn names(&self, namespace: &Namespace) -> Vec<SecretName> {
+        self.meta.secrets(namespace)
+    }
+
+    fn has(&self, namespace: &Namespace, name: &SecretName) -> bool {
+        self.meta.secret(namespace, name).is_some()
+    }
+
     fn secret<'a>(
         &'a self,
         namespace: &'a Namespace,

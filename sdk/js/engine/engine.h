@@ -3,8 +3,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "quickjs.h"
+#include "hooks.h"
 
+#define EXPORT(name) __attribute__((export_name(name)))
+#define PAGE 65536
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
 // The bytes of a JavaScript value: of a Uint8Array as they are, of anything else as text in UTF-8.
@@ -26,11 +28,32 @@ JSValue read_input(JSContext *js);
 void write_all(int descriptor, const uint8_t *start, size_t length);
 
 // Each adds its functions to an object.
+void add_async_context_functions(JSContext *js, JSValueConst object);
 void add_host_functions(JSContext *js, JSValueConst object);
 void add_system_functions(JSContext *js, JSValueConst object);
+void add_operation_functions(JSContext *js, JSValueConst object);
 
-// Has the context import the files of a script. The bytes must stay where they are.
-void use_files(JSContext *js, const uint8_t *start, size_t length);
+void set_async_context(JSContext *js, JSValueConst context);
+// Makes `Math.random` take a new seed.
+void forget_random_seed(void);
 
-// Whether the script's top level is running. There is no call then.
+// Takes the list of a script's files, which is memory from `malloc`.
+void read_files(uint8_t *list, size_t length);
+// Whether one of the script's own files contains the text. Call it before they are compiled.
+bool script_mentions(const char *text);
+// Has the context import these files.
+void use_files(JSContext *js);
+// Compiles the entry file and its static imports. An error is thrown again when the file is imported.
+void compile_script(JSContext *js);
+
+// See memory.c.
+void set_checkpoint(void);
+bool write_undo_log(void);
+bool has_undo_log(void);
+void undo_top_level(void);
+
+// Ends the instance after an exception of the runtime itself, which has no memory or stack left to report it.
+_Noreturn void give_up(JSValue error);
+
+// Whether the script's top level is running for the snapshot. There is no invocation then.
 extern bool at_top_level;

@@ -6,7 +6,16 @@
 
 #define RUNTIME "orama:"
 
-static const uint8_t *list, *list_end;
+typedef struct File {
+    struct File *next;
+    // Freed when the file has been compiled, so that the snapshot does not hold it.
+    char *text;
+    uint32_t length;
+    char name[];
+} File;
+
+static File *files;
+bool drops_source;
 
 static const char *next_text(const uint8_t **at, uint32_t *length) {
     memcpy(length, *at, sizeof *length);
@@ -15,12 +24,10 @@ static const char *next_text(const uint8_t **at, uint32_t *length) {
     return text;
 }
 
-static const char *find(const char *name, uint32_t *length) {
-    for (const uint8_t *at = list; at < list_end;) {
-        const char *key = next_text(&at, length), *value = next_text(&at, length);
-        if (strcmp(key, name) == 0) return value;
-    }
-    return NULL;
+static File *find(const char *name) {
+    File *file = files;
+    while (file && strcmp(file->name, name) != 0) file = file->next;
+    return file;
 }
 
 static char *joined(JSContext *js, const char *first, const char *between, const char *second) {
@@ -28,38 +35,98 @@ static char *joined(JSContext *js, const char *first, const char *between, const
     return text ? strcat(strcat(strcpy(text, first), between), second) : NULL;
 }
 
+// The rest of a text that starts with the prefix, or NULL.
+static const char *after(const char *text, const char *prefix) {
+    return strncmp(text, prefix, strlen(prefix)) == 0 ? text + strlen(prefix) : NULL;
+}
+
+// Resolves a specifier that starts with "./" or "../" between files of the runtime.
+static char *relative(JSContext *js, const char *importer, const char *specifier) {
+    char *name = joined(js, importer, "", specifier);
+    if (!name) return NULL;
+    char *root = name + strlen(RUNTIME), *end = name + strlen(importer);
+    for (const char *rest;; specifier = rest, end--) {
+        while (end > root && end[-1] != '/') end--;
+        if (end == root || !(rest = after(specifier, "../"))) break;
+    }
+    strcpy(end, after(specifier, "./") ?: specifier);
+    return name;
+}
+
+// Resolves "node:NAME" or "cloudflare:NAME" to a file in that folder of the runtime.
+static char *built_in(JSContext *js, const char *specifier, const char *folder, const char *module) {
+    char *name = joined(js, folder, module, ".js");
+    if (!name || find(name)) return name;
+    js_free(js, name);
+    JS_ThrowTypeError(js, "cannot import \"%s\": Orama does not provide this module", specifier);
+    return NULL;
+}
+
 static char *resolve(JSContext *js, const char *importer, const char *specifier, void *opaque) {
+    const char *module;
     if (strcmp(specifier, "orama") == 0) return js_strdup(js, RUNTIME "orama.js");
-    if (strncmp(importer, RUNTIME, strlen(RUNTIME)) == 0) {
-        if (strncmp(specifier, "./", 2) == 0) return joined(js, RUNTIME, "", specifier + 2);
+    if ((module = after(specifier, "node:"))) return built_in(js, specifier, RUNTIME "node/", module);
+    if ((module = after(specifier, "cloudflare:"))) return built_in(js, specifier, RUNTIME "cloudflare/", module);
+    if (after(importer, RUNTIME)) {
+        if (after(specifier, "./") || after(specifier, "../")) return relative(js, importer, specifier);
         if (strcmp(specifier, RUNTIME "native") == 0) return js_strdup(js, specifier);
     }
     char *key = joined(js, importer, "\n", specifier);
     if (!key) return NULL;
-    uint32_t length;
-    const char *name = find(key, &length);
+    File *target = find(key);
     js_free(js, key);
-    if (name) return js_strdup(js, name);
+    if (target) return js_strdup(js, target->text);
     JS_ThrowTypeError(js, "cannot import \"%s\": only files that were found at the build are deployed", specifier);
     return NULL;
 }
 
 static JSModuleDef *compile(JSContext *js, const char *name, void *opaque) {
-    uint32_t length;
-    const char *source = find(name, &length);
-    if (!source) {
+    File *file = find(name);
+    if (!file || !file->text) {
         JS_ThrowReferenceError(js, "there is no file %s", name);
         return NULL;
     }
-    JSValue module = JS_Eval(js, source, length, name, JS_EVAL_TYPE_MODULE | JS_EVAL_FLAG_COMPILE_ONLY);
+    // QuickJS finishes a module's functions before it compiles the module's imports.
+    drops_source = after(name, RUNTIME);
+    JSValue module = JS_Eval(js, file->text, file->length, name, JS_EVAL_TYPE_MODULE | JS_EVAL_FLAG_COMPILE_ONLY);
+    drops_source = false;
     if (JS_IsException(module)) return NULL;
+    free(file->text);
+    file->text = NULL;
     // The context keeps the module.
     JS_FreeValue(js, module);
     return JS_VALUE_GET_PTR(module);
 }
 
-void use_files(JSContext *js, const uint8_t *start, size_t length) {
-    list = start;
-    list_end = start + length;
-    JS_SetModuleLoaderFunc(JS_GetRuntime(js), resolve, compile, NULL);
+// Copies either the modules that `node:` imports, or all other entries.
+static void copy_files(const uint8_t *at, const uint8_t *end, bool of_node) {
+    for (uint32_t name_length, length; at < end;) {
+        const char *name = next_text(&at, &name_length), *text = next_text(&at, &length);
+        if ((after(name, RUNTIME "node/") != NULL) != of_node) continue;
+        File *file = malloc(sizeof *file + name_length + 1);
+        char *copy = malloc(length + 1);
+        if (!file || !copy) give_up(JS_NULL);
+        *file = (File){files, memcpy(copy, text, length + 1), length};
+        memcpy(file->name, name, name_length + 1);
+        files = file;
+    }
+}
+
+void read_files(uint8_t *list, size_t length) {
+    copy_files(list, list + length, false);
+    if (script_mentions("node:")) copy_files(list, list + length, true);
+    free(list);
+}
+
+bool script_mentions(const char *text) {
+    for (File *file = files; file; file = file->next)
+        if (!after(file->name, RUNTIME) && memmem(file->text, file->length, text, strlen(text))) return true;
+    return false;
+}
+
+void use_files(JSContext *js) { JS_SetModuleLoaderFunc(JS_GetRuntime(js), resolve, compile, NULL); }
+
+void compile_script(JSContext *js) {
+    File *entry = find(RUNTIME "main.js\nscript");
+    if (entry && !compile(js, entry->text, NULL)) JS_FreeValue(js, JS_GetException(js));
 }

@@ -57,7 +57,8 @@ static JSValue answer(JSContext *js, Kind kind, int64_t result) {
 }
 
 static JSValue call_host(JSContext *js, JSValueConst this, int count, JSValueConst *values, int index) {
-    if (at_top_level)
+    // `web_call` and `web_result` only compute, so their results are the same on every node.
+    if (at_top_level && strncmp(functions[index].name, "web_", 4) != 0)
         return JS_ThrowPlainError(js, "the platform cannot be asked at the top level, which runs once for all calls: "
                                       "do this in a handler (%s)", functions[index].name);
     const Kind *kinds = functions[index].kinds;

@@ -119,6 +119,8 @@ FUNCTION(write_to) {
 
 FUNCTION(exit_with) { __wasi_proc_exit(JS_VALUE_GET_INT(arguments[0])); }
 
+FUNCTION(is_at_top_level) { return JS_NewBool(js, at_top_level); }
+
 // The milliseconds of a clock that never goes back.
 FUNCTION(now) {
     __wasi_timestamp_t nanos = 0;
@@ -154,12 +156,16 @@ FUNCTION(fill) {
     return start && fill_randomly(js, start, length) ? JS_UNDEFINED : JS_EXCEPTION;
 }
 
+static uint64_t random_state;
+
+void forget_random_seed(void) { random_state = 0; }
+
 // `Math.random`. QuickJS seeds its own at the start, so that all calls would get the same numbers. This one is
-// SplitMix64, seeded when an instance first uses it.
+// SplitMix64, seeded when an instance first uses it. The top level has the seed 0.
 FUNCTION(random_number) {
-    static uint64_t state;
-    if (state == 0 && !fill_randomly(js, &state, sizeof state)) return JS_EXCEPTION;
-    uint64_t mixed = state += 0x9E3779B97F4A7C15;
+    if (random_state == 0 && !at_top_level && !fill_randomly(js, &random_state, sizeof random_state))
+        return JS_EXCEPTION;
+    uint64_t mixed = random_state += 0x9E3779B97F4A7C15;
     mixed = (mixed ^ mixed >> 30) * 0xBF58476D1CE4E5B9;
     mixed = (mixed ^ mixed >> 27) * 0x94D049BB133111EB;
     return JS_NewFloat64(js, ((mixed ^ mixed >> 31) >> 11) * 0x1p-53);
@@ -169,7 +175,11 @@ FUNCTION(random_number) {
 FUNCTION(run_jobs) {
     JSContext *job;
     int ran;
-    while ((ran = JS_ExecutePendingJob(JS_GetRuntime(js), &job)) > 0) {}
+    set_async_context(js, JS_UNDEFINED);
+    do {
+        ran = JS_ExecutePendingJob(JS_GetRuntime(js), &job);
+        set_async_context(js, JS_UNDEFINED);
+    } while (ran > 0);
     return ran < 0 ? JS_EXCEPTION : JS_UNDEFINED;
 }
 
@@ -190,7 +200,7 @@ void add_system_functions(JSContext *js, JSValueConst object) {
         {"decode", 2, decode}, {"encode", 1, encode}, {"write", 2, write_to},
         {"exit", 1, exit_with}, {"now", 0, now},       {"sleep", 1, sleep_for},
         {"fill", 1, fill},     {"random", 0, random_number}, {"runJobs", 0, run_jobs},
-        {"resultOf", 2, result_of},
+        {"resultOf", 2, result_of}, {"atTopLevel", 0, is_at_top_level},
     };
     for (size_t i = 0; i < COUNT(functions); i++) {
         JSValue function = JS_NewCFunction(js, functions[i].function, functions[i].name, functions[i].arguments);

@@ -1,5 +1,6 @@
 // `console` writes to the log of the invocation.
 import { host, system } from "orama:native";
+import { withSourcePositions } from "./errors.js";
 import { format } from "./inspect.js";
 
 const counts = new Map();
@@ -11,8 +12,8 @@ export function openLog() {
   hasLog = true;
 }
 
-const info = (...values) => void (hasLog && host.log_info(format(values)));
-const error = (...values) => void (hasLog && host.log_error(format(values)));
+const info = (...values) => void (hasLog && host.log_info(withSourcePositions(format(values))));
+const error = (...values) => void (hasLog && host.log_error(withSourcePositions(format(values))));
 const timeLog = (label = "default") => info(`${label}: ${(system.now() - began.get(label)).toFixed(3)}ms`);
 
 export const console = {

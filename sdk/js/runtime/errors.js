@@ -4,7 +4,7 @@ import sourceMap from "./source-map.js";
 const BASE64 = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 /** The fields of a mapping: line and column in the bundle, then the original file, line and column. */
 const WIDTH = 5;
-const IN_BUNDLE = /function\.bundle\.js:(\d+):(\d+)/;
+const IN_BUNDLE = /function\.bundle\.js:(\d+):(\d+)/g;
 
 /** Decoded before the snapshot is taken, so that invocations do not pay for it. */
 const mappings = sourceMap?.mappings ? readMappings(sourceMap.mappings) : [];
@@ -47,12 +47,26 @@ function original(place, line, column) {
   return `${sourceMap?.sources[mappings[at + 2]]}:${mappings[at + 3] + 1}:${mappings[at + 4] + 1}`;
 }
 
+/** Returns the descriptor of an own or inherited property, whose `value` can be read without calling a getter. */
+export function propertyOf(object, key) {
+  for (; object !== null; object = Object.getPrototypeOf(object)) {
+    const found = Object.getOwnPropertyDescriptor(object, key);
+    if (found) return found;
+  }
+}
+
+/** Replaces the positions in the bundle that a text names with those in the original source. */
+export const withSourcePositions = (text) => (mappings.length > 0 ? text.replace(IN_BUNDLE, original) : text);
+
 /** Formats an error with its stack trace, without the runtime's frames. */
 export function errorText(error) {
+  const message = `${error.message ?? ""}`;
+  // The message may have lines that look like frames, such as the trace of another error.
   const frames = `${error.stack ?? ""}`
+    .replace(message.includes("\n") ? message : "", "")
     .split("\n")
     .filter((line) => /^\s+at /.test(line) && !/[( ]orama:|\(native\)/.test(line));
-  const code = typeof error.code === "string" ? ` [${error.code}]` : "";
-  const head = `${error.name}${code}${error.message ? `: ${error.message}` : ""}`;
-  return [head, ...frames.map((frame) => frame.replace(IN_BUNDLE, original))].join("\n");
+  const code = propertyOf(error, "code")?.value;
+  const head = `${error.name}${typeof code === "string" ? ` [${code}]` : ""}${message && `: ${message}`}`;
+  return [head, ...frames.map(withSourcePositions)].join("\n");
 }

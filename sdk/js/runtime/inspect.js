@@ -1,10 +1,18 @@
-// Formats values for the log on one line, similar to Node's `util.inspect`.
-import { errorText } from "./errors.js";
+// Formats values for the log on one line, similar to Node's `util.inspect`. Getters are shown, not called.
+import { errorText, propertyOf } from "./errors.js";
 
 const DEPTH_MAX = 4;
 const ITEMS_MAX = 100;
 
+/** Objects whose values are not shown, because they may be secrets. */
+export const confidential = new WeakSet();
+
 const quoted = (text) => `'${JSON.stringify(text).slice(1, -1).replaceAll('\\"', '"').replaceAll("'", "\\'")}'`;
+
+function nameOf(callable) {
+  const name = typeof callable === "function" && propertyOf(callable, "name")?.value;
+  return typeof name === "string" ? name : undefined;
+}
 
 export function inspect(value, within = []) {
   switch (typeof value) {
@@ -13,7 +21,7 @@ export function inspect(value, within = []) {
     case "bigint":
       return `${value}n`;
     case "function":
-      return value.name ? `[Function: ${value.name}]` : "[Function (anonymous)]";
+      return nameOf(value) ? `[Function: ${nameOf(value)}]` : "[Function (anonymous)]";
     case "object":
       return value === null ? "null" : inspectObject(value, within);
     default:
@@ -23,11 +31,18 @@ export function inspect(value, within = []) {
 
 function inspectObject(value, within) {
   if (within.includes(value)) return "[Circular]";
-  const name = Object.getPrototypeOf(value)?.constructor?.name ?? "Object";
+  const name = nameOf(propertyOf(Object.getPrototypeOf(value), "constructor")?.value) ?? "Object";
   if (within.length > DEPTH_MAX) return `[${name}]`;
   const inner = (item) => inspect(item, [...within, value]);
-  if (value instanceof Error)
-    return errorText(value) + (value.cause === undefined ? "" : `\ncaused by ${inner(value.cause)}`);
+  function own(key) {
+    if (confidential.has(value)) return "[hidden]";
+    const { get, set, value: item } = Object.getOwnPropertyDescriptor(value, key) ?? {};
+    return get || set ? `[${[get && "Getter", set && "Setter"].filter(Boolean).join("/")}]` : inner(item);
+  }
+  if (value instanceof Error) {
+    const cause = propertyOf(value, "cause")?.value;
+    return errorText(value) + (cause === undefined ? "" : `\ncaused by ${inner(cause)}`);
+  }
   if (value instanceof Date) return value.toJSON() ?? "Invalid Date";
   if (value instanceof RegExp || value instanceof URL) return String(value);
   /** @type {(head: string, brackets: string, items: any, count: any, show: (item: any) => string) => string} */
@@ -37,17 +52,18 @@ function inspectObject(value, within) {
     return shown.length === 0 ? head + open + close : `${head}${open} ${shown.join(", ")} ${close}`;
   };
   const pair = ([key, item]) => `${inner(key)} => ${inner(item)}`;
-  if (Array.isArray(value)) return enclosed("", "[]", value, value.length, inner);
+  if (Array.isArray(value)) return enclosed("", "[]", Array.prototype.keys.call(value), value.length, own);
   if (ArrayBuffer.isView(value) && "length" in value)
     return enclosed(`${name}(${value.length}) `, "[]", value, value.length, inner);
   if (value instanceof Set) return enclosed(`Set(${value.size}) `, "{}", value, value.size, inner);
   if (value instanceof Map) return enclosed(`Map(${value.size}) `, "{}", value, value.size, pair);
   if ([Headers, URLSearchParams, FormData].some((kind) => value instanceof kind))
     return enclosed(`${name} `, "{}", value, 0, pair);
-  let keys = Object.keys(value);
-  if (value instanceof Request) keys = ["method", "url", "headers"];
-  if (value instanceof Response) keys = ["status", "headers"];
-  const property = (key) => `${/^[A-Za-z_][\w]*$/.test(key) ? key : quoted(key)}: ${inner(value[key])}`;
+  const builtIn = (keys) => enclosed(`${name} `, "{}", keys, 0, (key) => `${key}: ${inner(value[key])}`);
+  if (value instanceof Request) return builtIn(["method", "url", "headers"]);
+  if (value instanceof Response) return builtIn(["status", "headers"]);
+  const keys = Object.keys(value);
+  const property = (key) => `${/^[A-Za-z_][\w]*$/.test(key) ? key : quoted(key)}: ${own(key)}`;
   return enclosed(name === "Object" ? "" : `${name} `, "{}", keys, keys.length, property);
 }
 

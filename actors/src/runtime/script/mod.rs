@@ -3,6 +3,8 @@
 
 mod bundle;
 mod dispatcher;
+mod env_reads;
+mod stacks;
 mod state;
 mod top_level;
 
@@ -18,6 +20,8 @@ pub(super) use bundle::Bundle;
 pub(crate) use bundle::is_script;
 use dispatcher::DISPATCHER;
 pub(super) use dispatcher::Dispatcher;
+pub(crate) use env_reads::EnvReads;
+pub(crate) use stacks::{FAMILY as STACK_FAMILY, Stacks};
 pub(crate) use state::Description;
 pub(super) use top_level::state_after_top_level;
 
@@ -58,6 +62,7 @@ impl Script {
         let switchboard = switchboard.ok_or_else(|| wasmtime::Error::msg("no switchboard"))?;
         let imports = [memory.into(), switchboard];
         let instance = Instance::new_async(&mut *store, &self.engine.module, &imports).await?;
+        store.data_mut().stacks.engine = Some(instance);
         // Host functions would look for it in the instance that calls them, which is the state.
         if let Allocator::Export(export) = store.data().allocator {
             let found = instance.get_module_export(&mut *store, &export);

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use wasm_encoder::{ConstExpr, DataSection, ExportKind, MemorySection, MemoryType, Module};
 
 use super::super::headroom::PAGE;
+use super::EnvReads;
 use super::dispatcher::{DISPATCHER, Dispatcher};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,6 +21,14 @@ pub(crate) struct Description {
     pub(crate) reads_request: bool,
     /// Whether it has one for the frames of WebSockets.
     pub(crate) serves_sockets: bool,
+    /// Whether it is known to have none for messages. Engines before release 0.2.13 do not say.
+    #[serde(default)]
+    pub(crate) lacks_message_handler: bool,
+    /// The same for schedules.
+    #[serde(default)]
+    pub(crate) lacks_schedule_handler: bool,
+    #[serde(default)]
+    pub(crate) env_reads: EnvReads,
 }
 
 impl Description {

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use orama_proto::FunctionName;
-use orama_proto::invocation::LogLevel;
-use orama_proto::limits::MIB;
+use orama_proto::limits::{KIB, MIB};
 use wasmtime::{Engine, Instance, Linker, Memory, Module, Store};
 
 use super::super::call::GuestError;
@@ -13,12 +13,12 @@ use super::super::error::ModuleError;
 use super::super::failure::Failure;
 use super::super::guest::{Allocator, Guest, Stdout};
 use super::super::headroom::Headroom;
-use super::super::import::{ImportTable, Imports};
-use super::super::output::LineStream;
+use super::super::import::Imports;
+use super::super::output::Output;
 use super::super::run::{call, finish, len32};
 use super::super::{slices, snapshot};
 use super::state::{self, Description};
-use super::{Bundle, DISPATCHER, Dispatcher};
+use super::{Bundle, DISPATCHER, Dispatcher, EnvReads};
 use crate::budget::Holder;
 
 /// How long reading a script and running its top level may take.
@@ -28,18 +28,23 @@ const MEMORY_MB: u32 = 128;
 /// The memory that is reserved at first. It is enough for most scripts, and grows for the others.
 const USUAL_MEMORY: usize = 8 * MIB;
 const MEMORY_TIMEOUT: Duration = Duration::from_secs(20);
+/// The size limit of an engine's [`EnvReads`], which become a part of an export's name.
+const ENV_READS_MAX_BYTES: usize = 32 * KIB;
 /// How often the time is checked.
 const TICK: Duration = Duration::from_millis(50);
 
 /// The bits of what `orama_load` answers.
 const READS_REQUEST: u32 = 1;
 const SERVES_SOCKETS: u32 = 2;
+const LACKS_MESSAGE_HANDLER: u32 = 256;
+const LACKS_SCHEDULE_HANDLER: u32 = 512;
 
 /// Returns the machine code of the script's state. This computes for as long as the script does, so it belongs on a
 /// thread that may block.
 pub(crate) async fn state_after_top_level(
     code: &Module,
     bundle: &Bundle,
+    imports: &Imports,
     budget: &Arc<Holder>,
 ) -> Result<Vec<u8>, ModuleError> {
     let switchboard = Dispatcher::of(&bundle.code).map_err(ModuleError::Invalid)?;
@@ -49,7 +54,7 @@ pub(crate) async fn state_after_top_level(
     nobody.memory = Some(Arc::new(reserved.map_err(|_| ModuleError::NoMemory)?));
     let spec = &mut Arc::make_mut(&mut nobody.function).spec;
     (spec.timeout_seconds, spec.memory_limit_mb) = (TIMEOUT_SECONDS, MEMORY_MB);
-    let stdout = Stdout::Log(LineStream::new(LogLevel::Info));
+    let stdout = Stdout::Result(Output::default());
     let guest = Guest::new(nobody, Allocator::None, stdout, Headroom::default());
     let limit = guest.deadline.after;
     let mut store = Store::new(code.engine(), guest);
@@ -58,7 +63,7 @@ pub(crate) async fn state_after_top_level(
     store.set_epoch_deadline(1);
 
     let ticks = tokio::spawn(tick(code.engine().clone()));
-    let loading = load(code, bundle, &switchboard, &mut store);
+    let loading = load(code, bundle, &switchboard, imports, &mut store);
     let loaded = tokio::time::timeout(limit, loading).await;
     ticks.abort();
     let (memory, handles) = match loaded.unwrap_or(Err(Failure::Timeout)) {
@@ -70,6 +75,9 @@ pub(crate) async fn state_after_top_level(
         release: bundle.release.clone(),
         reads_request: handles & READS_REQUEST != 0,
         serves_sockets: handles & SERVES_SOCKETS != 0,
+        lacks_message_handler: handles & LACKS_MESSAGE_HANDLER != 0,
+        lacks_schedule_handler: handles & LACKS_SCHEDULE_HANDLER != 0,
+        env_reads: env_reads(store.data()),
     };
     let memory = memory.data(&store);
     // The module and its compiled form each hold the memory once more.
@@ -92,14 +100,16 @@ async fn load(
     code: &Module,
     bundle: &Bundle,
     switchboard: &Dispatcher,
+    imports: &Imports,
     store: &mut Store<Guest>,
 ) -> Result<(Memory, u32), Failure> {
     let switchboard = Module::new(code.engine(), switchboard.module());
     let switchboard = switchboard.map_err(Failure::Instance)?;
-    // Only WASI is there. The state serves every function with these bytes, so it must have nothing of one of them.
+    // The state serves every function with these bytes, so it must have nothing of one of them.
     let mut linker = Linker::new(code.engine());
-    let wasi = Imports::new(ImportTable::default()).link(&mut linker);
-    wasi.and_then(|()| linker.define_unknown_imports_as_traps(&switchboard))
+    let linked = imports.for_top_level().link(&mut linker);
+    linked
+        .and_then(|()| linker.define_unknown_imports_as_traps(&switchboard))
         .map_err(Failure::Instance)?;
     let wanted = code.imports().find_map(|i| i.ty().memory().cloned());
     let wanted = wanted.ok_or_else(|| wrong("it imports no memory"))?;
@@ -118,6 +128,7 @@ async fn load(
     ];
     let instance = Instance::new_async(&mut *store, code, &imports).await;
     let instance = instance.map_err(Failure::Instance)?;
+    store.data_mut().stacks.engine = Some(instance);
 
     let length = len32(bundle.files.len());
     let allocate = instance.get_typed_func::<u32, u32>(&mut *store, "orama_alloc");
@@ -129,9 +140,28 @@ async fn load(
     {
         return Err(wrong("it has no memory for the files"));
     }
+    // Engines before 0.2.13 do everything in `orama_load`.
+    if let Ok(compile) = instance.get_typed_func::<(u32, u32), ()>(&mut *store, "orama_compile") {
+        call(&compile, store, (at, length)).await?;
+        // The engine compares its memory with this copy, to be able to undo the top level.
+        let kept = store.data().account.keep(memory.data_size(&*store));
+        kept.map_err(|stop| Failure::Run(stop.into()))?;
+        store.data_mut().stdin = Bytes::copy_from_slice(memory.data(&*store));
+    }
     let load = instance.get_typed_func::<(u32, u32), u32>(&mut *store, "orama_load");
     let handles = call(&load.map_err(Failure::Run)?, store, (at, length)).await?;
+    store.data_mut().stdin = Bytes::new();
     Ok((memory, handles))
+}
+
+/// Parses the engine's stdout, which is empty if the top level read no variable.
+fn env_reads(guest: &Guest) -> EnvReads {
+    match &guest.stdout {
+        Stdout::Result(output) if output.bytes.len() <= ENV_READS_MAX_BYTES => {
+            serde_json::from_slice(&output.bytes).unwrap_or_default()
+        }
+        _ => EnvReads::default(),
+    }
 }
 
 fn wrong(why: &str) -> Failure {

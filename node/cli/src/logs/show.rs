@@ -50,7 +50,20 @@ pub fn lines(one: &InvocationRecord) -> Vec<String> {
     if !one.error_message.is_empty() {
         lines.push(format!("error: {}", indented(&one.error_message)));
     }
-    lines.extend(one.wasm_logs.iter().map(log_line));
+    // The error message quotes the end of stderr, such as an uncaught exception, which also ends the log.
+    let quoted = one
+        .error_message
+        .lines()
+        .rev()
+        .filter(|line| !line.is_empty());
+    let logged = one.wasm_logs.iter().rev();
+    let repeated = logged.zip(quoted).take_while(|(line, quoted)| {
+        let before = quoted.strip_suffix(&line.message);
+        line.level == LogLevel::Error
+            && before.is_some_and(|before| before.is_empty() || before.ends_with(": "))
+    });
+    let others = &one.wasm_logs[..one.wasm_logs.len() - repeated.count()];
+    lines.extend(others.iter().map(log_line));
     if one.dropped_log_lines > 0 {
         lines.push(format!(
             "({} further line(s) were over the limit and not kept)",

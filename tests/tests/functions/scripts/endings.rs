@@ -9,10 +9,6 @@ use serde_json::json;
 pub async fn the_top_level_is_no_call(tenant: &Tenant) {
     for (statement, words) in [
         (
-            "Math.random()",
-            "random values cannot be made at the top level",
-        ),
-        (
             "crypto.randomUUID()",
             "random values cannot be made at the top level",
         ),
@@ -26,6 +22,7 @@ pub async fn the_top_level_is_no_call(tenant: &Tenant) {
         ),
         ("secret('KEY')", "cannot be asked at the top level"),
         ("null.x", "TypeError"),
+        ("process.env.DEBUG; null.x", "TypeError"),
     ] {
         let source =
             format!("import {{ secret }} from 'orama';\n{statement};\nexport default () => 1");
@@ -68,7 +65,7 @@ pub async fn each_has_a_clear_answer(tenant: &Tenant) {
                 "function.ts:19:",
             ],
         ),
-        ("nested", &["stack"]),
+        ("nested", &["RangeError: Maximum call stack size exceeded"]),
         ("strings", &["memory limit exceeded (64 MB)"]),
         ("text", &["Uncaught 'just a text'"]),
         ("response", &["only the handler `fetch`"]),

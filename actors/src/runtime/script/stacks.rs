@@ -1,0 +1,79 @@
+//! Additional stacks for a script that recurses deeply.
+//!
+//! wasmtime has one stack limit for all guests, and cannot report how much of it is used. So the limit stays small,
+//! and an engine that nears it continues on another fiber. Only such an invocation pays for that memory.
+
+use std::sync::LazyLock;
+
+use orama_proto::Namespace;
+use orama_proto::topology::Release;
+use tokio::sync::Semaphore;
+use wasmtime::{Caller, Instance, TypedFunc};
+
+use super::super::engine::{SPARE_STACKS, STACKS_PER_INSTANCE};
+use super::super::guest::Guest;
+use super::super::import::{Import, import};
+use super::super::warm_memory;
+use crate::keyed_semaphore::KeyedSemaphore;
+
+pub(crate) const FAMILY: &[Import] = &[Import::<()>::since(
+    import!(async call_on_new_stack(argument: u32) -> u32 = call),
+    Release::ASYNC_IO,
+)];
+
+/// The export that runs on the new stack.
+const CONTINUE: &str = "orama_continue";
+
+/// Without these limits, deep recursion could take the stacks that the pool needs to start instances.
+static OF_NODE: Semaphore = Semaphore::const_new(SPARE_STACKS as usize);
+static OF_NAMESPACE: LazyLock<KeyedSemaphore<Namespace>> =
+    LazyLock::new(|| KeyedSemaphore::new(SPARE_STACKS as usize / 2));
+
+/// The additional stacks of one instance.
+#[derive(Default)]
+pub(crate) struct Stacks {
+    /// `None` unless the guest is a script.
+    pub(super) engine: Option<Instance>,
+    in_use: u32,
+    /// Whether the current stack was full since it was taken.
+    was_full: bool,
+    /// Created on first use and then kept, because a store never frees a function.
+    release: Option<TypedFunc<(), ()>>,
+}
+
+/// Calls the engine's `orama_continue(argument)` on a new stack. Returns 0 if there is none.
+async fn call(mut caller: Caller<'_, Guest>, argument: u32) -> wasmtime::Result<u32> {
+    let guest = caller.data_mut();
+    let in_use = guest.stacks.in_use;
+    let of_namespace = OF_NAMESPACE.of(&guest.function.namespace);
+    let (Some(engine), true) = (guest.stacks.engine, in_use < STACKS_PER_INSTANCE) else {
+        return Ok(0);
+    };
+    let (Ok(_own), Ok(_shared)) = (of_namespace.try_acquire(), OF_NODE.try_acquire()) else {
+        tracing::debug!(namespace = %guest.function.namespace, "no stack is free for a deep recursion");
+        return Ok(0);
+    };
+    guest.account.count_stacks(in_use + 1)?;
+    let function = engine.get_typed_func::<u32, ()>(&mut caller, CONTINUE)?;
+
+    let stacks = &mut caller.data_mut().stacks;
+    (stacks.in_use, stacks.was_full) = (in_use + 1, false);
+    let result = function.call_async(&mut caller, argument).await;
+    let stacks = &mut caller.data_mut().stacks;
+    stacks.in_use = in_use;
+    // The last stack of a chain is kept: a loop may enter it for each of its calls.
+    if std::mem::replace(&mut stacks.was_full, true) {
+        release(&mut caller).await?;
+    }
+    result.map(|()| 1)
+}
+
+/// Returns the pages of the stack that was just left to the kernel. A store reuses that stack for its next fiber.
+async fn release(caller: &mut Caller<'_, Guest>) -> wasmtime::Result<()> {
+    let release = match caller.data().stacks.release.clone() {
+        Some(release) => release,
+        None => warm_memory::stack_releaser(caller)?,
+    };
+    caller.data_mut().stacks.release = Some(release.clone());
+    release.call_async(caller, ()).await
+}

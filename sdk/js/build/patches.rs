@@ -1,0 +1,114 @@
+//! Changes to `quickjs.c` where QuickJS has no hook. They call what `engine/hooks.h` declares.
+//!
+//! The build fails if a new version of QuickJS lacks one of the places.
+
+/// Each text must occur once, and is replaced with the second, in which `$0` stands for the first.
+const REPLACEMENTS: &[(&str, &str)] = &[
+    // The stack: see engine/stack.c.
+    (
+        "return unlikely(sp < rt->stack_limit);",
+        "return unlikely(js_get_stack_pointer() < stack_limit + alloca_size);",
+    ),
+    // An async function that overflows the stack must still be able to reject its promise.
+    (
+        "if (js_poll_interrupts(caller_ctx))\n        return JS_EXCEPTION;\n    if (unlikely(JS_VALUE_GET_TAG(func_obj)",
+        "if (unlikely(js_get_stack_pointer() < stack_call_limit)
+            && JS_GetClassID(func_obj) != JS_CLASS_PROMISE_RESOLVE_FUNCTION
+            && JS_GetClassID(func_obj) != JS_CLASS_PROMISE_REJECT_FUNCTION)
+            return call_on_next_stack(JS_CallInternal, caller_ctx, func_obj, this_obj, new_target, argc, argv, flags);
+        $0",
+    ),
+    (
+        "return func.iterator_next(ctx, enum_obj, argc, argv,",
+        "if (js_check_stack_overflow(ctx->rt, 0)) { *pdone = false; return JS_ThrowStackOverflow(ctx); } $0",
+    ),
+    (
+        "JS_ThrowSyntaxError(ctx, \"%s\", error_msg);",
+        "if (strcmp(error_msg, \"stack overflow\") == 0) JS_ThrowStackOverflow(ctx); else $0",
+    ),
+    // The parser ignores an overflow while it looks ahead, and then misreads the code.
+    (
+        "JS_ThrowError2(ctx, JS_SYNTAX_ERROR, false, fmt, ap);\n    va_end(ap);\n    backtrace_flags",
+        "if (js_check_stack_overflow(ctx->rt, 2000)) JS_ThrowStackOverflow(ctx); else $0",
+    ),
+    // `error.stack`. QuickJS also builds a trace for thrown values that are not errors.
+    (
+        "stack = JS_NewStringLen(ctx, (char *)dbuf.buf, dbuf.size);",
+        "if (has_filter_func || can_store_error_stack(error_obj) || can_add_backtrace(error_obj))
+            stack = stack_with_message(ctx, error_obj, (char *)dbuf.buf, dbuf.size);
+        else $0",
+    ),
+    // The source text that `Function.prototype.toString` returns.
+    (
+        "b->source = fd->source;",
+        "if (drops_source) { js_free(ctx, fd->source); fd->source = NULL; fd->source_len = 0; } $0",
+    ),
+    // `AsyncLocalStorage`. QuickJS's promise hook is not called for `await`.
+    (
+        "rd->handler = js_dup(handler);",
+        "rd->handler = with_async_context(ctx, js_dup(handler));",
+    ),
+    (
+        "args[2] = then;",
+        "then = with_async_context(ctx, then); $0",
+    ),
+    (
+        "if (JS_EnqueueJob(ctx, js_microtask_job, 1, &argv[0]))",
+        "JSValue job = with_async_context(ctx, js_dup(argv[0]));
+        int failed = JS_EnqueueJob(ctx, js_microtask_job, 1, vc(&job));
+        JS_FreeValue(ctx, job);
+        if (failed)",
+    ),
+];
+
+/// Functions that recurse without a JavaScript call, by the start of their names, with the bytes that are added to
+/// their frames. QuickJS measures only the stack in linear memory, so each must use at least 1 byte of that for 3 bytes
+/// of its native frame.
+const PADDINGS: &[(&str, usize)] = &[
+    ("JS_FlattenIntoArray(", 48),
+    ("internalize_json_property(", 64),
+    ("js_inner_module_evaluation(", 80),
+    ("js_iterator_concat_next(", 96),
+    ("js_iterator_helper_next(", 96),
+    ("js_iterator_wrap_next(", 128),
+    ("js_json_to_str(", 80),
+    ("js_parse_assign_expr2(", 64),
+    ("js_parse_destructuring_element(", 96),
+    ("js_parse_expr2(", 96),
+    ("js_parse_expr_binary(", 48),
+    ("js_parse_logical_and_or(", 64),
+    ("js_parse_postfix_expr(", 32),
+    ("js_parse_unary(", 48),
+    ("js_proxy_", 128),
+    ("js_resolve_module(", 96),
+    ("json_parse_value(", 64),
+];
+
+pub(crate) fn apply(source: &str) -> Result<String, String> {
+    let mut source = source.to_owned();
+    for (old, new) in REPLACEMENTS {
+        if source.matches(old).count() != 1 {
+            return Err(format!("quickjs.c must contain this once: {old}"));
+        }
+        source = source.replace(old, &new.replace("$0", old));
+    }
+    for (name, bytes) in PADDINGS {
+        source = pad(&source, name, *bytes)?;
+    }
+    Ok(source)
+}
+
+fn pad(source: &str, name: &str, bytes: usize) -> Result<String, String> {
+    let mut padded = String::new();
+    for piece in source.split_inclusive("\n{\n") {
+        padded.push_str(piece);
+        let signature = piece.rsplit("\nstatic ").next().unwrap_or(piece);
+        if signature.contains(name) && !signature.contains(';') {
+            padded.push_str(&format!("PAD_FRAME({bytes});\n"));
+        }
+    }
+    match padded.len() > source.len() {
+        true => Ok(padded),
+        false => Err(format!("quickjs.c must define {name}")),
+    }
+}

@@ -1,0 +1,25 @@
+// What QuickJS calls after ../build/patches.rs has changed it. A change of this file recompiles QuickJS.
+#pragma once
+#include "quickjs.h"
+
+// Enlarges the function's frame in linear memory.
+#define PAD_FRAME(bytes) \
+    char padding[bytes]; \
+    __asm__ volatile("" : : "r"(padding))
+
+// Below the first address the stack has overflowed. Below the second, calls continue on another stack.
+extern uintptr_t stack_limit, stack_call_limit;
+
+typedef JSValue CallFunction(JSContext *js, JSValueConst function, JSValueConst this, JSValueConst new_target,
+                             int count, JSValueConst *arguments, int flags);
+JSValue call_on_next_stack(CallFunction *call, JSContext *js, JSValueConst function, JSValueConst this,
+                           JSValueConst new_target, int count, JSValueConst *arguments, int flags);
+
+// Returns the value of `error.stack` for these lines of frames.
+JSValue stack_with_message(JSContext *js, JSValueConst error, const char *frames, size_t length);
+
+// Whether functions are compiled without their source text.
+extern bool drops_source;
+
+// Takes a callback, or undefined, and returns one that runs in the current context of `AsyncLocalStorage`.
+JSValue with_async_context(JSContext *js, JSValue callback);

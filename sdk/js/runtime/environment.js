@@ -1,0 +1,118 @@
+// Variables and secrets as objects: the `env` argument of handlers, and `process.env`.
+//
+// The snapshot is shared between namespaces, so every name is undefined while it is taken. The names that the top level
+// reads are recorded, and an instance that has one of them runs the top level again (see ../engine/main.c).
+import { host, system } from "orama:native";
+import { d1 } from "./d1.js";
+import { confidential } from "./inspect.js";
+import { isWorkers } from "./loop.js";
+import { textOf } from "./platform.js";
+
+const STDOUT = 1;
+/** `get_secret` logs a warning for any other name. */
+const SECRET_NAME = /^[A-Za-z_][\w.-]{0,127}$/;
+/** Reading more or longer names counts as reading all of them. */
+const [NAMES_MAX, NAME_LENGTH_MAX] = [200, 128];
+
+/** @type {{ names: string[], all: boolean, error?: string }} */
+const reads = { names: [], all: false };
+/** The argument of `find_env` that selects them. */
+let wanted = "";
+
+const hasRead = () => reads.all || reads.names.length > 0;
+
+function record(name) {
+  if (reads.names.includes(name)) return;
+  if (reads.names.length < NAMES_MAX && name.length <= NAME_LENGTH_MAX && /^[!-~]+$/.test(name)) reads.names.push(name);
+  else reads.all = true;
+}
+
+/** @returns {Record<string, "variable" | "secret">} The names that are set, or all if `names` is empty. */
+const find = (names) => JSON.parse(textOf(host.find_env(names)) ?? "{}");
+
+/** Postpones an exception of the top level to the instances, if a missing value may have caused it. */
+export function deferFailure(report) {
+  if (!system.atTopLevel() || !hasRead()) return false;
+  reads.error = report.toWellFormed();
+  return true;
+}
+
+/** Tells the node what the top level has read. Returns 1 if that is anything. */
+export function reportReads() {
+  if (!hasRead()) return 0;
+  if (!reads.all) wanted = reads.names.join("\0");
+  system.write(STDOUT, JSON.stringify(reads));
+  return 1;
+}
+
+/** Returns 1 if this instance cannot use the top level's snapshot. */
+export const needsTopLevel = () => (reads.error || host.find_env(wanted) ? 1 : 0);
+
+/**
+ * Creates a view of the variables and secrets. Assignments change only this view.
+ * @param {Record<string, unknown>} bindings Values for names that are not set.
+ * @param {() => boolean} isComplete Whether secrets are listed too, and an empty variable is "" and not undefined.
+ * @param {(value: unknown) => unknown} convert Applied to assigned values.
+ * @returns {Record<string, any>}
+ */
+function view(bindings, isComplete, convert = (value) => value) {
+  /** A deleted name is undefined here. */
+  const assigned = new Map();
+  function read(name) {
+    if (assigned.has(name) || typeof name !== "string") return assigned.get(name);
+    if (system.atTopLevel()) {
+      record(name);
+    } else {
+      const value = host.get_env(name) ?? (SECRET_NAME.test(name) ? host.get_secret(name) : null);
+      if (value) return textOf(value);
+      if (isComplete() && find(name)[name] === "variable") return "";
+    }
+    return Object.hasOwn(bindings, name) ? bindings[name] : undefined;
+  }
+  function configured() {
+    if (!system.atTopLevel()) return Object.entries(find("")).filter(([, kind]) => kind === "variable" || isComplete());
+    reads.all = true;
+    return [];
+  }
+  const write = (name, value) => !!assigned.set(name, value);
+  const proxy = new Proxy(
+    {},
+    {
+      get: (target, name) => read(name) ?? target[name],
+      has: (_, name) => read(name) !== undefined,
+      set: (_, name, value) => write(name, convert(value)),
+      defineProperty: (_, name, { value }) => write(name, convert(value)),
+      deleteProperty: (_, name) => write(name, undefined),
+      ownKeys: () => [
+        ...new Set([
+          ...configured().map(([name]) => name),
+          ...(isComplete() ? Object.keys(bindings) : []),
+          ...assigned.keys(),
+        ]),
+      ],
+      getOwnPropertyDescriptor(_, name) {
+        const value = read(name);
+        return value === undefined ? undefined : { value, writable: true, enumerable: true, configurable: true };
+      },
+    },
+  );
+  confidential.add(proxy);
+  return proxy;
+}
+
+/** The `env` argument. Without `compatibility: workers`, a script that serializes it does not expect secrets in it. */
+export const environment = view({ DB: d1 }, isWorkers);
+/** `env` of `cloudflare:workers`. */
+export const importedEnvironment = view({ DB: d1 }, () => true);
+export const processEnvironment = view({}, () => true, String);
+
+export function nextTick(callback, ...args) {
+  if (typeof callback !== "function") throw new TypeError("nextTick needs a function");
+  queueMicrotask(() => callback(...args));
+}
+
+/** Installs a global `process` that does not look like Node's. Importing `node:process` replaces it. */
+export function installProcess() {
+  const value = { env: processEnvironment, nextTick, argv: [], version: "", versions: {} };
+  Object.defineProperty(globalThis, "process", { value, writable: true, configurable: true });
+}

@@ -1,0 +1,130 @@
+//! The engine: its stack, its async context, and a top level that reads the environment.
+
+use std::fs;
+
+use orama_proto::ErrorCode;
+use orama_tests::{Deploy, Node, Orama, Socket, Tenant, await_record, guests};
+use serde_json::json;
+
+pub async fn recursion_is_deep_and_ends_in_a_range_error(tenant: &Tenant) {
+    let module = guests::script(include_str!("../../../guests/scripts/stack.js"));
+    tenant.deploy(Deploy::new("deep", &module)).await;
+    let recurse = async |way: &str, depth: u32| {
+        let input = json!({"way": way, "depth": depth}).to_string();
+        tenant.invoke("deep", input).await.expect(200).json()
+    };
+    for way in ["plain", "async", "generator", "asyncGenerator"] {
+        assert_eq!(recurse(way, 2000).await, 2000, "{way}");
+    }
+    let all = recurse("", 0).await;
+    assert_eq!(all["atTopLevel"], 2000);
+    for way in all["ways"].as_array().unwrap() {
+        let way = way.as_str().unwrap();
+        let expected = match way {
+            "free" => json!(20_000),
+            _ => json!("RangeError"),
+        };
+        assert_eq!(recurse(way, 20_000).await, expected, "{way}");
+    }
+    // Without memory for more stacks, the limit comes earlier.
+    let small = Deploy::new("deep", &module).memory(4);
+    tenant.deploy(small).await;
+    assert_eq!(recurse("plain", 5000).await, "RangeError");
+}
+
+pub async fn async_context_errors_and_logs_are_as_in_node(tenant: &Tenant) {
+    let module = guests::script(include_str!("../../../guests/scripts/async-context.js"));
+    tenant.deploy(Deploy::new("context", &module)).await;
+    let seen = tenant.invoke("context", "").await.json();
+    assert_eq!(seen, json!(["aaaaaaaa-a", "----------", "bbbbbbbb-b", "-"]));
+
+    let source = "const seeded = Math.random();
+        export default () => {
+          let calls = 0;
+          const captured = { name: 'Mine', message: 'b' };
+          Error.captureStackTrace(captured);
+          console.log({ get x() { return calls++; } });
+          const heads = [new TypeError('a'), captured].map(({ stack }) => stack.split(' (')[0]);
+          return { heads, calls, seeded, random: Math.random(), process: typeof process };
+        }";
+    let module = guests::script(source);
+    tenant.deploy(Deploy::new("errors", &module)).await;
+    let first = tenant.invoke("errors", "").await.json();
+    let heads = ["TypeError: a\n    at default", "Mine: b\n    at default"];
+    assert_eq!(first["heads"], json!(heads));
+    assert_eq!(first["calls"], 0);
+    assert_eq!(first["process"], "undefined");
+    let second = tenant.invoke("errors", "").await.json();
+    assert_eq!(first["seeded"], second["seeded"]);
+    assert_ne!(first["random"], second["random"]);
+
+    let module = guests::script("export default () => { throw new Error('only once') }");
+    tenant.deploy(Deploy::new("throws", &module)).await;
+    let id = tenant.invoke("throws", "").await.request_id();
+    await_record(tenant, "throws", &id).await;
+    let shown = Orama::of(tenant).ok(&["function", "logs", "throws"]).await;
+    assert_eq!(shown.matches("only once").count(), 1, "{shown}");
+}
+
+pub async fn the_top_level_gets_its_environment_and_stores_none(node: &Node, shop: &Tenant) {
+    let source = "import { env } from 'cloudflare:workers';
+        globalThis.runs = (globalThis.runs ?? 0) + 1;
+        const [key, place, isSnapshot] = [process.env.KEY, env.PLACE, Date.now() === 0];
+        export default () => {
+          console.log(process.env, process.env['not a name']);
+          return [key, place, isSnapshot, runs, 'LATE' in process.env];
+        }";
+    let module = guests::script(source);
+    let other = node.tenant("other").await;
+    let read = async |tenant: &Tenant| tenant.invoke("reads", "").await.json();
+    shop.deploy(Deploy::new("reads", &module)).await;
+    shop.set_secret("LATE", "read in the handler").await;
+    assert_eq!(read(shop).await, json!([null, null, true, 1, true]));
+
+    let secret = "the-secret-of-the-shop";
+    shop.set_secret("KEY", secret).await;
+    other.deploy(Deploy::new("reads", &module)).await;
+    assert_eq!(read(shop).await, json!([secret, null, false, 1, true]));
+    assert_eq!(read(&other).await, json!([null, null, true, 1, false]));
+    let with_variable = Deploy::new("reads", &module).env("PLACE", "here");
+    let deployed = other.try_deploy(with_variable).await;
+    assert!(
+        deployed.text().contains("top level reads PLACE"),
+        "{deployed:?}"
+    );
+    assert_eq!(read(&other).await, json!([null, "here", false, 1, false]));
+
+    let id = shop.invoke("reads", "").await.request_id();
+    let logs = await_record(shop, "reads", &id).await.wasm_logs;
+    let logs: Vec<&str> = logs.iter().map(|line| line.message.as_str()).collect();
+    assert_eq!(logs, ["{ KEY: [hidden], LATE: [hidden] } undefined"]);
+
+    // Listing reads every name, and this top level fails without its key.
+    let source = "const { KEY } = { ...process.env };
+        if (!KEY) throw new Error('no key');
+        let frames = 0;
+        export default { fetch: () => new Response(KEY), frame: () => `${KEY} ${++frames}` }";
+    let module = guests::script(source);
+    let early = other.try_deploy(Deploy::new("needs", &module)).await;
+    early.expect_error(
+        ErrorCode::ValidationFailed,
+        &["no key", "before the deploy"],
+    );
+    shop.deploy(Deploy::new("needs", &module)).await;
+    assert_eq!(shop.invoke("needs", "").await.text(), secret);
+    let persistent = Deploy::new("needs", &module).metadata("ws_persistent", json!(true));
+    shop.deploy(persistent).await;
+    let mut socket = Socket::open(shop, "needs").await;
+    socket.ask("first").await;
+    assert_eq!(socket.ask("second").await, format!("{secret} 2"));
+
+    let mut files = 0;
+    for dir in fs::read_dir(node.data_dir().join("compiled")).unwrap() {
+        for file in fs::read_dir(dir.unwrap().path()).unwrap() {
+            let bytes = fs::read(file.unwrap().path()).unwrap();
+            assert!(!String::from_utf8_lossy(&bytes).contains(secret));
+            files += 1;
+        }
+    }
+    assert!(files > 2);
+}
