@@ -3,6 +3,7 @@
 mod build_lock;
 mod cache_dirs;
 mod cargo;
+mod esbuild;
 mod golang;
 mod inputs;
 mod process_group;
@@ -154,7 +155,7 @@ pub async fn build(
             let made = cargo::build(project, program, part, &record).await?;
             (inputs, fresh) = (made.inputs, made.fresh);
         }
-        Tool::Script(entry) => script::build(project, entry, part)?,
+        Tool::Script(entry) => script::build(project, entry, part, out).await?,
         Tool::Command(line) => by_command(project, line, &part_name, out).await?,
     }
     let mut bytes = file_bytes(part, BUILT_MAX_BYTES)?;
@@ -243,7 +244,7 @@ async fn by_command(
     command.arg("-c").arg(line);
     finish(project, &mut command, "build.command").await?;
     if !wasm.is_file() && project.has(script::BUNDLE) {
-        return script::build(project, script::BUNDLE, &project.dir.join(part));
+        return script::pack_bundle(project, &project.dir.join(part));
     }
     if !wasm.is_file() {
         return Err(CliError::Build(format!(

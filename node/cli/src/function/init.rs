@@ -79,7 +79,6 @@ macro_rules! accounts {
                     concat!($file, ".", $extension),
                     include_str!(concat!("scaffold/accounts/", $extension, "/", $file, ".", $extension, $suffix)),
                 ),)*
-                (YAML.0, include_str!("scaffold/accounts/function.yaml")),
                 ("migrations/001_accounts.sql", include_str!("scaffold/accounts/001_accounts.sql")),
                 $($other),*
             ],
@@ -93,8 +92,23 @@ macro_rules! accounts {
     };
 }
 
-const GO_ACCOUNTS: Template = accounts!(GO, "go", ".txt", GO_MODULE, GO_IGNORED);
-const TYPESCRIPT_ACCOUNTS: Template = accounts!(TYPESCRIPT, "ts", "", EDITORS, SCRIPT_IGNORED);
+const GO_ACCOUNTS_YAML: File = (YAML.0, include_str!("scaffold/accounts/function.yaml"));
+const SCRIPT_ACCOUNTS_YAML: File = (
+    YAML.0,
+    concat!(
+        include_str!("scaffold/js/compatibility.yaml"),
+        include_str!("scaffold/accounts/function.yaml")
+    ),
+);
+const GO_ACCOUNTS: Template = accounts!(GO, "go", ".txt", GO_ACCOUNTS_YAML, GO_MODULE, GO_IGNORED);
+const TYPESCRIPT_ACCOUNTS: Template = accounts!(
+    TYPESCRIPT,
+    "ts",
+    "",
+    SCRIPT_ACCOUNTS_YAML,
+    EDITORS,
+    SCRIPT_IGNORED
+);
 
 const GO: Template = Template {
     project: &[
@@ -107,7 +121,8 @@ const GO: Template = Template {
         "cache.go" "context.go" "database.go" "errors.go" "fn.go" "go.mod" "host_node.go" "host_other.go"
         "host_wasm.go" "http.go" "invoke.go" "memory.go" "memory_go.go" "memory_tinygo.go"
         "messages.go" "payload.go" "people.go" "prepare.go" "push.go" "request.go" "rows.go" "sockets.go"
-        "sockets_wasm.go" "storage.go" "values.go" "web/web.go"),
+        "sockets_wasm.go" "storage.go" "values.go" "web/web.go"
+        "httpclient/host_other.go" "httpclient/host_wasm.go" "httpclient/httpclient.go"),
     shown: &[
         ("function.go", "the handler"),
         (YAML.0, "its settings"),
@@ -126,7 +141,7 @@ const RUST: Template = Template {
     sdk: sdk_files!("rust/orama-fn":
         "Cargo.toml" "src/auth.rs" "src/base64.rs" "src/cache.rs" "src/context.rs" "src/db.rs" "src/error.rs"
         "src/host.rs" "src/http.rs" "src/imports.rs" "src/json.rs" "src/lib.rs" "src/messages.rs" "src/node.rs"
-        "src/request.rs" "src/sockets.rs" "src/storage.rs" "src/typed.rs"),
+        "src/request.rs" "src/sockets.rs" "src/storage.rs" "src/streaming.rs" "src/typed.rs"),
     shown: &[
         ("src/main.rs", "the handler"),
         (YAML.0, "its settings"),
@@ -135,21 +150,14 @@ const RUST: Template = Template {
     ],
 };
 
-/// The settings of a script, with the command of a bundler as a comment.
-macro_rules! script_settings {
-    ($entry:literal) => {
-        (
-            YAML.0,
-            concat!(
-                include_str!("scaffold/function.yaml"),
-                "# For packages from npm, after `npm install esbuild`:\n# build:\n#   command: npx esbuild ",
-                $entry,
-                " --bundle --format=esm --external:orama --sourcemap --sources-content=false --outfile=function.bundle.js\n",
-            ),
-        )
-    };
-}
-
+const SCRIPT_YAML: File = (
+    YAML.0,
+    concat!(
+        include_str!("scaffold/function.yaml"),
+        include_str!("scaffold/js/compatibility.yaml"),
+        "# To import npm packages, run `npm install --save-dev esbuild unenv@2.0.0-rc.24` once.\n",
+    ),
+);
 const DECLARATIONS: File = ("orama.d.ts", orama_js::DECLARATIONS);
 const EDITORS: File = ("tsconfig.json", include_str!("scaffold/js/tsconfig.json"));
 const SCRIPT_IGNORED: File = (
@@ -161,7 +169,7 @@ const FOR_EDITORS: (&str, &str) = (DECLARATIONS.0, "type declarations of the SDK
 const JAVASCRIPT: Template = Template {
     project: &[
         ("function.js", include_str!("scaffold/js/function.js.txt")),
-        script_settings!("function.js"),
+        SCRIPT_YAML,
         EDITORS,
         SCRIPT_IGNORED,
     ],
@@ -176,7 +184,7 @@ const JAVASCRIPT: Template = Template {
 const TYPESCRIPT: Template = Template {
     project: &[
         ("function.ts", include_str!("scaffold/js/function.ts.txt")),
-        script_settings!("function.ts"),
+        SCRIPT_YAML,
         EDITORS,
         SCRIPT_IGNORED,
     ],

@@ -11,6 +11,7 @@ mod invoke;
 mod logs;
 mod manage;
 mod project;
+mod script_entry;
 mod static_assets;
 mod toolchain;
 mod triggers;

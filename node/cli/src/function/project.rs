@@ -23,6 +23,7 @@ const ENTRIES_MAX: usize = 20_000;
 pub const SKIPPED: &[&str] = &["target", "node_modules", "__pycache__"];
 const SOURCE_EXTENSIONS: &[&str] = &[
     "go", "rs", "c", "h", "cc", "cpp", "hpp", "zig", "s", "wat", "ts", "js", "py", "swift", "html",
+    "tsx", "jsx", "mts", "mjs",
 ];
 const SOURCE_FILES: &[&str] = &[
     FILE_NAME,

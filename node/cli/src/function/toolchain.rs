@@ -5,12 +5,10 @@ use std::process::Command;
 
 use super::super::error::CliError;
 use super::project::Project;
+use super::script_entry;
 
 /// The first version of Go that supports GOOS=wasip1.
 const GO_MINOR_MIN: u32 = 21;
-
-/// The files that a script may begin with.
-const SCRIPTS: [&str; 2] = ["function.ts", "function.js"];
 
 /// The tool that builds the module.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,7 +22,7 @@ pub enum Tool {
     /// Rust's cargo.
     Cargo(PathBuf),
     /// This program, for a script that begins with this file.
-    Script(&'static str),
+    Script(String),
 }
 
 impl Tool {
@@ -148,12 +146,12 @@ impl Finder {
         if project.has("Cargo.toml") {
             return self.cargo();
         }
-        if let Some(entry) = SCRIPTS.into_iter().find(|file| project.has(file)) {
+        if let Some(entry) = script_entry::find(project) {
             return Ok(Tool::Script(entry));
         }
         Err(CliError::Toolchain {
             message: format!(
-                "nothing to build in {}: no function.js or function.ts, no Go file, no Cargo.toml, no build.command in function.yaml",
+                "nothing to build in {}: no function.js, function.ts or src/index.ts, no Go file, no Cargo.toml, no build.command in function.yaml",
                 project.dir.display()
             ),
             hint: "build.command may be any shell command that produces function.wasm".into(),

@@ -1,4 +1,5 @@
-//! Builds a function in JavaScript or TypeScript. No compiler is needed: the binary embeds the engine.
+//! Builds a function in JavaScript or TypeScript. The binary embeds the engine, so only a script that needs a
+//! bundler needs other tools.
 
 use std::fs;
 use std::path::Path;
@@ -7,13 +8,17 @@ use orama_js::{Files, Script};
 use orama_proto::limits::WASM_MAX_BYTES;
 
 use super::super::super::error::CliError;
+use super::super::super::output::Output;
 use super::super::super::prompt::file_bytes;
 use super::super::project::Project;
+use super::esbuild;
 
 /// What `build.command` leaves behind if it is a bundler.
 pub const BUNDLE: &str = "function.bundle.js";
 /// The bundle's source map, by which errors name the author's own lines.
 pub const SOURCE_MAP: &str = "function.bundle.js.map";
+/// The modules of the runtime that use the global `Buffer`, which only a bundle has.
+const NEED_BUFFER: [&str; 2] = ["node:crypto", "node:zlib"];
 
 impl Files for Project {
     fn has(&self, name: &str) -> bool {
@@ -27,12 +32,64 @@ impl Files for Project {
     }
 }
 
-/// Writes the module of the script that begins with the file `entry`.
-pub fn build(project: &Project, entry: &str, module: &Path) -> Result<(), CliError> {
-    let script = Script::read(project, entry).map_err(|e| CliError::Build(e.to_string()))?;
-    let map = (entry == BUNDLE && project.has(SOURCE_MAP)).then(|| project.read(SOURCE_MAP));
+/// Writes the module of the script that begins with the file `entry`. Bundles it first if it needs that.
+pub async fn build(
+    project: &Project,
+    entry: &str,
+    module: &Path,
+    out: &mut Output,
+) -> Result<(), CliError> {
+    let reason = match Script::read(project, entry) {
+        Ok(script) => match reason_to_bundle(project, &script) {
+            Some(reason) => reason,
+            None => return write(&script, None, module),
+        },
+        Err(error) if error.needs_bundler() => error.to_string(),
+        Err(error) => return Err(CliError::Build(error.to_string())),
+    };
+    out.progress("  with esbuild");
+    let bundle = esbuild::bundle(project, entry, &reason).await?;
+    write(&read_bundle(&bundle)?, Some(&bundle.map), module)
+}
+
+/// Writes the module of the bundle that `build.command` made.
+pub fn pack_bundle(project: &Project, module: &Path) -> Result<(), CliError> {
+    let map = project.has(SOURCE_MAP).then(|| project.read(SOURCE_MAP));
     let map = map.transpose().map_err(CliError::Build)?;
-    let bytes = script.module(map.as_deref()).map_err(|missing| CliError::Toolchain {
+    write(&read_bundle(project)?, map.as_deref(), module)
+}
+
+fn read_bundle(files: &impl Files) -> Result<Script, CliError> {
+    Script::read(files, BUNDLE).map_err(|e| CliError::Build(e.to_string()))
+}
+
+/// Says why a script that could be read needs a bundler all the same.
+fn reason_to_bundle(project: &Project, script: &Script) -> Option<String> {
+    let dir = fs::canonicalize(&project.dir).ok()?;
+    let is_installed = |specifier: &str| {
+        let name = specifier.split('/').next().unwrap_or_default();
+        let has_it = |dir: &Path| dir.join("node_modules").join(name).is_dir();
+        dir.ancestors().any(has_it)
+    };
+    // `import()` and the word `Buffer` may be feature tests, so they never make a project without packages need Node.
+    let mut packages = script.dynamic_packages().iter();
+    if let Some(package) = packages.find(|name| is_installed(name)) {
+        return Some(format!("the script imports {package:?}"));
+    }
+    let has_shims = is_installed("unenv") || is_installed("wrangler");
+    script.sources().find_map(|(name, source)| {
+        let imports = |module: &&str| {
+            source.contains(&format!("\"{module}\"")) || source.contains(&format!("'{module}'"))
+        };
+        if let Some(module) = NEED_BUFFER.into_iter().find(imports) {
+            return Some(format!("{name} imports {module}, which needs `Buffer`"));
+        }
+        (has_shims && source.contains("Buffer.")).then(|| format!("{name} uses `Buffer`"))
+    })
+}
+
+fn write(script: &Script, source_map: Option<&str>, module: &Path) -> Result<(), CliError> {
+    let bytes = script.module(source_map).map_err(|missing| CliError::Toolchain {
         message: missing.to_string(),
         hint: "the Debian package, the archive and the image have it; or install clang, lld, wasi-libc and \
                libclang-rt-dev-wasm32, and build orama again with ORAMA_BUILD_JS_ENGINE=required"

@@ -1,0 +1,104 @@
+//! Bundles a script with the project's own esbuild. The build options and the shims for Node's modules are in
+//! `esbuild/`. The bundle stays in memory.
+
+use std::io::ErrorKind;
+use std::process::Stdio;
+
+use orama_js::Files;
+use serde::Deserialize;
+use serde_json::json;
+use tokio::process::Command;
+
+use super::super::super::error::CliError;
+use super::super::project::Project;
+use super::process_group::ProcessGroup;
+use super::script::BUNDLE;
+
+/// The result of bundling.
+#[derive(Deserialize)]
+pub struct Bundle {
+    code: String,
+    pub map: String,
+}
+
+impl Files for Bundle {
+    fn has(&self, name: &str) -> bool {
+        name == BUNDLE
+    }
+
+    fn read(&self, _: &str) -> Result<String, String> {
+        Ok(self.code.clone())
+    }
+}
+
+/// The output of `bundle.mjs`.
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum Outcome {
+    Bundled(Bundle),
+    Missing { missing: Vec<String> },
+}
+
+/// Bundles the script that begins with `entry`. `reason` says why it needs that, for errors about missing tools.
+pub async fn bundle(project: &Project, entry: &str, reason: &str) -> Result<Bundle, CliError> {
+    let options = json!({
+        "entry": entry,
+        "outfile": BUNDLE,
+        "builtins": orama_js::builtin_modules().collect::<Vec<_>>(),
+        "shims": {
+            "@noble/hashes/scrypt.js": include_str!("esbuild/shims/noble-scrypt.js"),
+            "bcryptjs": include_str!("esbuild/shims/bcryptjs.js"),
+            "globals:": include_str!("esbuild/shims/globals.js"),
+            "node:buffer": include_str!("esbuild/shims/buffer.js"),
+            "node:stream": include_str!("esbuild/shims/stream.cjs"),
+            "node:stream/consumers": include_str!("esbuild/shims/stream-consumers.js"),
+            "node:timers/promises": include_str!("esbuild/shims/timers-promises.js"),
+            "node:util": include_str!("esbuild/shims/util.js"),
+            "unavailable:": include_str!("esbuild/shims/unavailable.cjs"),
+        },
+    });
+    let mut command = Command::new("node");
+    command
+        .args(["--input-type=module", "--eval"])
+        .arg(include_str!("esbuild/bundle.mjs"))
+        .arg(options.to_string())
+        .current_dir(&project.dir)
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::inherit());
+    let lacks = |what: &str, hint: String| CliError::Toolchain {
+        message: format!("{reason}\nbundling needs {what}"),
+        hint,
+    };
+    let (child, group) = ProcessGroup::spawn(&mut command).map_err(|e| match e.kind() {
+        ErrorKind::NotFound => lacks(
+            "Node.js, which is not on PATH",
+            "install Node.js 20 or newer from https://nodejs.org".into(),
+        ),
+        _ => CliError::file("cannot run", "node")(e),
+    })?;
+    let output = child.wait_with_output().await;
+    let output = output.map_err(CliError::file("cannot run", "node"))?;
+    group.ended();
+    if !output.status.success() {
+        return Err(CliError::Build(format!(
+            "build failed: esbuild: {}; if it could not resolve a package, run `npm install`",
+            output.status
+        )));
+    }
+    // NODE_OPTIONS can load code that prints, too.
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    match serde_json::from_str(stdout.lines().last().unwrap_or_default()) {
+        Ok(Outcome::Bundled(bundle)) => Ok(bundle),
+        Ok(Outcome::Missing { missing }) => Err(lacks(
+            "packages that are not installed",
+            format!(
+                "run `npm install --save-dev {}` in the project",
+                missing.join(" ")
+            ),
+        )),
+        Err(e) => Err(CliError::Build(format!(
+            "build failed: the output of esbuild cannot be read: {e}"
+        ))),
+    }
+}

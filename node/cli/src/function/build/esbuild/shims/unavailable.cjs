@@ -1,0 +1,21 @@
+// Replaces the functions of a module that cannot work here. Many packages import such a module without calling it.
+
+/** Exports that need neither files nor sockets. */
+const HARMLESS = /^(existsSync|isIP.*|Agent)$/;
+
+/** Copies `original`, with functions that fail and name `owner`, the importer. */
+module.exports = function unavailable(original, name, owner) {
+  const replaced = ([key, value]) => {
+    if (key === "promises") return [key, unavailable(value, `${name}/promises`, owner)];
+    if (typeof value !== "function" || HARMLESS.test(key)) return [key, value];
+    // Not an arrow function, so that a class can extend it.
+    function fail() {
+      const reason = "functions have no file system, TCP sockets or child processes; for HTTP, use fetch";
+      const error = new Error(`${owner} called ${key} of ${name}, which is not available: ${reason}`);
+      if (name.endsWith("/promises")) return Promise.reject(error);
+      throw error;
+    }
+    return [key, fail];
+  };
+  return Object.fromEntries(Object.entries(original).map(replaced));
+};
