@@ -5,11 +5,12 @@ export const { encode, decode } = system;
 
 export const isBinary = (value) => value instanceof ArrayBuffer || ArrayBuffer.isView(value);
 
-/** The bytes of an ArrayBuffer or of a view of one, not copied. */
+/** The bytes of an ArrayBuffer or of a view of one, not copied. A detached buffer has none. */
 export function bytesOf(source) {
+  if (!isBinary(source)) throw new TypeError("expected an ArrayBuffer or a view of one, such as a Uint8Array");
+  if (source.byteLength === 0) return new Uint8Array();
   if (source instanceof ArrayBuffer) return new Uint8Array(source);
-  if (ArrayBuffer.isView(source)) return new Uint8Array(source.buffer, source.byteOffset, source.byteLength);
-  throw new TypeError("expected an ArrayBuffer or a view of one, such as a Uint8Array");
+  return new Uint8Array(source.buffer, source.byteOffset, source.byteLength);
 }
 
 export function concat(pieces) {
