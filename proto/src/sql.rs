@@ -158,15 +158,18 @@ pub enum SqlRules {
     LargeSorts,
     /// The platform counts the storage that asynchronous invocations use. Since release 0.2.11.
     CallUsage,
+    /// A statement may ask for [`RowFormat::Arrays`]. Since release 0.2.13.
+    ArrayRows,
 }
 
 impl SqlRules {
     /// The newest rules that this binary knows.
-    pub const NEWEST: Self = Self::CallUsage;
+    pub const NEWEST: Self = Self::ArrayRows;
 
     /// The newest rules that a binary of this version knows. An unknown version gets [`Self::First`].
     pub fn known_by(version: &str) -> Self {
         match Release::of(version) {
+            release if release >= Release::ASYNC_IO => Self::ArrayRows,
             release if release >= Release::RESULT_QUOTAS => Self::CallUsage,
             release if release >= Release::LARGE_SORTS => Self::LargeSorts,
             release if release >= Release::EVENT_COUNTS => Self::EventCounts,
@@ -273,12 +276,36 @@ impl SqlError {
     }
 }
 
+/// How the rows of a statement are encoded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RowFormat {
+    /// A JSON object per row. BLOBs are base64 strings, and infinities are the strings `Infinity` and `-Infinity`.
+    Objects,
+    /// A JSON array per row, in which types stay distinct: BLOBs are `{"blob":"BASE64"}`, and infinities are `1e999`
+    /// and `-1e999`. Columns keep their names even if they are equal.
+    Arrays,
+}
+
+impl RowFormat {
+    /// The prefix of a statement that asks for arrays. The format travels in the text, because stored entries cannot
+    /// gain a field. Releases before 0.2.13 reject every statement with a NUL, so they cannot misread it.
+    pub const ARRAYS_PREFIX: char = '\0';
+
+    /// The format that a statement asks for, and its text without the prefix.
+    pub fn of(sql: &str) -> (Self, &str) {
+        match sql.strip_prefix(Self::ARRAYS_PREFIX) {
+            Some(sql) => (Self::Arrays, sql),
+            None => (Self::Objects, sql),
+        }
+    }
+}
+
 /// Encoded rows.
 #[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Rows {
-    /// The names of the columns in order. Each is unique: a second `a` is `a:1`.
+    /// The names of the columns in order. For [`RowFormat::Objects`] each is unique: a second `a` is `a:1`.
     pub columns: Vec<String>,
-    /// A JSON array of objects; `[]` without rows.
+    /// A JSON array of rows; `[]` without rows.
     #[serde(with = "serde_bytes")]
     pub json: Vec<u8>,
     /// The number of rows.
@@ -386,7 +413,8 @@ mod tests {
             ("0.2.6", SqlRules::EventCounts),
             ("0.2.7", SqlRules::LargeSorts),
             ("0.2.10", SqlRules::LargeSorts),
-            ("1.0.0", SqlRules::CallUsage),
+            ("0.2.12", SqlRules::CallUsage),
+            ("1.0.0", SqlRules::ArrayRows),
             ("dev", SqlRules::First),
             ("", SqlRules::First),
         ] {

@@ -194,6 +194,22 @@ fn is_reserved(name: &str) -> bool {
         .is_some_and(|begin| begin.eq_ignore_ascii_case("_orama_"))
 }
 
+/// Whether a read asks for the structure of one of our own tables or indexes. Such a PRAGMA returns no rows instead
+/// of failing, because drivers run it for every name in `sqlite_schema`.
+pub(super) fn is_skipped(action: &AuthAction<'_>, mode: Mode) -> bool {
+    let AuthAction::Pragma {
+        pragma_name,
+        pragma_value: Some(value),
+    } = *action
+    else {
+        return false;
+    };
+    let mut pragmas = SCHEMA_PRAGMAS.iter().chain(&COLUMN_PRAGMAS);
+    mode == Mode::Read
+        && is_reserved(value)
+        && pragmas.any(|known| known.eq_ignore_ascii_case(pragma_name))
+}
+
 /// Refuses whatever names one of our own tables.
 fn reserved(action: &AuthAction<'_>) -> Result<(), String> {
     let names = match *action {

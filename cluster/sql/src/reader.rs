@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use orama_proto::sql::{Rows, SqlCode, SqlError, SqlHint, SqlValue};
+use orama_proto::sql::{RowFormat, Rows, SqlCode, SqlError, SqlHint, SqlValue};
 
 use super::EngineFault;
 use super::connection::{Connection, Failure};
@@ -119,9 +119,10 @@ impl Reader {
 
     fn answer(&self, query: &Query, caps: Caps) -> Result<Rows, Failure> {
         let _platform = query.own.then(|| self.conn.as_platform());
+        let (format, sql) = RowFormat::of(&query.sql);
         let mut statement = match query.own {
-            true => self.conn.prepare_platform(&query.sql)?,
-            false => self.conn.prepare(&query.sql)?,
+            true => self.conn.prepare_platform(sql)?,
+            false => self.conn.prepare(sql)?,
         };
         if !statement.readonly() && statement.is_explain() == 0 {
             return Err(Failure::Statement(
@@ -130,9 +131,10 @@ impl Reader {
         }
         rows::bind(&self.conn, &mut statement, &query.args)?;
         let begun = Instant::now();
-        let rows = self.conn.run_tenant(|| rows::collect(&mut statement, caps));
+        let collect = || rows::collect(&mut statement, format, caps);
+        let rows = self.conn.run_tenant(collect);
         if !query.own {
-            self.conn.note(&query.sql, &statement, begun);
+            self.conn.note(sql, &statement, begun);
         }
         let rows = rows.map_err(|e| self.conn.failure(e))?;
         self.conn.verify_statement()?;

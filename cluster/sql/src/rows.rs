@@ -5,7 +5,7 @@ mod json;
 use std::collections::HashMap;
 
 use orama_proto::limits::SQL_VALUE_MAX_BYTES;
-use orama_proto::sql::{Rows, SqlCode, SqlError, SqlValue};
+use orama_proto::sql::{RowFormat, Rows, SqlCode, SqlError, SqlValue};
 use rusqlite::types::ValueRef;
 use rusqlite::{ErrorCode, Statement};
 
@@ -85,12 +85,20 @@ impl rusqlite::ToSql for Bound<'_> {
 
 /// Steps through a bound statement. With more rows than `caps` the answer is cut
 /// (`Rows::cut`) and the rest not computed.
-pub(super) fn collect(statement: &mut Statement<'_>, caps: Caps) -> rusqlite::Result<Rows> {
+pub(super) fn collect(
+    statement: &mut Statement<'_>,
+    format: RowFormat,
+    caps: Caps,
+) -> rusqlite::Result<Rows> {
+    let names = |statement: &Statement<'_>| match format {
+        RowFormat::Objects => unique(statement),
+        RowFormat::Arrays => column_names(statement),
+    };
     let mut answer = Rows {
         json: b"[".to_vec(),
         ..Rows::default()
     };
-    let mut keys = None;
+    let mut encoder = None;
     // What the columns' names leave of the bytes.
     let mut bytes = caps.bytes;
     let mut rows = statement.raw_query();
@@ -100,10 +108,10 @@ pub(super) fn collect(statement: &mut Statement<'_>, caps: Caps) -> rusqlite::Re
             break;
         }
         // Only now: before its first step a cached statement may have the columns of an older schema.
-        let keys = keys.get_or_insert_with(|| {
-            answer.columns = unique(row.as_ref());
+        let encoder = encoder.get_or_insert_with(|| {
+            answer.columns = names(row.as_ref());
             bytes = caps.bytes.saturating_sub(names_bytes(&answer.columns));
-            json::Keys::new(&answer.columns)
+            json::Encoder::new(format, &answer.columns)
         });
         let before = answer.json.len();
         if before > 1 {
@@ -111,7 +119,7 @@ pub(super) fn collect(statement: &mut Statement<'_>, caps: Caps) -> rusqlite::Re
         }
         // A text without an end mark is copied to get one, and rusqlite does not expect that to fail.
         // There are no more of them than the answer has room for.
-        if !raw::uncounted(|| keys.row(row, &mut answer.json, bytes))? {
+        if !raw::uncounted(|| encoder.row(row, &mut answer.json, bytes))? {
             answer.json.truncate(before);
             answer.cut = true;
             break;
@@ -120,8 +128,8 @@ pub(super) fn collect(statement: &mut Statement<'_>, caps: Caps) -> rusqlite::Re
     }
     drop(rows);
     answer.json.push(b']');
-    if keys.is_none() {
-        answer.columns = unique(statement);
+    if encoder.is_none() {
+        answer.columns = names(statement);
     }
     if names_bytes(&answer.columns) > caps.bytes {
         answer.columns.clear();
@@ -138,15 +146,15 @@ pub(super) fn hand_out(
     mut take: impl FnMut(&Rows) -> bool,
 ) -> rusqlite::Result<()> {
     let mut part = Rows::default();
-    let mut keys = None;
+    let mut encoder = None;
     let mut rows = statement.raw_query();
     while let Some(row) = rows.next()? {
-        let keys = keys.get_or_insert_with(|| {
+        let encoder = encoder.get_or_insert_with(|| {
             part.columns = unique(row.as_ref());
-            json::Keys::new(&part.columns)
+            json::Encoder::new(RowFormat::Objects, &part.columns)
         });
         part.json.push(if part.count == 0 { b'[' } else { b',' });
-        raw::uncounted(|| keys.row(row, &mut part.json, usize::MAX))?;
+        raw::uncounted(|| encoder.row(row, &mut part.json, usize::MAX))?;
         part.count += 1;
         if part.json.len() >= bytes {
             part.json.push(b']');
@@ -158,7 +166,7 @@ pub(super) fn hand_out(
         }
     }
     drop(rows);
-    if keys.is_none() {
+    if encoder.is_none() {
         part.columns = unique(statement);
     }
     if part.count == 0 {
@@ -179,9 +187,13 @@ pub(super) fn bytes_of(rows: &Rows) -> usize {
     rows.json.len() + names_bytes(&rows.columns)
 }
 
+fn column_names(statement: &Statement<'_>) -> Vec<String> {
+    statement.column_names().map(str::to_owned).collect()
+}
+
 /// The columns' names; of equal ones the later get numbers.
 fn unique(statement: &Statement<'_>) -> Vec<String> {
-    let mut names: Vec<String> = statement.column_names().map(str::to_owned).collect();
+    let mut names = column_names(statement);
     if names.len() < 2 {
         return names;
     }

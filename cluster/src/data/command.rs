@@ -34,6 +34,8 @@ const VERSION_EVENT_COUNTS: u8 = 7;
 const VERSION_LARGE_SORTS: u8 = 8;
 /// Version of transactions under [`SqlRules::CallUsage`].
 const VERSION_CALL_USAGE: u8 = 9;
+/// Version of transactions under [`SqlRules::ArrayRows`].
+const VERSION_ARRAY_ROWS: u8 = 10;
 /// Version of a reply.
 const REPLY_VERSION: u8 = 2;
 const KIND_REGISTER: u8 = 1;
@@ -68,7 +70,7 @@ pub(super) enum Command {
 pub(super) enum CommandError {
     #[error("it is shorter than a command")]
     Short,
-    #[error("it has version {0}, this binary reads {VERSION} to {VERSION_PUSH_TOKENS}")]
+    #[error("it has version {0}, this binary reads {VERSION} to {VERSION_ARRAY_ROWS}")]
     Version(u8),
     #[error("it is of the unknown kind {0}")]
     Kind(u8),
@@ -107,6 +109,7 @@ impl Command {
             VERSION_EVENT_COUNTS => SqlRules::EventCounts,
             VERSION_LARGE_SORTS => SqlRules::LargeSorts,
             VERSION_CALL_USAGE => SqlRules::CallUsage,
+            VERSION_ARRAY_ROWS => SqlRules::ArrayRows,
             other => return Err(CommandError::Version(other)),
         };
         let command = match head[1] {
@@ -213,6 +216,7 @@ impl Stamper {
                 SqlRules::EventCounts => VERSION_EVENT_COUNTS,
                 SqlRules::LargeSorts => VERSION_LARGE_SORTS,
                 SqlRules::CallUsage => VERSION_CALL_USAGE,
+                SqlRules::ArrayRows => VERSION_ARRAY_ROWS,
             };
         }
     }

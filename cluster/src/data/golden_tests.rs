@@ -155,6 +155,7 @@ fn golden_entries() {
         (7, SqlRules::EventCounts, "transaction-event-counts"),
         (8, SqlRules::LargeSorts, "transaction-large-sorts"),
         (9, SqlRules::CallUsage, "transaction-call-usage"),
+        (10, SqlRules::ArrayRows, "transaction-array-rows"),
     ] {
         let mut transaction = transaction();
         transaction.ops[0].kind = OpKind::Own;

@@ -97,13 +97,6 @@ async fn check_and_admit(core: &Core, from: NodeId, member: Member, pristine: bo
             member.version, core.options.version
         ));
     }
-    // Its databases may have entries that an older program cannot judge. Until they are placed there are none.
-    if SqlRules::known_by(&member.version) < topology.sql_rules() && !topology.groups.is_empty() {
-        return Response::Refused(format!(
-            "all members use newer SQL rules than version {} supports: install version {}",
-            member.version, core.options.version
-        ));
-    }
     // As a leader, it would drop the platform's database like that of a deleted namespace. It could not
     // decode audited commands either.
     if Release::of(&member.version) < Release::PLATFORM_DATABASE
@@ -112,6 +105,13 @@ async fn check_and_admit(core: &Core, from: NodeId, member: Member, pristine: bo
     {
         return Response::Refused(format!(
             "the cluster has data that version {} cannot keep: install version {}",
+            member.version, core.options.version
+        ));
+    }
+    // Its databases may have entries that an older program cannot judge. Until they are placed there are none.
+    if SqlRules::known_by(&member.version) < topology.sql_rules() && !topology.groups.is_empty() {
+        return Response::Refused(format!(
+            "all members use newer SQL rules than version {} supports: install version {}",
             member.version, core.options.version
         ));
     }

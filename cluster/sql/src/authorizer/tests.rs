@@ -107,7 +107,10 @@ const TABLE: &[(&str, &str, &str)] = &[
     ("CREATE TABLE _orama_x (a)", RESERVED, WRITES),
     ("CREATE INDEX _orama_i ON t (a)", RESERVED, WRITES),
     ("CREATE VIEW _orama_v AS SELECT 1", RESERVED, WRITES),
-    ("PRAGMA table_info(_orama_state)", RESERVED, RESERVED),
+    // A read gets no rows.
+    ("PRAGMA table_info(_orama_state)", RESERVED, YES),
+    ("PRAGMA index_list(_orama_state)", RESERVED, YES),
+    ("PRAGMA quick_check(_orama_state)", RESERVED, RESERVED),
 
     // SQLite's own tables.
     ("SELECT name FROM sqlite_schema", YES, YES),

@@ -202,6 +202,9 @@ impl Shared {
         if mode == Mode::Open {
             return Authorization::Allow;
         }
+        if authorizer::is_skipped(&context.action, mode) {
+            return Authorization::Ignore;
+        }
         let word = FirstWord::from(self.word.load(Relaxed));
         let decided = match self.one_too_many(&context.action) {
             Some(why) => Err(why),

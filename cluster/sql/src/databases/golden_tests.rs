@@ -185,6 +185,7 @@ fn golden_effects() {
     effects(&mut golden, SqlRules::EventCounts, "-event-counts");
     effects(&mut golden, SqlRules::LargeSorts, "-large-sorts");
     effects(&mut golden, SqlRules::CallUsage, "-call-usage");
+    effects(&mut golden, SqlRules::ArrayRows, "-array-rows");
 }
 
 /// Each kind of effect, under names that end with `of`.

@@ -302,3 +302,40 @@ fn a_redefined_view_is_weighed_and_bounded_again() {
     let error = ask(&mut reader, &[sql]).remove(0).unwrap_err();
     assert_eq!(error.code, SqlCode::PayloadTooLarge, "{error}");
 }
+
+#[test]
+fn introspection_skips_the_tables_of_the_platform() {
+    let (_dir, path) = file(
+        "CREATE TABLE t(a REFERENCES t); CREATE INDEX i ON t(a); CREATE INDEX _orama_i ON _orama_state(hash)",
+    );
+    let mut reader = Reader::open(&path).unwrap();
+    for (pragma, found) in [
+        ("table_info", "t"),
+        ("table_xinfo", "t"),
+        ("table_list", "t"),
+        ("index_list", "t"),
+        ("foreign_key_list", "t"),
+        ("index_info", "i"),
+    ] {
+        let joined = format!("SELECT m.name FROM sqlite_master m, pragma_{pragma}(m.name)");
+        let direct = format!("PRAGMA {pragma}('_orama_state')");
+        // The second run of a statement comes from the cache.
+        let answers = ask(&mut reader, &[&joined, &direct, &direct]);
+        let expected = format!(r#"[{{"name":"{found}"}}]"#);
+        assert_eq!(json(&answers[0]), expected, "{pragma}");
+        assert_eq!([json(&answers[1]), json(&answers[2])], ["[]"; 2]);
+    }
+}
+
+#[test]
+fn array_rows_keep_types_and_equal_column_names() {
+    let mut reader = Reader::empty().unwrap();
+    let sql = "\0SELECT 'AP8=' a, x'00ff' a, -1e999 b, 9007199254740993 c, NULL d";
+    let answers = ask(&mut reader, &[sql, "\0SELECT 1 a, 2 a WHERE 0"]);
+    assert_eq!(
+        json(&answers[0]),
+        r#"[["AP8=",{"blob":"AP8="},-1e999,9007199254740993,null]]"#
+    );
+    assert_eq!(json(&answers[1]), "[]");
+    assert_eq!(answers[1].as_ref().unwrap().columns, ["a", "a"]);
+}

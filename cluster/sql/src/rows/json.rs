@@ -4,14 +4,20 @@ use std::io::Write;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use orama_proto::sql::RowFormat;
 use rusqlite::Row;
 use rusqlite::types::ValueRef;
 
-/// The columns' names, ready to be written before each value.
-pub(super) struct Keys(Vec<Vec<u8>>);
+/// Writes the rows of one statement.
+pub(super) enum Encoder {
+    /// The columns' names, ready to be written before each value.
+    Objects(Vec<Vec<u8>>),
+    /// The number of columns.
+    Arrays(usize),
+}
 
-impl Keys {
-    pub(super) fn new(columns: &[String]) -> Self {
+impl Encoder {
+    pub(super) fn new(format: RowFormat, columns: &[String]) -> Self {
         let key = |(at, name): (usize, &String)| {
             let mut key = Vec::with_capacity(name.len() + 4);
             key.push(if at == 0 { b'{' } else { b',' });
@@ -19,10 +25,13 @@ impl Keys {
             key.push(b':');
             key
         };
-        Self(columns.iter().enumerate().map(key).collect())
+        match format {
+            RowFormat::Objects => Self::Objects(columns.iter().enumerate().map(key).collect()),
+            RowFormat::Arrays => Self::Arrays(columns.len()),
+        }
     }
 
-    /// Appends a row as an object. Answers false as soon as `out` is longer than `max`,
+    /// Appends a row. Answers false as soon as `out` is longer than `max`,
     /// whatever has been appended until then.
     pub(super) fn row(
         &self,
@@ -30,16 +39,46 @@ impl Keys {
         out: &mut Vec<u8>,
         max: usize,
     ) -> rusqlite::Result<bool> {
-        for (at, key) in self.0.iter().enumerate() {
-            out.extend_from_slice(key);
-            value(out, row.get_ref(at)?);
-            if out.len() > max {
-                return Ok(false);
+        match self {
+            Self::Objects(keys) => {
+                for (at, key) in keys.iter().enumerate() {
+                    out.extend_from_slice(key);
+                    value(out, row.get_ref(at)?);
+                    if out.len() > max {
+                        return Ok(false);
+                    }
+                }
+                out.push(b'}');
+            }
+            Self::Arrays(columns) => {
+                for at in 0..*columns {
+                    out.push(if at == 0 { b'[' } else { b',' });
+                    typed_value(out, row.get_ref(at)?);
+                    if out.len() > max {
+                        return Ok(false);
+                    }
+                }
+                out.push(b']');
             }
         }
-        out.push(b'}');
         // The bracket that ends the array counts too.
         Ok(out.len() < max)
+    }
+}
+
+/// Like [`value`], but only text becomes a string.
+fn typed_value(out: &mut Vec<u8>, typed: ValueRef<'_>) {
+    match typed {
+        ValueRef::Blob(_) => {
+            out.extend_from_slice(b"{\"blob\":");
+            value(out, typed);
+            out.push(b'}');
+        }
+        ValueRef::Real(r) if r.is_infinite() => {
+            let infinity = if r > 0.0 { "1e999" } else { "-1e999" };
+            out.extend_from_slice(infinity.as_bytes());
+        }
+        _ => value(out, typed),
     }
 }
 

@@ -9,7 +9,7 @@ fn rows(sql: &str, caps: Caps) -> Rows {
     crate::raw::register().unwrap();
     let conn = rusqlite::Connection::open_in_memory().unwrap();
     let mut statement = conn.prepare(sql).unwrap();
-    collect(&mut statement, caps).unwrap()
+    collect(&mut statement, RowFormat::Objects, caps).unwrap()
 }
 
 fn json(rows: &Rows) -> &str {

@@ -3,7 +3,9 @@
 use std::time::Instant;
 
 use orama_proto::limits::{SQL_ROWS_MAX, SQL_TRANSACTION_RESULT_MAX_BYTES};
-use orama_proto::sql::{OpDone, OpKind, Rows, SqlCode, SqlError, SqlOp, SqlOutcome, SqlRules};
+use orama_proto::sql::{
+    OpDone, OpKind, RowFormat, Rows, SqlCode, SqlError, SqlOp, SqlOutcome, SqlRules,
+};
 use rusqlite::Statement;
 
 use super::{Item, fault};
@@ -58,10 +60,18 @@ pub(super) fn internal(
     conn.internal(sql, params).map(drop).map_err(fault)
 }
 
+/// The format of an op's rows, and its statement. Under older rules the prefix stays, and the statement is rejected.
+fn statement_of(op: &SqlOp, rules: SqlRules) -> (RowFormat, &str) {
+    match rules >= SqlRules::ArrayRows {
+        true => RowFormat::of(&op.sql),
+        false => (RowFormat::Objects, &op.sql),
+    }
+}
+
 /// The PRAGMA about foreign keys that an op consists of, if it is one.
-fn key_pragma(op: &SqlOp) -> Option<KeyPragma> {
+fn key_pragma(op: &SqlOp, rules: SqlRules) -> Option<KeyPragma> {
     match op.kind == OpKind::Exec && op.args.is_empty() {
-        true => KeyPragma::of(&op.sql),
+        true => KeyPragma::of(statement_of(op, rules).1),
         false => None,
     }
 }
@@ -69,11 +79,11 @@ fn key_pragma(op: &SqlOp) -> Option<KeyPragma> {
 /// The op that asks not to be held to foreign keys, which is the first but for others of the kind: what an
 /// import needs, whose rows may refer to ones of a later transaction, and a migration that makes a table anew.
 /// As the last op it would do nothing, and is refused.
-fn unchecked(ops: &[SqlOp]) -> Option<usize> {
-    let off = |op| key_pragma(op) == Some(KeyPragma::Enforce(false));
+fn unchecked(ops: &[SqlOp], rules: SqlRules) -> Option<usize> {
+    let off = |op| key_pragma(op, rules) == Some(KeyPragma::Enforce(false));
     let at = ops
         .iter()
-        .take_while(|op| !off(op) && key_pragma(op).is_some());
+        .take_while(|op| !off(op) && key_pragma(op, rules).is_some());
     let at = at.count();
     (at + 1 < ops.len() && off(&ops[at])).then_some(at)
 }
@@ -85,8 +95,9 @@ fn without_sqlite(
     op: &SqlOp,
     off: Option<usize>,
     at: usize,
+    rules: SqlRules,
 ) -> Result<Option<OpDone>, EngineFault> {
-    match key_pragma(op) {
+    match key_pragma(op, rules) {
         // It was heeded before the first op.
         Some(KeyPragma::Enforce(false)) if off == Some(at) => {}
         // They are enforced in every transaction, until one says that they are not: from here on they are again.
@@ -109,7 +120,7 @@ fn without_sqlite(
 }
 
 fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<Ran, EngineFault> {
-    let off = unchecked(ops);
+    let off = unchecked(ops, rules);
     if off.is_some() {
         conn.enforce_foreign_keys(false)?;
     }
@@ -128,9 +139,9 @@ fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<Ran, EngineF
         if error.is_some() {
             break;
         }
-        let ran = match without_sqlite(conn, op, off, at)? {
+        let ran = match without_sqlite(conn, op, off, at, rules)? {
             Some(answer) => Ok(answer),
-            None => run_op(conn, op, &mut room),
+            None => run_op(conn, op, rules, &mut room),
         };
         match ran {
             Ok(answer) => done.push(answer),
@@ -189,11 +200,17 @@ fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<Ran, EngineF
 }
 
 /// Runs one statement; `room` is how many bytes of rows the transaction may still answer.
-fn run_op(conn: &Connection, op: &SqlOp, room: &mut usize) -> Result<OpDone, Failure> {
+fn run_op(
+    conn: &Connection,
+    op: &SqlOp,
+    rules: SqlRules,
+    room: &mut usize,
+) -> Result<OpDone, Failure> {
+    let (format, sql) = statement_of(op, rules);
     let platform = (op.kind == OpKind::Own).then(|| conn.as_platform());
     let mut statement = match platform {
-        Some(_) => conn.prepare_platform(&op.sql)?,
-        None => conn.prepare(&op.sql)?,
+        Some(_) => conn.prepare_platform(sql)?,
+        None => conn.prepare(sql)?,
     };
     if statement.is_explain() != 0 {
         // Its answer shows what is in this process's memory.
@@ -214,7 +231,7 @@ fn run_op(conn: &Connection, op: &SqlOp, room: &mut usize) -> Result<OpDone, Fai
     let begun = Instant::now();
     let note = |statement: &Statement<'_>| {
         if platform.is_none() {
-            conn.note(&op.sql, statement, begun);
+            conn.note(sql, statement, begun);
         }
     };
     let rows = if statement.column_count() == 0 && op.kind != OpKind::Query {
@@ -227,7 +244,7 @@ fn run_op(conn: &Connection, op: &SqlOp, room: &mut usize) -> Result<OpDone, Fai
             rows: SQL_ROWS_MAX,
             bytes: *room,
         };
-        let rows = conn.run_tenant(|| rows::collect(&mut statement, caps));
+        let rows = conn.run_tenant(|| rows::collect(&mut statement, format, caps));
         note(&statement);
         let rows = rows.map_err(|e| conn.failure(e))?;
         if rows.cut {

@@ -81,7 +81,7 @@ async fn a_cluster_uses_the_rules_of_its_oldest_member() {
     equal(&nodes[0], group, 3).await;
 
     // There is no way back: what the log has now, an older program could not apply.
-    for (version, reason) in [(OLD, "newer SQL rules"), ("0.2.11", "cannot keep")] {
+    for (version, reason) in [("0.2.12", "newer SQL rules"), ("0.2.11", "cannot keep")] {
         let late = Site::new("d");
         let mut options = late.options(&[&sites[0]], 0);
         options.version = version.into();

@@ -221,3 +221,23 @@ fn usage_of_asynchronous_invocations_includes_rows_of_earlier_releases() {
     let gone = ["_orama_calls", "_orama_dead_letters"].map(|of| own(&format!("DELETE FROM {of}")));
     assert_eq!(usage(gone.into()), r#"[{"bytes":"0 0"}]"#);
 }
+
+#[test]
+fn array_rows_need_their_rules() {
+    let mut db = Db::new();
+    db.done(vec![exec("CREATE TABLE t(a)")]);
+    let ops = vec![
+        exec("\0PRAGMA foreign_keys = OFF"),
+        exec("\0INSERT INTO t VALUES (x'00') RETURNING a, 1"),
+    ];
+    let old = under(&mut db, SqlRules::CallUsage, ops.clone());
+    let SqlOutcome::RolledBack { failed, error, .. } = old else {
+        panic!("an older replica rejects it");
+    };
+    assert_eq!((failed, error.code), (0, SqlCode::InvalidArgument));
+    let SqlOutcome::Committed(done) = under(&mut db, SqlRules::ArrayRows, ops) else {
+        panic!("it is rejected");
+    };
+    let rows = done[1].rows.as_ref().unwrap();
+    assert_eq!(rows.json, br#"[[{"blob":"AA=="},1]]"#);
+}
