@@ -6,7 +6,7 @@ use orama_proto::limits::{
     SQL_INDEX_STEPS_MAX, SQL_PARAMETERS_MAX, SQL_REQUEST_MAX_BYTES, SQL_STATEMENT_MAX_BYTES,
     SQL_STEPS_MAX, SQL_TRANSACTION_OPS_MAX,
 };
-use orama_proto::sql::{SqlCode, SqlError, SqlOp, SqlValue};
+use orama_proto::sql::{RowFormat, SqlCode, SqlError, SqlOp, SqlValue};
 
 /// Bytes of a value in a log entry besides its content: tag and length, or tag and number.
 const VALUE_FRAME_BYTES: usize = 10;
@@ -60,6 +60,13 @@ pub(super) fn statements<'a>(
         };
         if statement.sql.trim().is_empty() {
             return Err(SqlError::invalid(format!("{} is empty", path("sql"))));
+        }
+        // Only the platform chooses the format of rows.
+        if statement.sql.starts_with(RowFormat::ARRAYS_PREFIX) {
+            return Err(SqlError::invalid(format!(
+                "{}: it holds a NUL character",
+                path("sql")
+            )));
         }
         if statement.sql.len() > SQL_STATEMENT_MAX_BYTES {
             return Err(sql_too_large(&path("sql"), statement.sql.len()));

@@ -12,6 +12,7 @@ pub(crate) mod host;
 mod json;
 mod metrics;
 mod platform_tables;
+mod statements;
 #[cfg(test)]
 mod tests;
 
@@ -22,7 +23,8 @@ use std::time::{Duration, Instant};
 use orama_cluster::{DataGroups, Export, MetaStore, QueryResponse, SqlQuery, Written};
 use orama_proto::limits::{SQL_READ_MAX_SECS, SQL_STEPS_MAX};
 use orama_proto::sql::{
-    DatabaseId, ReadOptions, SqlCode, SqlError, SqlLimits, SqlOp, SqlOutcome, SqlTransaction,
+    DatabaseId, ReadOptions, RowFormat, SqlCode, SqlError, SqlLimits, SqlOp, SqlOutcome,
+    SqlTransaction,
 };
 use orama_proto::{Namespace, RequestId};
 use prometheus::Registry;
@@ -35,7 +37,8 @@ pub use json::{
     BatchRequest, Fields, TransactionRequest, Unknown, argument, batch_envelope, brief,
     execute_envelope, parse_args, query_envelope, read_options, shown, transaction_envelope,
 };
-pub(crate) use json::{cut, only, published_envelope};
+pub(crate) use json::{array_read_envelope, array_write_envelope, cut, only, published_envelope};
+pub use statements::ReadOrWrite;
 
 use crate::telemetry::Span;
 use check::Statement;
@@ -110,6 +113,17 @@ impl Sql {
         ops: Vec<SqlOp>,
         deadline: Instant,
     ) -> Result<Written, SqlError> {
+        self.execute_as(caller, ops, RowFormat::Objects, deadline)
+            .await
+    }
+
+    async fn execute_as(
+        &self,
+        caller: SqlCaller<'_>,
+        ops: Vec<SqlOp>,
+        format: RowFormat,
+        deadline: Instant,
+    ) -> Result<Written, SqlError> {
         let began = Instant::now();
         let limits = SqlLimits {
             steps: check::steps(&ops),
@@ -117,7 +131,7 @@ impl Sql {
         };
         let deadline = deadline.min(began + limits.time());
         let statements = ops.len();
-        let result = self.write(caller, ops, limits, deadline).await;
+        let result = self.write(caller, ops, format, limits, deadline).await;
         let outcome = match &result {
             Ok(written) => match &written.outcome {
                 SqlOutcome::Committed(_) => "committed",
@@ -137,7 +151,8 @@ impl Sql {
     async fn write(
         &self,
         caller: SqlCaller<'_>,
-        ops: Vec<SqlOp>,
+        mut ops: Vec<SqlOp>,
+        format: RowFormat,
         limits: SqlLimits,
         deadline: Instant,
     ) -> Result<Written, SqlError> {
@@ -145,6 +160,7 @@ impl Sql {
         let database = self.database(caller.namespace, deadline).await?;
         let statements = ops.iter().map(|op| &op.sql);
         let span = Span::sql(caller.request_id, caller.namespace, statements);
+        ask_for(format, ops.iter_mut().map(|op| &mut op.sql));
         let transaction = SqlTransaction {
             database,
             request_id: caller.request_id.clone(),
@@ -180,12 +196,24 @@ impl Sql {
         read: ReadOptions,
         deadline: Instant,
     ) -> Result<QueryResponse, SqlError> {
+        self.query_as(caller, queries, RowFormat::Objects, read, deadline)
+            .await
+    }
+
+    async fn query_as(
+        &self,
+        caller: SqlCaller<'_>,
+        queries: Vec<SqlQuery>,
+        format: RowFormat,
+        read: ReadOptions,
+        deadline: Instant,
+    ) -> Result<QueryResponse, SqlError> {
         let began = Instant::now();
         let deadline = deadline.min(began + Duration::from_secs(SQL_READ_MAX_SECS));
         let statements = queries.len();
         let texts = queries.iter().map(|query| &query.sql);
         let span = Span::sql(caller.request_id, caller.namespace, texts);
-        let result = self.read(caller, queries, read, deadline).await;
+        let result = self.read(caller, queries, format, read, deadline).await;
         span.end_read(&result);
         let outcome = match &result {
             Ok(answer) if answer.results.iter().all(Result::is_ok) => "answered",
@@ -203,11 +231,13 @@ impl Sql {
     async fn read(
         &self,
         caller: SqlCaller<'_>,
-        queries: Vec<SqlQuery>,
+        mut queries: Vec<SqlQuery>,
+        format: RowFormat,
         read: ReadOptions,
         deadline: Instant,
     ) -> Result<QueryResponse, SqlError> {
         check::statements(queries.iter().map(Statement::from))?;
+        ask_for(format, queries.iter_mut().map(|query| &mut query.sql));
         let database = self.database(caller.namespace, deadline).await?;
         let read = self.0.databases.query(&database, queries, read, deadline);
         match until_deadline(deadline + DEADLINE_GRACE, read).await {
@@ -264,6 +294,13 @@ impl Sql {
             }),
             None => Err(failure::no_namespace(namespace)),
         }
+    }
+}
+
+/// Marks statements with the format of their rows.
+fn ask_for<'a>(format: RowFormat, statements: impl Iterator<Item = &'a mut String>) {
+    if format == RowFormat::Arrays {
+        statements.for_each(|sql| sql.insert(0, RowFormat::ARRAYS_PREFIX));
     }
 }
 

@@ -6,7 +6,8 @@ use std::time::Instant;
 
 use orama_cluster::{SqlQuery, Written};
 use orama_proto::sql::{
-    DatabaseId, OpKind, ReadOptions, Rows, SqlError, SqlLimits, SqlOp, SqlTransaction, SqlValue,
+    DatabaseId, OpKind, ReadOptions, RowFormat, Rows, SqlError, SqlLimits, SqlOp, SqlTransaction,
+    SqlValue,
 };
 use orama_proto::{Namespace, RequestId};
 use serde::de::DeserializeOwned;
@@ -66,7 +67,8 @@ impl Sql {
         deadline: Instant,
     ) -> Result<Written, SqlError> {
         let limits = self.limits_of(caller.namespace);
-        self.write(caller, ops, limits, deadline).await
+        self.write(caller, ops, RowFormat::Objects, limits, deadline)
+            .await
     }
 
     /// Commits a transaction in exactly this database, and not in a later one of the same name. With `spare`,

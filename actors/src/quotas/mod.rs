@@ -256,6 +256,14 @@ impl Quotas {
             .map_err(|exceeded| tenant.reject(exceeded))
     }
 
+    /// Like [`Self::start_invocation`], but `None` at once if it would wait or fail. No rejection is counted.
+    pub(crate) fn try_start_invocation(&self, namespace: &str) -> Option<Option<Running>> {
+        match self.tenant(namespace) {
+            Some(tenant) => tenant.try_start(Instant::now()).ok().flatten().map(Some),
+            None => Some(None),
+        }
+    }
+
     /// Like [`Self::start_invocation`], for a frame of a persistent WebSocket, which waits for the limits.
     pub(crate) async fn await_invocation(
         &self,

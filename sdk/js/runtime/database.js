@@ -1,7 +1,9 @@
 // The namespace's SQL database.
 import { host } from "orama:native";
 import { bytesOf, isBinary } from "./bytes.js";
+import { isWorkers } from "./loop.js";
 import { OramaError, parsed, payload } from "./platform.js";
+import { QUERIES, READ, READ_ALONE, TRANSACTION, WRITE, finishStatements, sendSql } from "./sql-queue.js";
 
 /** Builds a statement with bound arguments. In a tagged template, each `${…}` becomes an argument. */
 export const sql = (text, ...args) => ({ sql: Array.isArray(text) ? text.join("?") : text, args });
@@ -31,11 +33,10 @@ function argument(value, at) {
 
 const argumentsOf = ({ args = [] }) => `[${args.map(argument)}]`;
 
-function operations(statements, kind) {
-  const operation = (statement) =>
-    `{"kind":"${kind}","sql":${JSON.stringify(statement.sql)},"args":${argumentsOf(statement)}}`;
-  return `{"ops":[${statements.flat().map((statement) => operation(statementOf(statement, [])))}]}`;
-}
+const operation = (statement, kind) =>
+  `{"kind":"${kind}","sql":${JSON.stringify(statement.sql)},"args":${argumentsOf(statement)}}`;
+
+const operations = (statements, kind) => `${statements.flat().map((one) => operation(statementOf(one, []), kind))}`;
 
 function checked(answer) {
   if (!answer.error) return answer;
@@ -51,23 +52,47 @@ function result({ rows = [], rows_affected = 0, last_insert_id = 0, rows_cut }) 
   return { rows, rowsAffected: rows_affected, lastInsertId: last_insert_id, ...(rows_cut && { rowsCut: true }) };
 }
 
-function run(call, first, args) {
-  const statement = statementOf(first, args);
-  return asked(call(statement.sql, argumentsOf(statement)));
+const runBlocking = (call, statement) => asked(call(statement.sql, argumentsOf(statement)));
+
+async function queuedRows(statement) {
+  return checked(checked(await sendSql(QUERIES, operation(statement, "query"), READ)).results[0]).rows;
 }
 
+// Blocking calls do not `await`, so that the stack of their errors shows the caller.
 /** @type {typeof import("orama").db} */
 export const db = {
-  query: async (first, ...args) => run(host.db_query_v2, first, args).rows,
-  first: async (first, ...args) => run(host.db_query_v2, first, args).rows[0],
-  exec: async (first, ...args) => result(run(host.db_execute_v2, first, args)),
-  transaction: async (...statements) => asked(host.db_transaction(operations(statements, "exec"))).results.map(result),
-  snapshot: async (...statements) =>
-    asked(host.db_query_batch(operations(statements, "query"))).results.map((one) => checked(one).rows ?? []),
+  async query(first, ...args) {
+    const statement = statementOf(first, args);
+    return isWorkers() ? await queuedRows(statement) : runBlocking(host.db_query_v2, statement).rows;
+  },
+
+  async first(first, ...args) {
+    const statement = statementOf(first, args);
+    return (isWorkers() ? await queuedRows(statement) : runBlocking(host.db_query_v2, statement).rows)[0];
+  },
+
+  async exec(first, ...args) {
+    const statement = statementOf(first, args);
+    if (!isWorkers()) return result(runBlocking(host.db_execute_v2, statement));
+    const { results, error, code } = await sendSql(TRANSACTION, operation(statement, "exec"), WRITE);
+    if (error) throw new OramaError(error, code);
+    return result(results[0]);
+  },
+
+  async transaction(...statements) {
+    const envelope = sendSql(TRANSACTION, operations(statements, "exec"), WRITE);
+    return checked(isWorkers() ? await envelope : envelope).results.map(result);
+  },
+
+  async snapshot(...statements) {
+    const envelope = sendSql(QUERIES, operations(statements, "query"), READ_ALONE);
+    return checked(isWorkers() ? await envelope : envelope).results.map((one) => checked(one).rows ?? []);
+  },
 
   async execAndPublish(topic, message, ...statements) {
+    finishStatements();
     const { results, seq, publish_error } = asked(
-      host.exec_and_publish(operations(statements, "exec"), topic, payload(message)),
+      host.exec_and_publish(`{"ops":[${operations(statements, "exec")}]}`, topic, payload(message)),
     );
     if (publish_error) throw new OramaError(`the statements are committed, the message is not sent: ${publish_error}`);
     return { results: results.map(result), seq };

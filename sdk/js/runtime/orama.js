@@ -1,7 +1,10 @@
 // The module "orama". ../orama.d.ts declares and documents it.
 import { host } from "orama:native";
 import { bytesOf, decode, encode, isBinary } from "./bytes.js";
+import { isWorkers } from "./loop.js";
+import { Operation } from "./operations.js";
 import { OramaError, done, jsonOrBytes, parsed, payload, readAs, seconds, textOf } from "./platform.js";
+import { afterWrites } from "./sql-queue.js";
 
 export { db, sql } from "./database.js";
 export { waitUntil } from "./loop.js";
@@ -27,19 +30,20 @@ export const cache = {
     const bytes = host.cache_get(key);
     return bytes ? readAs(form, bytes) : undefined;
   },
-  set: async (key, value, { ttl } = {}) => void done("cache.set", host.cache_put(key, payload(value), seconds(ttl))),
+  set: async (key, value, { ttl } = {}) =>
+    void done("cache.set", afterWrites().cache_put(key, payload(value), seconds(ttl))),
   setIfAbsent: async (key, value, { ttl } = {}) =>
-    done("cache.setIfAbsent", host.cache_put_if_absent(key, payload(value), seconds(ttl))) === SET,
-  delete: async (key) => void done("cache.delete", host.cache_delete(key)),
+    done("cache.setIfAbsent", afterWrites().cache_put_if_absent(key, payload(value), seconds(ttl))) === SET,
+  delete: async (key) => void done("cache.delete", afterWrites().cache_delete(key)),
   add: async (key, by = 1, { ttl } = {}) =>
-    ttl ? host.cache_incr_ttl(key, by, seconds(ttl)) : host.cache_incr_by(key, by),
+    ttl ? afterWrites().cache_incr_ttl(key, by, seconds(ttl)) : afterWrites().cache_incr_by(key, by),
 };
 
 /** @type {typeof import("orama").storage} */
 export const storage = {
   async put(name, content) {
     if (content instanceof Blob) content = await content.bytes();
-    return decode(done("storage.put", host.storage_put(name, payload(content))));
+    return decode(done("storage.put", afterWrites().storage_put(name, payload(content))));
   },
 
   async get(cid, { from = 0, length } = {}) {
@@ -58,17 +62,17 @@ export const storage = {
   },
 
   url: async (cid, { type = "", ttl } = {}) => decode(done("storage.url", host.storage_url(cid, type, seconds(ttl)))),
-  delete: async (cid) => void done("storage.delete", host.storage_delete(cid)),
+  delete: async (cid) => void done("storage.delete", afterWrites().storage_delete(cid)),
 };
 
 export async function publish(topic, message) {
-  done("publish", host.pubsub_publish(topic, payload(message)));
+  done("publish", afterWrites().pubsub_publish(topic, payload(message)));
 }
 
 export async function publishBatch(messages) {
   const base64 = (data) => (isBinary(data) ? bytesOf(data) : encode(/** @type {string} */ (payload(data)))).toBase64();
   const batch = messages.map(({ topic, data }) => ({ topic, data_base64: base64(data) }));
-  done("publishBatch", host.pubsub_publish_batch(JSON.stringify(batch)));
+  done("publishBatch", afterWrites().pubsub_publish_batch(JSON.stringify(batch)));
 }
 
 /** The error of the invocation that has just failed, with a code such as "NOT_FOUND". */
@@ -77,14 +81,28 @@ function invokeError(message) {
   return new OramaError(`${message}; the log has the reason`, code);
 }
 
+/** The kind of frame in which `function_invoke_start` returns the output. The other one holds an error. */
+const OUTPUT = 1;
+
+async function invokeInParallel(name, input) {
+  const operation = new Operation(afterWrites().function_invoke_start(name, input));
+  const { kind, data } = /** @type {import("./operations.js").Frame} */ (await operation.next());
+  operation.cancel();
+  if (kind === OUTPUT) return data;
+  const { error, code } = JSON.parse(decode(data));
+  host.log_error(`invoke: ${error}`);
+  throw new OramaError(`${name} failed; the log has the reason`, code);
+}
+
 export async function invoke(name, input, form = "json") {
+  if (isWorkers()) return readAs(form, await invokeInParallel(name, jsonOrBytes(input)));
   const output = host.function_invoke(name, jsonOrBytes(input));
   if (!output) throw invokeError(`${name} failed`);
   return readAs(form, output);
 }
 
 export async function invokeAsync(name, input) {
-  if (!host.function_invoke_async(name, jsonOrBytes(input))) throw invokeError("invokeAsync was refused");
+  if (!afterWrites().function_invoke_async(name, jsonOrBytes(input))) throw invokeError("invokeAsync was refused");
 }
 
 /** @type {typeof import("orama").issueToken} */
@@ -106,7 +124,10 @@ export const checkPassword = async (password, hash) => host.check_password(check
 
 /** @type {typeof import("orama").push} */
 export async function push(user, { pushToken, ...notification }) {
-  const report = parsed("push", host.push_send_v2(user, JSON.stringify({ ...notification, push_token: pushToken })));
+  const report = parsed(
+    "push",
+    afterWrites().push_send_v2(user, JSON.stringify({ ...notification, push_token: pushToken })),
+  );
   const deliveries = (report.results ?? []).map(({ device_id, ...rest }) => ({ deviceId: device_id, ...rest }));
   if (report.ok) return deliveries;
   const missed = deliveries.find(({ success, unregistered }) => !success && !unregistered);

@@ -3,6 +3,7 @@
 //! `db_query` and `db_execute` are kept for compatibility, and return 0 for every failure. The others always return
 //! an envelope with the error. Every failure is also written to the invocation's log.
 
+mod request;
 mod store;
 
 use std::sync::Arc;
@@ -10,12 +11,10 @@ use std::sync::Arc;
 use orama_cluster::{QueryResponse, SqlQuery, Written};
 use orama_proto::limits::{SQL_BODY_MAX_BYTES, SQL_STATEMENT_MAX_BYTES};
 use orama_proto::sql::{OpKind, ReadOptions, Rows, SqlCode, SqlError, SqlOp, SqlOutcome};
+use orama_proto::topology::Release;
 use wasmtime::Caller;
 
-use super::{
-    BatchRequest, SqlCaller, TransactionRequest, batch_envelope, execute_envelope, parse_args,
-    query_envelope, told_to_guests, transaction_envelope,
-};
+use super::{SqlCaller, execute_envelope, parse_args, query_envelope, told_to_guests};
 use crate::database;
 use crate::hostfn::bytes::{give, give_sized, warn};
 use crate::runtime::guest::Guest;
@@ -23,6 +22,7 @@ use crate::runtime::import::{Import, import};
 use crate::runtime::memory::split;
 use crate::runtime::slices;
 
+use request::{finish, query_batch, start, statements, transaction};
 pub use store::SqlStore;
 
 pub(crate) type HostResult = Result<u64, wasmtime::Error>;
@@ -52,6 +52,11 @@ pub(crate) const FAMILY: &[Import<Store>] = &[
     import!(bytes db_execute_v2(sql: u32, sql_len: u32, args: u32, args_len: u32) = execute_v2(store)),
     import!(bytes db_transaction(ops: u32, ops_len: u32) = transaction(store)),
     import!(bytes db_query_batch(ops: u32, ops_len: u32) = query_batch(store)),
+    import!(bytes db_statements(ops: u32, ops_len: u32) = statements(store))
+        .since(Release::ASYNC_IO),
+    import!(async db_start(kind: u32, ops: u32, ops_len: u32) -> u32 = start(store))
+        .since(Release::ASYNC_IO),
+    import!(bytes db_finish() = finish).since(Release::ASYNC_IO),
 ];
 
 /// Where a string lies in the guest's memory.
@@ -137,47 +142,6 @@ async fn execute_v2(
     give_written(&mut caller, result, execute_envelope).await
 }
 
-async fn transaction(
-    mut caller: Caller<'_, Guest>,
-    store: Store,
-    ops: u32,
-    ops_len: u32,
-) -> HostResult {
-    let ops = Text {
-        ptr: ops,
-        len: ops_len,
-    };
-    let mut kinds = Vec::new();
-    let result = match json(&mut caller, ops, "the request", TransactionRequest::parse) {
-        Ok(request) => {
-            kinds.extend(request.ops.iter().map(|op| op.kind));
-            write(&mut caller, &*store, request.ops).await
-        }
-        Err(error) => Err(error),
-    };
-    tell_write(&mut caller, "db_transaction", &result);
-    let envelope = |result: &_| transaction_envelope(result, &kinds);
-    give_written(&mut caller, result, envelope).await
-}
-
-async fn query_batch(
-    mut caller: Caller<'_, Guest>,
-    store: Store,
-    ops: u32,
-    ops_len: u32,
-) -> HostResult {
-    let ops = Text {
-        ptr: ops,
-        len: ops_len,
-    };
-    let result = match json(&mut caller, ops, "the request", BatchRequest::parse) {
-        Ok(request) => read(&mut caller, &*store, request.queries, request.read).await,
-        Err(error) => Err(error),
-    };
-    tell_read(&mut caller, "db_query_batch", &result);
-    return_envelope(&mut caller, result, batch_envelope).await
-}
-
 fn texts(sql: u32, sql_len: u32, args: u32, args_len: u32) -> (Text, Text) {
     let sql = Text {
         ptr: sql,
@@ -198,7 +162,7 @@ async fn read_one(
 ) -> Result<QueryResponse, SqlError> {
     let SqlOp { sql, args, .. } = statement(caller, OpKind::Query, sql, args)?;
     let queries = vec![SqlQuery { sql, args }];
-    read(caller, store, queries, ReadOptions::default()).await
+    read(caller, store, queries).await
 }
 
 async fn write_one(
@@ -216,12 +180,14 @@ async fn read(
     caller: &mut Caller<'_, Guest>,
     store: &dyn SqlStore,
     queries: Vec<SqlQuery>,
-    mut options: ReadOptions,
 ) -> Result<QueryResponse, SqlError> {
     let guest = caller.data_mut();
     let (function, request_id) = (guest.function.clone(), guest.request_id.clone());
     let deadline = guest.deadline.at;
-    options.at_least = guest.notes.of::<DatabaseUse>().written;
+    let options = ReadOptions {
+        at_least: guest.notes.of::<DatabaseUse>().written,
+        ..ReadOptions::default()
+    };
     let who = SqlCaller {
         namespace: &function.namespace,
         request_id: &request_id,
@@ -237,15 +203,19 @@ pub(crate) async fn wait<F: Future>(
     sql: String,
     answer: F,
 ) -> F::Output {
-    if let Some(activity) = &caller.data().activity {
-        activity.count_sql_call();
-    }
-    caller.data_mut().waits_for = Some(sql);
-    caller.data_mut().sql_wait.start();
+    begin_wait(caller.data_mut(), sql);
     let answer = slices::wait(caller, answer).await;
     caller.data_mut().sql_wait.stop();
     caller.data_mut().waits_for = None;
     answer
+}
+
+fn begin_wait(guest: &mut Guest, sql: String) {
+    if let Some(activity) = &guest.activity {
+        activity.count_sql_call();
+    }
+    guest.waits_for = Some(sql);
+    guest.sql_wait.start();
 }
 
 /// The first statement, shortened, and how many follow.

@@ -6,7 +6,7 @@ use futures::future::BoxFuture;
 use orama_cluster::{QueryResponse, SqlQuery, Written};
 use orama_proto::sql::{ReadOptions, SqlCode, SqlError, SqlOp};
 
-use crate::database::{Sql, SqlCaller};
+use crate::database::{ReadOrWrite, Sql, SqlCaller};
 
 /// The databases of the namespaces. The default methods refuse, for tests that need no database.
 pub trait SqlStore: Send + Sync + 'static {
@@ -32,6 +32,18 @@ pub trait SqlStore: Send + Sync + 'static {
         let _ = (caller, queries, read, deadline);
         Box::pin(async { Err(no_databases()) })
     }
+
+    /// Runs statements as queries if none of them writes, and otherwise as a transaction. Rows are arrays.
+    fn run_statements<'a>(
+        &'a self,
+        caller: SqlCaller<'a>,
+        texts: Vec<SqlQuery>,
+        read: ReadOptions,
+        deadline: Instant,
+    ) -> BoxFuture<'a, ReadOrWrite> {
+        let _ = (caller, texts, read, deadline);
+        Box::pin(async { ReadOrWrite::Read(Err(no_databases())) })
+    }
 }
 
 impl SqlStore for Sql {
@@ -52,6 +64,16 @@ impl SqlStore for Sql {
         deadline: Instant,
     ) -> BoxFuture<'a, Result<QueryResponse, SqlError>> {
         Box::pin(Sql::query(self, caller, queries, read, deadline))
+    }
+
+    fn run_statements<'a>(
+        &'a self,
+        caller: SqlCaller<'a>,
+        texts: Vec<SqlQuery>,
+        read: ReadOptions,
+        deadline: Instant,
+    ) -> BoxFuture<'a, ReadOrWrite> {
+        Box::pin(Sql::run_statements(self, caller, texts, read, deadline))
     }
 }
 

@@ -158,6 +158,39 @@ pub fn batch_envelope(result: &Result<QueryResponse, SqlError>) -> Vec<u8> {
     }
 }
 
+/// The result of `db_statements` when no statement writes.
+pub(crate) fn array_read_envelope(result: &Result<QueryResponse, SqlError>) -> Vec<u8> {
+    let Ok(answer) = result else {
+        return batch_envelope(result);
+    };
+    let bytes = answer.results.iter().flatten().map(|r| r.json.len()).sum();
+    let mut out = Object::with_capacity(bytes);
+    out.array("results", &answer.results, |out, result| match result {
+        Ok(rows) => {
+            out.describe(rows);
+            out.rows(rows);
+        }
+        Err(error) => out.error(error),
+    });
+    out.end()
+}
+
+/// The result of `db_statements` when they ran as a transaction.
+pub(crate) fn array_write_envelope(result: &Result<Written, SqlError>) -> Vec<u8> {
+    let Ok(SqlOutcome::Committed(done)) = result.as_ref().map(|written| &written.outcome) else {
+        return transaction_envelope(result, &[]);
+    };
+    let mut out = Object::with_capacity(done.iter().map(rows_bytes).sum());
+    out.array("results", done, |out, done| {
+        if let Some(rows) = &done.rows {
+            out.describe(rows);
+        }
+        out.changed(done);
+    });
+    out.flag("committed", true);
+    out.end()
+}
+
 /// The rows of a read with one query.
 pub(crate) fn only(result: &Result<QueryResponse, SqlError>) -> Result<&Rows, SqlError> {
     match result {
@@ -265,6 +298,17 @@ impl Object {
         self.text("code", error.code.as_str());
         if error.code == SqlCode::OutcomeUnknown {
             self.flag("outcome_unknown", true);
+        }
+    }
+
+    /// The columns of rows that are arrays, and whether the guest needs to search the values for BLOBs.
+    fn describe(&mut self, rows: &Rows) {
+        self.key("columns");
+        let _ = serde_json::to_writer(&mut self.out, &rows.columns);
+        // In text, these quotes would be escaped.
+        const BLOB: &[u8] = b"{\"blob\":";
+        if rows.json.windows(BLOB.len()).any(|bytes| bytes == BLOB) {
+            self.flag("blobs", true);
         }
     }
 

@@ -10,8 +10,10 @@ mod request;
 mod tests;
 mod value;
 
+pub(crate) use envelope::{
+    array_read_envelope, array_write_envelope, cut, only, published_envelope,
+};
 pub use envelope::{batch_envelope, execute_envelope, query_envelope, transaction_envelope};
-pub(crate) use envelope::{cut, only, published_envelope};
 pub use fields::{Fields, Unknown};
 pub use request::{BatchRequest, TransactionRequest, read_options};
 pub use value::{argument, brief, parse_args, shown};

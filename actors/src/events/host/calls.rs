@@ -5,18 +5,23 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use orama_proto::limits::{CALL_DEPTH_MAX, INVOKE_BODY_MAX_BYTES};
+use orama_proto::topology::Release;
 use orama_proto::{ApiError, ErrorCode, FunctionName};
 use serde_json::json;
+use tokio::sync::Semaphore;
 use wasmtime::Caller;
 
 use crate::hostfn::CallerContext;
 use crate::hostfn::bytes::{bytes, give, text, warn};
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{Import, import};
-use crate::runtime::slices;
+use crate::runtime::{operations, slices};
 
 /// The longest function name that is read, and the longest message that `function_invoke_last_error` returns.
 const TEXT_MAX_BYTES: usize = 1024;
+/// The kinds of the only frame of `function_invoke_start`.
+const OUTPUT: u8 = 1;
+const ERROR: u8 = 2;
 
 /// The functions of the namespaces. They run in the name of the caller, and an error goes to its log. The
 /// default methods refuse, for tests that need no functions.
@@ -30,6 +35,19 @@ pub trait Functions: Send + Sync + 'static {
     ) -> BoxFuture<'a, Result<Bytes, ApiError>> {
         let _ = (context, name, input);
         Box::pin(async { Err(ApiError::not_found("no functions here")) })
+    }
+
+    /// Like [`Self::invoke`], for a guest that goes on meanwhile. The function takes the only permit of
+    /// `callers_slot`, or a concurrency slot of its own.
+    fn invoke_in_parallel<'a>(
+        &'a self,
+        context: &'a CallerContext,
+        name: FunctionName,
+        input: Bytes,
+        callers_slot: &'a Semaphore,
+    ) -> BoxFuture<'a, Result<Bytes, ApiError>> {
+        let _ = callers_slot;
+        self.invoke(context, name, input)
     }
 
     /// Queues a call that survives a restart of the node.
@@ -50,11 +68,21 @@ pub(crate) const FAMILY: &[Import<Callees>] = &[
     import!(bytes function_invoke(name: u32, name_len: u32, input: u32, input_len: u32) = invoke(callees)),
     import!(async function_invoke_async(name: u32, name_len: u32, input: u32, input_len: u32) -> u32 = enqueue(callees)),
     import!(bytes function_invoke_last_error() = last_error),
+    import!(async function_invoke_start(name: u32, name_len: u32, input: u32, input_len: u32) -> u32 = start(callees)).since(Release::ASYNC_IO),
 ];
 
 /// The JSON that describes why the invocation's latest call failed; empty if it succeeded.
 #[derive(Default)]
 struct LastError(String);
+
+/// The invocation's concurrency slot, which one of its calls at a time may use.
+struct CallersSlot(Arc<Semaphore>);
+
+impl Default for CallersSlot {
+    fn default() -> Self {
+        Self(Arc::new(Semaphore::new(1)))
+    }
+}
 
 async fn invoke(
     mut caller: Caller<'_, Guest>,
@@ -66,7 +94,12 @@ async fn invoke(
 ) -> Result<u64, wasmtime::Error> {
     let output = match parse_call(&mut caller, (callee, callee_len), (input, input_len)) {
         Ok((context, callee, input)) => {
-            slices::wait(&mut caller, callees.invoke(&context, callee, input)).await
+            let slot = Arc::clone(&caller.data_mut().notes.of::<CallersSlot>().0);
+            let call = async {
+                let _borrowed = slot.acquire().await;
+                callees.invoke(&context, callee, input).await
+            };
+            slices::wait(&mut caller, call).await
         }
         Err(error) => Err(error),
     };
@@ -84,6 +117,40 @@ async fn invoke(
         _ => Ok(packed),
     });
     Ok(record(&mut caller, "function_invoke", packed))
+}
+
+async fn start(
+    mut caller: Caller<'_, Guest>,
+    callees: Callees,
+    callee: u32,
+    callee_len: u32,
+    input: u32,
+    input_len: u32,
+) -> Result<u32, wasmtime::Error> {
+    let call = parse_call(&mut caller, (callee, callee_len), (input, input_len));
+    let guest = caller.data_mut();
+    let bytes = call.as_ref().map_or(0, |(.., input)| input.len());
+    let held = match operations::hold(guest, bytes) {
+        Ok(held) => held,
+        Err(failed) => return Ok(operations::fail(guest, failed)),
+    };
+    let slot = Arc::clone(&guest.notes.of::<CallersSlot>().0);
+    Ok(operations::start(guest, |frames| async move {
+        let output = match call {
+            Ok((context, callee, input)) => {
+                let _running = frames.slot().await;
+                callees
+                    .invoke_in_parallel(&context, callee, input, &slot)
+                    .await
+            }
+            Err(error) => Err(error),
+        };
+        drop(held);
+        match output {
+            Ok(output) => frames.send(OUTPUT, output).await,
+            Err(error) => frames.send(ERROR, error_json(&error)).await,
+        }
+    }))
 }
 
 async fn enqueue(
@@ -117,11 +184,15 @@ fn record<T: Default>(
 ) -> T {
     let json = result.as_ref().err().map(|error| {
         warn(caller, &format!("{function}: {error}"));
-        let message = &error.message[..error.message.floor_char_boundary(TEXT_MAX_BYTES)];
-        json!({"error": message, "code": code(error)}).to_string()
+        error_json(error)
     });
     caller.data_mut().notes.of::<LastError>().0 = json.unwrap_or_default();
     result.unwrap_or_default()
+}
+
+fn error_json(error: &ApiError) -> String {
+    let message = &error.message[..error.message.floor_char_boundary(TEXT_MAX_BYTES)];
+    json!({"error": message, "code": code(error)}).to_string()
 }
 
 /// The code that Orama Network has for an error.

@@ -10,6 +10,7 @@ use orama_cluster::pubsub::Message;
 use orama_proto::invocation::{Lineage, Trigger};
 use orama_proto::sql::{SqlCode, SqlError, SqlOp};
 use orama_proto::{ApiError, FunctionName, Topic};
+use tokio::sync::Semaphore;
 
 use super::{AsyncCall, Events, Functions, Messages, Published, Publisher};
 use crate::hostfn::CallerContext;
@@ -32,6 +33,21 @@ fn callee_lineage(context: &CallerContext) -> Lineage {
         call_depth: context.lineage.call_depth + 1,
         attempt: 0,
         ..context.lineage
+    }
+}
+
+fn nested(context: &CallerContext, name: FunctionName, input: Bytes) -> Invoke {
+    Invoke {
+        request_id: context.request_id.clone(),
+        namespace: context.namespace().clone(),
+        name,
+        version: None,
+        principal: context.principal.clone(),
+        trigger: Trigger::Function,
+        lineage: callee_lineage(context),
+        http_request: None,
+        input,
+        repeatable: false,
     }
 }
 
@@ -90,20 +106,24 @@ impl Functions for Events {
         input: Bytes,
     ) -> BoxFuture<'a, Result<Bytes, ApiError>> {
         Box::pin(async move {
-            let invoke = Invoke {
-                request_id: context.request_id.clone(),
-                namespace: context.namespace().clone(),
-                name,
-                version: None,
-                principal: context.principal.clone(),
-                trigger: Trigger::Function,
-                lineage: callee_lineage(context),
-                http_request: None,
-                input,
-                repeatable: false,
-            };
+            let invoke = nested(context, name, input);
             let parent = context.function.name.clone();
             Ok(self.0.router.run_for_guest(parent, invoke).await?.output)
+        })
+    }
+
+    fn invoke_in_parallel<'a>(
+        &'a self,
+        context: &'a CallerContext,
+        name: FunctionName,
+        input: Bytes,
+        callers_slot: &'a Semaphore,
+    ) -> BoxFuture<'a, Result<Bytes, ApiError>> {
+        Box::pin(async move {
+            let invoke = nested(context, name, input);
+            let parent = context.function.name.clone();
+            let run = self.0.router.run_in_parallel(parent, invoke, callers_slot);
+            Ok(run.await?.output)
         })
     }
 

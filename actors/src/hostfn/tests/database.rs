@@ -420,6 +420,33 @@ async fn a_guest_that_is_stopped_takes_its_read_with_it() {
     assert_eq!(last, Some("it timed out while running: never"));
 }
 
+#[actix::test]
+async fn a_started_read_is_timed_named_and_stopped_like_a_blocking_one() {
+    let database: Arc<Database> = Arc::default();
+    let ops = r#"{"ops":[{"sql":"never"}]}"#;
+    let (data, start) = (
+        ops.replace('"', "\\22"),
+        format!(
+            "(call $start (i32.const 0) (i32.const 0) (i32.const {}))",
+            ops.len()
+        ),
+    );
+    // The second start is rejected, because the first is not finished.
+    let wat = format!(
+        r#"(module (import "env" "db_start" (func $start (param i32 i32 i32) (result i32)))
+        (import "env" "db_finish" (func $finish (result i64)))
+        (memory (export "memory") 2) (data (i32.const 0) "{data}") {MALLOC}
+        (func (export "_start") (drop {start}) (if {start} (then unreachable)) (drop (call $finish))))"#
+    );
+    let outcome = run(&database, &wat).await;
+    let last = outcome.logs.last().map(|line| line.message.as_str());
+    assert_eq!(last, Some("it timed out while running: never"));
+    assert!(!outcome.sql_wait.is_zero());
+    while database.gone.load(Ordering::SeqCst) == 0 {
+        tokio::task::yield_now().await;
+    }
+}
+
 #[tokio::test]
 async fn without_an_allocator_only_db_execute_may_be_imported() {
     let node = Node::new();

@@ -1,0 +1,234 @@
+//! The host functions that take a list of statements, in their blocking and their asynchronous form.
+//!
+//! `db_start` runs a request as an operation without frames, and `db_finish` returns its envelope. An invocation has
+//! one such request at a time: the guest keeps the queue, and with it the order of its statements.
+
+use std::time::Instant;
+
+use orama_cluster::{QueryResponse, Written};
+use orama_proto::sql::{OpKind, ReadOptions, SqlCode, SqlError};
+use tokio::sync::oneshot;
+use wasmtime::Caller;
+
+use super::{
+    DatabaseUse, HostResult, SqlStore, Store, Text, begin_wait, give_written, json,
+    return_envelope, shown, tell_read, tell_write, wait,
+};
+use crate::database::{
+    BatchRequest, ReadOrWrite, SqlCaller, TransactionRequest, array_read_envelope,
+    array_write_envelope, batch_envelope, transaction_envelope,
+};
+use crate::hostfn::CallerContext;
+use crate::runtime::guest::Guest;
+use crate::runtime::{operations, slices};
+
+/// The first argument of `db_start`.
+#[derive(Clone, Copy)]
+enum Kind {
+    Queries = 0,
+    Transaction = 1,
+    Statements = 2,
+}
+
+enum Request {
+    Queries(BatchRequest),
+    Transaction(TransactionRequest),
+    Statements(BatchRequest),
+}
+
+enum Response {
+    Queries(Result<QueryResponse, SqlError>),
+    /// With the kinds of its ops.
+    Transaction(Result<Written, SqlError>, Vec<OpKind>),
+    Statements(ReadOrWrite),
+}
+
+/// The request that was started and not finished. Its task sends the response and when it arrived.
+#[derive(Default)]
+struct Started(Option<(Kind, oneshot::Receiver<(Response, Instant)>)>);
+
+impl Kind {
+    fn failed(self, error: SqlError) -> Response {
+        match self {
+            Self::Queries => Response::Queries(Err(error)),
+            Self::Transaction => Response::Transaction(Err(error), Vec::new()),
+            Self::Statements => Response::Statements(ReadOrWrite::Read(Err(error))),
+        }
+    }
+}
+
+impl Request {
+    fn read(
+        caller: &mut Caller<'_, Guest>,
+        kind: Kind,
+        (ptr, len): (u32, u32),
+    ) -> Result<(Self, CallerContext), SqlError> {
+        let parse = |bytes: &[u8]| match kind {
+            Kind::Queries => BatchRequest::parse(bytes).map(Self::Queries),
+            Kind::Transaction => TransactionRequest::parse(bytes).map(Self::Transaction),
+            Kind::Statements => BatchRequest::parse(bytes).map(Self::Statements),
+        };
+        let request = json(caller, Text { ptr, len }, "the request", parse)?;
+        let context = CallerContext::of(caller.data());
+        let context = context.ok_or_else(|| SqlError::invalid("the function has no caller yet"))?;
+        Ok((request, context))
+    }
+
+    fn shown(&self) -> String {
+        match self {
+            Self::Queries(request) | Self::Statements(request) => {
+                shown(request.queries.iter().map(|query| &query.sql))
+            }
+            Self::Transaction(request) => shown(request.ops.iter().map(|op| &op.sql)),
+        }
+    }
+
+    /// Reads see the log entry `at_least`, at every level of consistency.
+    async fn run(self, store: &dyn SqlStore, context: &CallerContext, at_least: u64) -> Response {
+        let who = SqlCaller {
+            namespace: context.namespace(),
+            request_id: &context.request_id,
+        };
+        let deadline = context.deadline;
+        match self {
+            Self::Queries(BatchRequest { queries, read }) => {
+                let read = ReadOptions { at_least, ..read };
+                Response::Queries(store.query(who, queries, read, deadline).await)
+            }
+            Self::Transaction(TransactionRequest { ops }) => {
+                let kinds = ops.iter().map(|op| op.kind).collect();
+                Response::Transaction(store.execute(who, ops, deadline).await, kinds)
+            }
+            Self::Statements(BatchRequest { queries, read }) => {
+                let read = ReadOptions { at_least, ..read };
+                Response::Statements(store.run_statements(who, queries, read, deadline).await)
+            }
+        }
+    }
+}
+
+impl Response {
+    /// Remembers a write, logs failures, and returns the envelope to the guest.
+    async fn give(self, caller: &mut Caller<'_, Guest>) -> HostResult {
+        if let Self::Transaction(Ok(written), _)
+        | Self::Statements(ReadOrWrite::Write(Ok(written))) = &self
+        {
+            let database = caller.data_mut().notes.of::<DatabaseUse>();
+            database.written = database.written.max(written.index);
+        }
+        match self {
+            Self::Queries(result) => {
+                tell_read(caller, "db_query_batch", &result);
+                return_envelope(caller, result, batch_envelope).await
+            }
+            Self::Transaction(result, kinds) => {
+                tell_write(caller, "db_transaction", &result);
+                let envelope = |result: &_| transaction_envelope(result, &kinds);
+                give_written(caller, result, envelope).await
+            }
+            Self::Statements(ReadOrWrite::Read(result)) => {
+                tell_read(caller, "db_statements", &result);
+                return_envelope(caller, result, array_read_envelope).await
+            }
+            Self::Statements(ReadOrWrite::Write(result)) => {
+                tell_write(caller, "db_statements", &result);
+                give_written(caller, result, array_write_envelope).await
+            }
+        }
+    }
+}
+
+async fn run_blocking(
+    mut caller: Caller<'_, Guest>,
+    store: Store,
+    kind: Kind,
+    ops: (u32, u32),
+) -> HostResult {
+    let response = match Request::read(&mut caller, kind, ops) {
+        Ok((request, context)) => {
+            let at_least = caller.data_mut().notes.of::<DatabaseUse>().written;
+            let sql = request.shown();
+            wait(&mut caller, sql, request.run(&*store, &context, at_least)).await
+        }
+        Err(error) => kind.failed(error),
+    };
+    response.give(&mut caller).await
+}
+
+pub(super) async fn query_batch(
+    caller: Caller<'_, Guest>,
+    store: Store,
+    ops: u32,
+    ops_len: u32,
+) -> HostResult {
+    run_blocking(caller, store, Kind::Queries, (ops, ops_len)).await
+}
+
+pub(super) async fn transaction(
+    caller: Caller<'_, Guest>,
+    store: Store,
+    ops: u32,
+    ops_len: u32,
+) -> HostResult {
+    run_blocking(caller, store, Kind::Transaction, (ops, ops_len)).await
+}
+
+pub(super) async fn statements(
+    caller: Caller<'_, Guest>,
+    store: Store,
+    ops: u32,
+    ops_len: u32,
+) -> HostResult {
+    run_blocking(caller, store, Kind::Statements, (ops, ops_len)).await
+}
+
+/// Returns 0 if nothing was started. The blocking function of the kind then runs the request, or says what is wrong.
+pub(super) async fn start(
+    mut caller: Caller<'_, Guest>,
+    store: Store,
+    kind: u32,
+    ops: u32,
+    ops_len: u32,
+) -> Result<u32, wasmtime::Error> {
+    let kinds = [Kind::Queries, Kind::Transaction, Kind::Statements];
+    let kind = kinds.into_iter().find(|known| *known as u32 == kind);
+    let (Some(kind), None) = (kind, &caller.data_mut().notes.of::<Started>().0) else {
+        return Ok(0);
+    };
+    let Ok((request, context)) = Request::read(&mut caller, kind, (ops, ops_len)) else {
+        return Ok(0);
+    };
+    let guest = caller.data_mut();
+    let at_least = guest.notes.of::<DatabaseUse>().written;
+    let sql = request.shown();
+    let (sender, receiver) = oneshot::channel();
+    let descriptor = operations::start(guest, |_| async move {
+        let response = request.run(&*store, &context, at_least).await;
+        // The invocation may have ended.
+        let _ = sender.send((response, Instant::now()));
+        Ok(())
+    });
+    if descriptor != 0 {
+        guest.notes.of::<Started>().0 = Some((kind, receiver));
+        begin_wait(guest, sql);
+    }
+    Ok(descriptor)
+}
+
+/// Waits for the request if its operation has not ended. Returns 0 if none was started.
+pub(super) async fn finish(mut caller: Caller<'_, Guest>) -> HostResult {
+    let Some((kind, receiver)) = caller.data_mut().notes.of::<Started>().0.take() else {
+        return Ok(0);
+    };
+    let (response, ended) = slices::wait(&mut caller, receiver)
+        .await
+        .unwrap_or_else(|_| {
+            let message = "the operation was cancelled; whether it wrote is not known";
+            let cancelled = SqlError::new(SqlCode::OutcomeUnknown, message);
+            (kind.failed(cancelled), Instant::now())
+        });
+    let guest = caller.data_mut();
+    guest.sql_wait.stop_at(ended);
+    guest.waits_for = None;
+    response.give(&mut caller).await
+}

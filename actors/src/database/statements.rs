@@ -1,0 +1,141 @@
+//! Runs statements without being told whether they read or write, as D1's API requires. Rows are arrays.
+
+use std::time::Instant;
+
+use orama_cluster::{QueryResponse, SqlQuery, Written, first_word, sql_pieces};
+use orama_proto::limits::SQL_TRANSACTION_OPS_MAX;
+use orama_proto::sql::{
+    OpKind, ReadOptions, RowFormat, SqlCode, SqlError, SqlHint, SqlOp, SqlOutcome,
+};
+
+use super::{Sql, SqlCaller};
+
+/// The result of [`Sql::run_statements`], with one entry for each text.
+pub enum ReadOrWrite {
+    /// No statement writes, so they ran on one snapshot and without a log entry.
+    Read(Result<QueryResponse, SqlError>),
+    /// They ran as one transaction.
+    Write(Result<Written, SqlError>),
+}
+
+/// What a statement's first word says about it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Access {
+    Read,
+    /// Only SQLite can tell.
+    Unknown,
+    Write,
+}
+
+impl Access {
+    fn of(query: &SqlQuery) -> Self {
+        let word = first_word(&query.sql);
+        let among = |words: &[&str]| words.iter().any(|known| known.eq_ignore_ascii_case(word));
+        if among(&["select", "values", "explain"]) {
+            Self::Read
+        } else if among(&["with", "pragma"]) {
+            Self::Unknown
+        } else {
+            Self::Write
+        }
+    }
+}
+
+impl Sql {
+    /// Runs texts atomically. A text may have several statements: the last one gets its arguments and gives its
+    /// result.
+    pub(super) async fn run_statements(
+        &self,
+        caller: SqlCaller<'_>,
+        texts: Vec<SqlQuery>,
+        read: ReadOptions,
+        deadline: Instant,
+    ) -> ReadOrWrite {
+        let (mut statements, ends) = match split(texts) {
+            Ok(split) => split,
+            Err(error) => return ReadOrWrite::Read(Err(error)),
+        };
+        let access = statements.iter().map(Access::of).max();
+        if access != Some(Access::Write) {
+            let queries = match access {
+                Some(Access::Unknown) => statements.clone(),
+                _ => std::mem::take(&mut statements),
+            };
+            let result = self.query_as(caller, queries, RowFormat::Arrays, read, deadline);
+            let result = result.await;
+            if statements.is_empty() || !result.as_ref().is_ok_and(needs_write) {
+                return ReadOrWrite::Read(result.map(|mut response| {
+                    let first_error = |earlier: Result<_, _>, later| earlier.and(later);
+                    response.results = per_text(response.results, &ends, first_error);
+                    response
+                }));
+            }
+        }
+        let kind = OpKind::Exec;
+        let op = |SqlQuery { sql, args }| SqlOp { kind, sql, args };
+        let ops = statements.into_iter().map(op).collect();
+        let mut result = self
+            .execute_as(caller, ops, RowFormat::Arrays, deadline)
+            .await;
+        match result.as_mut().map(|written| &mut written.outcome) {
+            Ok(SqlOutcome::Committed(done)) => {
+                *done = per_text(std::mem::take(done), &ends, |earlier, mut later| {
+                    later.rows_affected += earlier.rows_affected;
+                    later
+                });
+            }
+            Ok(SqlOutcome::RolledBack { failed, before, .. }) => {
+                let text = ends.partition_point(|end| *end <= *failed as usize);
+                *failed = u32::try_from(text).unwrap_or(u32::MAX);
+                before.clear();
+            }
+            Err(_) => {}
+        }
+        ReadOrWrite::Write(result)
+    }
+}
+
+fn needs_write(response: &QueryResponse) -> bool {
+    let mut errors = response.results.iter().filter_map(|one| one.as_ref().err());
+    errors.any(|error| error.hint == Some(SqlHint::Execute))
+}
+
+/// The statements of the texts, and for each text the index after its last statement.
+fn split(texts: Vec<SqlQuery>) -> Result<(Vec<SqlQuery>, Vec<usize>), SqlError> {
+    let mut statements = Vec::with_capacity(texts.len());
+    let mut ends = Vec::with_capacity(texts.len());
+    for mut text in texts {
+        // A text without any statement stays as it is, and SQLite's connection rejects it.
+        if text.sql.contains(';') && sql_pieces(&text.sql).next().is_some() {
+            let pieces = sql_pieces(&text.sql).take(SQL_TRANSACTION_OPS_MAX + 1);
+            statements.extend(pieces.map(|piece| SqlQuery {
+                sql: piece.sql.to_owned(),
+                args: Vec::new(),
+            }));
+            if let Some(last) = statements.last_mut() {
+                last.args = std::mem::take(&mut text.args);
+            }
+        } else {
+            statements.push(text);
+        }
+        if statements.len() > SQL_TRANSACTION_OPS_MAX {
+            let message = format!("more than {SQL_TRANSACTION_OPS_MAX} statements");
+            return Err(SqlError::new(SqlCode::TooManyStatements, message));
+        }
+        ends.push(statements.len());
+    }
+    Ok((statements, ends))
+}
+
+/// Combines the results of each text's statements into one.
+fn per_text<T>(results: Vec<T>, ends: &[usize], combine: impl Fn(T, T) -> T) -> Vec<T> {
+    if results.len() == ends.len() {
+        return results;
+    }
+    let (mut results, mut start) = (results.into_iter(), 0);
+    let combined = ends.iter().filter_map(|end| {
+        let count = end - std::mem::replace(&mut start, *end);
+        results.by_ref().take(count).reduce(&combine)
+    });
+    combined.collect()
+}

@@ -1,0 +1,79 @@
+//! Runs the functions that a guest calls in parallel.
+//!
+//! One call at a time borrows the guest's own slot, so its calls always make progress, even in a full namespace. Every
+//! further call needs a free slot, so the namespace's limits bound a recursive fan-out.
+
+use std::time::Duration;
+
+use orama_proto::invocation::Principal;
+use orama_proto::{ApiError, FunctionName};
+use tokio::sync::{Semaphore, oneshot};
+
+use super::Router;
+use crate::errors;
+use crate::invoke::worker::{Invoker, Slot};
+use crate::invoke::{Completed, Invoke};
+use crate::quotas::Running;
+
+/// How often a waiting call looks for a free slot. It stays out of the admission queue, which is for clients.
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
+
+/// A slot on this node, and one of the namespace's slots in the cluster if those are limited.
+fn free_slot(invoker: &Invoker, invoke: &Invoke) -> Option<(Slot, Option<Running>)> {
+    let namespace = &invoke.namespace;
+    let function = invoker.catalog.resolve(namespace, &invoke.name, None)?;
+    let memory = invoker.runtime.memory_needed(&function.wasm_cid);
+    let slot = invoker.admission.try_acquire_slot(namespace, memory)?;
+    let running = match *invoke.principal {
+        Principal::Admin => None,
+        _ => invoker.quotas.try_start_invocation(namespace.as_str())?,
+    };
+    Some((slot, running))
+}
+
+impl Router {
+    /// Runs a function in the caller's slot or in a free one, whichever is available first. `callers_slot` has one
+    /// permit. The function is stopped when the future is dropped.
+    pub(crate) async fn run_in_parallel(
+        &self,
+        parent: FunctionName,
+        invoke: Invoke,
+        callers_slot: &Semaphore,
+    ) -> Result<Completed, ApiError> {
+        let shared = &self.0.shared;
+        let (Some(invoker), Some(threads)) = (shared.invoker(), shared.threads.get()) else {
+            return Err(errors::unexpected("a guest runs without a node"));
+        };
+        let wait_for_free_slot = async {
+            loop {
+                match free_slot(&invoker, &invoke) {
+                    Some(free) => return free,
+                    None => tokio::time::sleep(RETRY_INTERVAL).await,
+                }
+            }
+        };
+        let (_borrowed, free) = tokio::select! {
+            biased;
+            borrowed = callers_slot.acquire() => (borrowed.ok(), None),
+            free = wait_for_free_slot => (None, Some(free)),
+        };
+        let Some((slot, running)) = free else {
+            return self.run_for_guest(parent, invoke).await;
+        };
+        // On another thread, so that calls that compute use all cores.
+        let (mut sender, receiver) = oneshot::channel();
+        threads.run(move |busy| {
+            actix::spawn(async move {
+                let result = tokio::select! {
+                    biased;
+                    () = sender.closed() => return,
+                    result = invoker.invoke_for_guest(&parent, invoke, Some(slot)) => result,
+                };
+                drop((busy, running));
+                let _ = sender.send(result);
+            });
+        });
+        let aborted = |_| Err(errors::unexpected("a nested function call was aborted"));
+        receiver.await.unwrap_or_else(aborted)
+    }
+}

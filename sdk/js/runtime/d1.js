@@ -1,0 +1,175 @@
+// The binding `env.DB`: the namespace's database with the API of Cloudflare D1, including the wording of its errors.
+import { system } from "orama:native";
+import { bytesOf, isBinary } from "./bytes.js";
+import { READ, READ_ALONE, STATEMENTS, WRITE, sendSql } from "./sql-queue.js";
+
+/** Text that certainly does not write. The host decides about the rest. */
+const SINGLE_SELECT = /^\s*select\b[^;]*(;\s*)?$/i;
+const SCHEMA_CHANGE = /^\s*(create|alter|drop)\b/i;
+/** The names that D1 appends to a message. */
+const SQLITE_CODES = {
+  CONSTRAINT_VIOLATION: "SQLITE_CONSTRAINT",
+  INVALID_ARGUMENT: "SQLITE_ERROR",
+  PAYLOAD_TOO_LARGE: "SQLITE_TOOBIG",
+  STORAGE_QUOTA_EXCEEDED: "SQLITE_FULL",
+};
+
+const d1Error = (prefix, message, cause = message) => new Error(`${prefix}: ${message}`, { cause: new Error(cause) });
+
+/** @param {{ error: string, code: string }} failure */
+function messageOf({ error, code }) {
+  if (/^the statement has \w+ parameters?, /.test(error)) return "Wrong number of parameter bindings for SQL query.";
+  if (error === "sql: there is no statement in it") return "No SQL statements detected.";
+  const message = error.replace(/use db_transaction$/, "use batch()");
+  if (!(code in SQLITE_CODES)) return message;
+  const constraint = /^(UNIQUE|NOT NULL|CHECK|FOREIGN KEY) constraint failed/.exec(error)?.[1].replace(" ", "");
+  return `${message}: ${SQLITE_CODES[code]}${constraint ? ` (extended: SQLITE_CONSTRAINT_${constraint})` : ""}`;
+}
+
+const isByte = (item) => typeof item === "number" && item >= 0 && item < 256;
+
+/** Serializes a bound value as JSON. */
+function argument(value) {
+  if (typeof value === "string") return JSON.stringify(value.toWellFormed());
+  if (typeof value === "number") {
+    if (!Number.isFinite(value)) return "null";
+    // The decimal form of a larger number is not exact, and may not fit into an INTEGER.
+    return Math.abs(value) > Number.MAX_SAFE_INTEGER ? value.toExponential() : `${value}`;
+  }
+  if (typeof value === "boolean" || value === null) return `${value}`;
+  if (Array.isArray(value) && value.every(isByte)) value = Uint8Array.from(value);
+  if (isBinary(value)) return `{"blob":"${bytesOf(value).toBase64()}"}`;
+  throw d1Error("D1_TYPE_ERROR", `Type '${typeof value}' not supported for value '${String(value)}'`);
+}
+
+/** Replaces each `{ blob }` with an array of bytes, which is what D1 returns. */
+function decodeBlobs(rows) {
+  for (const row of rows)
+    for (let at = 0; at < row.length; at++)
+      if (typeof row[at] === "object" && row[at]) row[at] = Array.from(Uint8Array.fromBase64(row[at].blob));
+}
+
+function toObject(columns, row) {
+  const object = {};
+  for (let at = 0; at < columns.length; at++) {
+    // Assigning `__proto__` would set the prototype.
+    if (columns[at] === "__proto__") return Object.fromEntries(columns.map((name, index) => [name, row[index]]));
+    object[columns[at]] = row[at];
+  }
+  return object;
+}
+
+/** @typedef {{ columns: string[], rows: any[][], meta: import("orama").D1Meta }} Table */
+
+/** @type {(statement: D1PreparedStatement) => string} */
+let jsonOf;
+
+/**
+ * Runs statements as one transaction, or on one snapshot if none of them writes.
+ * @param {D1PreparedStatement[]} statements
+ * @param {(message: string, index: number) => Error} errorOf
+ * @returns {Promise<Table[]>}
+ */
+async function execute(statements, errorOf = (message) => d1Error("D1_ERROR", message)) {
+  if (statements.length === 0) throw d1Error("D1_ERROR", "No SQL statements detected.");
+  const onlyReads = statements.every(({ statement }) => SINGLE_SELECT.test(statement));
+  const access = !onlyReads ? WRITE : statements.length === 1 ? READ : READ_ALONE;
+  const began = system.now();
+  const envelope = await sendSql(STATEMENTS, statements.map(jsonOf).join(), access);
+  if (envelope.error) throw errorOf(messageOf(envelope), envelope.failed_index ?? 0);
+  const duration = (system.now() - began) / statements.length;
+  return envelope.results.map((result, index) => {
+    if (result.error) throw errorOf(messageOf(result), index);
+    if (result.rows_cut) throw d1Error("D1_ERROR", "the write is committed, but its rows do not fit into memory");
+    const { columns = [], rows = [], rows_affected: changes = 0, last_insert_id = 0 } = result;
+    if (result.blobs) decodeBlobs(rows);
+    const meta = {
+      served_by: "orama",
+      duration,
+      changes,
+      last_row_id: last_insert_id,
+      changed_db: changes > 0 || (!onlyReads && SCHEMA_CHANGE.test(statements[index].statement)),
+      size_after: 0,
+      rows_read: rows.length,
+      rows_written: changes,
+    };
+    return { columns, rows, meta };
+  });
+}
+
+/**
+ * @param {Table} table
+ * @returns {import("orama").D1Result<any>}
+ */
+const toResult = ({ columns, rows, meta }) => ({
+  success: true,
+  meta,
+  results: rows.map((row) => toObject(columns, row)),
+});
+
+class D1PreparedStatement {
+  #args;
+
+  /** @param {unknown[]} params */
+  constructor(statement, params = []) {
+    this.statement = statement;
+    this.params = params;
+    this.#args = params.map(argument).join();
+  }
+
+  static {
+    jsonOf = (prepared) =>
+      `{"sql":${JSON.stringify(`${prepared.statement}`.toWellFormed())},"args":[${prepared.#args}]}`;
+  }
+
+  bind(...values) {
+    return new D1PreparedStatement(this.statement, values);
+  }
+
+  /** @returns {Promise<any>} */
+  async first(column) {
+    const [{ columns, rows }] = await execute([this]);
+    if (rows.length === 0) return null;
+    if (column === undefined) return toObject(columns, rows[0]);
+    const at = columns.lastIndexOf(column);
+    if (at < 0) throw d1Error("D1_COLUMN_NOTFOUND", `Column not found (${column})`, "Column not found");
+    return rows[0][at];
+  }
+
+  async all() {
+    return toResult((await execute([this]))[0]);
+  }
+
+  run() {
+    return this.all();
+  }
+
+  /** @returns {Promise<any>} */
+  async raw(options) {
+    const [{ columns, rows }] = await execute([this]);
+    return options?.columnNames ? [columns].concat(rows) : rows;
+  }
+}
+
+const prepare = (query) => new D1PreparedStatement(query);
+const batch = async (statements) => (await execute([...statements])).map(toResult);
+
+/** @type {import("orama").D1Database} */
+export const d1 = {
+  prepare,
+  batch,
+
+  /** As in D1, a line break ends a statement. */
+  async exec(query) {
+    const lines = query.trim().split("\n");
+    const numbers = lines.flatMap((line, number) => (/^\s*(--|$)/.test(line) ? [] : [number]));
+    const tables = await execute(
+      numbers.map((number) => prepare(lines[number])),
+      (message, at) => d1Error("D1_EXEC_ERROR", `Error in line ${numbers[at] + 1}: ${lines[numbers[at]]}: ${message}`),
+    );
+    return { count: tables.length, duration: tables.reduce((sum, { meta }) => sum + meta.duration, 0) };
+  },
+
+  // Every read is linearizable, which satisfies any constraint or bookmark.
+  withSession: () => ({ prepare, batch, getBookmark: () => null }),
+};

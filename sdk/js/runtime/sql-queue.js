@@ -1,0 +1,163 @@
+// Sends SQL to the host. With `compatibility: workers`, requests wait in a queue and run one at a time, so they keep
+// their order. Single reads that are next to each other in the queue travel together.
+import { host } from "orama:native";
+import { finishBeforeEnd, isWorkers } from "./loop.js";
+import { Operation } from "./operations.js";
+import { parsed } from "./platform.js";
+
+// biome-ignore lint/suspicious/noShadowRestrictedNames: a script may replace the global.
+const { Promise } = globalThis;
+
+/** The kinds of `db_start`, and the blocking host function for each. */
+export const [QUERIES, TRANSACTION, STATEMENTS] = [0, 1, 2];
+const BLOCKING = ["db_query_batch", "db_transaction", "db_statements"];
+/** What a request does: one read, which may be combined with others; reads that stay apart; or possibly a write. */
+export const [READ, READ_ALONE, WRITE] = [0, 1, 2];
+/** A longer queue blocks the script. Sizes are in characters. */
+const [QUEUED_MAX, QUEUED_SIZE_MAX] = [1000, 4 << 20];
+const [COMBINED_MAX, COMBINED_SIZE_MAX] = [100, 256 << 10];
+
+/** @typedef {{ kind: number, ops: string, access: number, resolve: Function, reject: Function }} Queued */
+
+/** @type {Queued[]} It begins with the requests that are running. */
+const queue = [];
+let queuedSize = 0;
+let queuedWrites = 0;
+/** @type {{ count: number, operation: Operation } | undefined} */
+let running;
+
+const callBlocking = (kind, ops) => host[BLOCKING[kind]](`{"ops":[${ops}]}`);
+
+/**
+ * Runs a request, and returns the host's envelope or a promise of it.
+ * @param {number} kind
+ * @param {string} ops The JSON of the statements, separated by commas.
+ * @param {number} access
+ */
+export function sendSql(kind, ops, access) {
+  if (!isWorkers()) return parsed("the statement", callBlocking(kind, ops));
+  if (queue.length >= QUEUED_MAX || queuedSize > QUEUED_SIZE_MAX)
+    blockUntil(() => queue.length < QUEUED_MAX && queuedSize <= QUEUED_SIZE_MAX);
+  const envelope = new Promise((resolve, reject) => queue.push({ kind, ops, access, resolve, reject }));
+  queuedSize += ops.length;
+  if (access === WRITE) {
+    queuedWrites++;
+    finishBeforeEnd(envelope);
+  }
+  if (access !== READ) startNext();
+  // The other reads of a `Promise.all` are queued by then.
+  else if (queue.length === 1) Promise.resolve().then(startNext);
+  return envelope;
+}
+
+/** How many requests from the head of the queue go into the next call. */
+function combinable() {
+  const { kind } = queue[0];
+  let [count, size] = [0, 0];
+  for (const request of queue) {
+    size += request.ops.length;
+    if (request.access !== READ || request.kind !== kind || count === COMBINED_MAX || size > COMBINED_SIZE_MAX) break;
+    count++;
+  }
+  return count || 1;
+}
+
+function startNext() {
+  while (!running && queue.length > 0) {
+    const count = combinable();
+    const { kind } = queue[0];
+    let { ops } = queue[0];
+    for (let at = 1; at < count; at++) ops += `,${queue[at].ops}`;
+    const descriptor = tryStart(kind, ops);
+    if (!descriptor) {
+      // The blocking function explains what is wrong with a request, and needs no descriptor.
+      settle(count, () => callBlocking(kind, ops));
+      continue;
+    }
+    const started = (running = { count, operation: new Operation(descriptor) });
+    const ended = () => {
+      if (running === started) finishRunning();
+      startNext();
+    };
+    started.operation.next().then(ended, ended);
+  }
+}
+
+function tryStart(kind, ops) {
+  try {
+    return host.db_start(kind, `{"ops":[${ops}]}`);
+  } catch {
+    return 0;
+  }
+}
+
+/** Blocks if the operation has not ended. */
+function finishRunning() {
+  if (!running) return;
+  const { count, operation } = running;
+  running = undefined;
+  settle(count, host.db_finish);
+  operation.cancel();
+}
+
+/**
+ * Settles the first requests of the queue.
+ * @param {number} count
+ * @param {() => Uint8Array | null} response
+ */
+function settle(count, response) {
+  let envelope;
+  try {
+    envelope = parsed("the statement", response());
+  } catch (error) {
+    for (const request of dequeue(count)) request.reject(error);
+    return;
+  }
+  if (count === 1 || envelope.code === "UNAVAILABLE") {
+    for (const request of dequeue(count)) request.resolve(envelope);
+    return;
+  }
+  // Combined reads share their limits and their validation. A read that may have failed for this reason runs again.
+  const isFinal = (result, at) =>
+    result &&
+    (!result.error || result.code === "INVALID_ARGUMENT" || (at === 0 && result.code === "DEADLINE_EXCEEDED"));
+  const again = [];
+  dequeue(count).forEach((request, at) => {
+    const result = envelope.results[at];
+    if (isFinal(result, at)) request.resolve({ results: [result] });
+    else again.push({ ...request, access: READ_ALONE });
+  });
+  for (const { ops } of again) queuedSize += ops.length;
+  queue.unshift(...again);
+}
+
+function dequeue(count) {
+  const requests = queue.splice(0, count);
+  for (const { ops, access } of requests) {
+    queuedSize -= ops.length;
+    if (access === WRITE) queuedWrites--;
+  }
+  return requests;
+}
+
+function blockUntil(isDone) {
+  for (startNext(); !isDone(); startNext()) finishRunning();
+}
+
+/** Returns the host functions after the writes issued so far have ended, for an effect that others can observe. */
+export function afterWrites() {
+  if (queuedWrites > 0) blockUntil(() => queuedWrites === 0);
+  return host;
+}
+
+/** Blocks until all statements issued so far have ended. */
+export function finishStatements() {
+  if (queue.length > 0) blockUntil(() => queue.length === 0);
+}
+
+/** Drops the reads that nobody awaited, when the host cancels the invocation's operations. */
+export function forgetStatements() {
+  if (queue.length === 0) return;
+  queue.length = queuedSize = queuedWrites = 0;
+  running = undefined;
+}

@@ -1,0 +1,103 @@
+//! `env.DB`, and asynchronous SQL and `invoke`.
+
+use orama_tests::sql::Database;
+use orama_tests::{Deploy, Node, Tenant, Upstream, await_record, guests};
+use reqwest::Method;
+use serde_json::{Value, json};
+
+fn like_workers(name: &str, module: &[u8]) -> Deploy {
+    Deploy::new(name, module).metadata("compatibility", json!("workers"))
+}
+
+async fn sql_calls(node: &Node, kind: &str) -> f64 {
+    let prefix = format!("orama_sql_calls_total{{kind=\"{kind}\"");
+    let metrics = node.metrics_text().await;
+    let samples = metrics.lines().filter(|line| line.starts_with(&prefix));
+    let value = |line: &str| line.rsplit(' ').next().unwrap().parse::<f64>().unwrap();
+    samples.map(value).sum()
+}
+
+pub async fn the_binding_behaves_like_d1(tenant: &Tenant) {
+    let module = guests::script(include_str!("../../../guests/scripts/d1.js"));
+    for deploy in [Deploy::new("d1", &module), like_workers("d1", &module)] {
+        tenant.deploy(deploy).await;
+        assert_eq!(tenant.invoke("d1", "").await.json(), json!([]));
+    }
+    tenant.set_secret("DB", "a secret").await;
+    assert_eq!(tenant.invoke("d1", "").await.json(), "a secret");
+
+    // Clients cannot ask for the binding's row format.
+    let (status, _) = (Database::of(tenant).query("\0SELECT 1", Vec::new()).await).failed();
+    assert_eq!(status, 400);
+}
+
+pub async fn statements_keep_their_order_and_block_nothing(node: &Node, tenant: &Tenant) {
+    let module = guests::script(include_str!("../../../guests/scripts/async-sql.js"));
+    tenant.deploy(like_workers("sql", &module)).await;
+    let upstream = Upstream::start(|_| (200, "fetched".to_owned())).await;
+    let run = async |name: &str| {
+        let input = json!({"name": name, "url": upstream.url});
+        tenant.invoke("sql", input.to_string()).await
+    };
+    assert_eq!(
+        run("order").await.json(),
+        json!([null, "a", ["CONSTRAINT_VIOLATION", null], 1])
+    );
+    assert_eq!(run("meanwhile").await.json(), json!(["fetched", false]));
+    assert_eq!(
+        run("together").await.json(),
+        json!([1, "INVALID_ARGUMENT", 10_001, 2])
+    );
+
+    let (reads, writes) = (
+        sql_calls(node, "read").await,
+        sql_calls(node, "write").await,
+    );
+    assert_eq!(run("many").await.json(), true);
+    assert_eq!(sql_calls(node, "read").await - reads, 12.0);
+    assert_eq!(sql_calls(node, "write").await, writes);
+
+    assert_eq!(run("effects").await.json(), json!([2, "abCdefg"]));
+    let failed = run("throws").await.expect(500);
+    let record = await_record(tenant, "sql", &failed.request_id()).await;
+    assert_eq!(run("log").await.json(), "abCdefghi");
+    let mut lines = record.wasm_logs.iter().map(|line| &line.message);
+    assert!(
+        lines.any(|line| line.contains("CONSTRAINT_VIOLATION: UNIQUE constraint failed")),
+        "{record:?}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn parallel_invokes_stay_within_the_limits_of_the_namespace() {
+    let builder = Node::builder().env("ORAMA_MAX_RUNNING_PER_NAMESPACE", "4");
+    let node = builder.start().await;
+    let tenant = node.tenant("shop").await;
+    let module = guests::script(include_str!("../../../guests/scripts/fan-out.js"));
+    tenant.deploy(like_workers("fan", &module)).await;
+    let fan_out = async |key: &str, widths: &[u32], meet: u32| -> Value {
+        let input = json!({"key": key, "widths": widths, "meet": meet});
+        tenant.invoke("fan", input.to_string()).await.json()
+    };
+    // One call runs in its caller's slot, and three in the namespace's other slots.
+    let flat = fan_out("flat", &[8], 4).await;
+    assert_eq!(flat, json!({"leaves": 8, "most": 4}));
+    // The inner calls fill the namespace, and still finish.
+    let tree = fan_out("tree", &[4, 2, 2], 1).await;
+    assert_eq!(tree["leaves"], 16);
+    assert!(tree["most"].as_u64().unwrap() <= 4, "{tree}");
+
+    let limits = Some(json!({"limits": {"concurrency": "2"}}));
+    let path = "/v1/admin/namespaces/shop/limits";
+    node.admin(Method::PATCH, path, limits).await.expect(200);
+    let limited = fan_out("limited", &[6], 2).await;
+    assert_eq!(limited, json!({"leaves": 6, "most": 2}));
+
+    let source = "import { invoke } from 'orama';
+        export default () => invoke('missing').catch((error) => [error.name, error.code]);";
+    tenant
+        .deploy(like_workers("lost", &guests::script(source)))
+        .await;
+    let lost = tenant.invoke("lost", "").await.json();
+    assert_eq!(lost, json!(["OramaError", "NOT_FOUND"]));
+}
