@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use crate::syntax::{self, Dialect, Import};
+use crate::builtin_modules;
+use crate::syntax::{self, Dialect, Import, SyntaxError};
 
 /// Most bytes of all files of a script.
 const SOURCES_MAX_BYTES: usize = 16 * 1024 * 1024;
@@ -23,10 +24,29 @@ pub trait Files {
     fn read(&self, name: &str) -> Result<String, String>;
 }
 
-/// A mistake of the author, with its place.
+/// An error in a script, with its file, line and column.
 #[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct ScriptError(String);
+#[error("{message}")]
+pub struct ScriptError {
+    message: String,
+    needs_bundler: bool,
+}
+
+impl ScriptError {
+    /// Whether a bundler can build the script: it imports a package, or has syntax such as `enum` or JSX.
+    pub fn needs_bundler(&self) -> bool {
+        self.needs_bundler
+    }
+}
+
+impl From<String> for ScriptError {
+    fn from(message: String) -> Self {
+        Self {
+            message,
+            needs_bundler: false,
+        }
+    }
+}
 
 /// The files of a script, as JavaScript.
 #[derive(Debug)]
@@ -35,6 +55,8 @@ pub struct Script {
     pub(crate) sources: BTreeMap<String, String>,
     /// The file that each specifier of each file means.
     pub(crate) imports: BTreeMap<(String, String), String>,
+    /// The packages that are named in an `import()`.
+    dynamic_packages: Vec<String>,
 }
 
 impl Script {
@@ -47,16 +69,17 @@ impl Script {
             entry: entry.to_owned(),
             sources: BTreeMap::new(),
             imports: BTreeMap::new(),
+            dynamic_packages: Vec::new(),
         };
         let (mut waiting, mut bytes) = (vec![entry.to_owned()], 0);
         while let Some(name) = waiting.pop() {
             if script.sources.contains_key(&name) {
                 continue;
             }
-            let text = files.read(&name).map_err(ScriptError)?;
+            let text = files.read(&name)?;
             bytes += text.len();
             if bytes > SOURCES_MAX_BYTES || script.sources.len() == FILES_MAX {
-                return Err(ScriptError(format!(
+                return Err(ScriptError::from(format!(
                     "with {name} the script has more than {SOURCES_MAX_BYTES} bytes or {FILES_MAX} files"
                 )));
             }
@@ -64,7 +87,7 @@ impl Script {
             let text = text.replace("\r\n", "\n");
             let (source, imports) = as_javascript(&name, &text)?;
             for import in imports {
-                match resolve(files, &name, &import.specifier) {
+                match resolve(files, &name, &import) {
                     Ok(None) => {}
                     Ok(Some(found)) => {
                         waiting.push(found.clone());
@@ -72,13 +95,21 @@ impl Script {
                         script.imports.insert(key, found);
                     }
                     // Libraries try `import()` to learn where they run.
-                    Err(_) if import.is_dynamic => {}
-                    Err(why) => return Err(mistake(&name, &text, import.at, &why)),
+                    Err(error) if import.is_dynamic => {
+                        let package = error.needs_bundler.then_some(import.specifier);
+                        script.dynamic_packages.extend(package);
+                    }
+                    Err(error) => return Err(located(&name, &text, &error)),
                 }
             }
             script.sources.insert(name, source);
         }
         Ok(script)
+    }
+
+    /// The packages that the script imports with `import()`. Without a bundler, that fails when it runs.
+    pub fn dynamic_packages(&self) -> &[String] {
+        &self.dynamic_packages
     }
 
     /// Each file's name and what the engine is given of it.
@@ -95,14 +126,20 @@ fn as_javascript(name: &str, text: &str) -> Result<(String, Vec<Import>), Script
         ending if TEXTS.contains(&ending) => {
             return Ok((format!("export default {};", quoted(text)), Vec::new()));
         }
+        "jsx" | "tsx" | "cjs" | "cts" => {
+            return Err(ScriptError {
+                message: format!("{name} must be compiled by a bundler"),
+                needs_bundler: true,
+            });
+        }
         _ => {
-            return Err(ScriptError(format!(
+            return Err(ScriptError::from(format!(
                 "{name} cannot be imported: a file must end in js, mjs, ts, mts, json, {}",
                 TEXTS.join(", ")
             )));
         }
     };
-    syntax::read(text, dialect).map_err(|wrong| mistake(name, text, wrong.at, &wrong.message))
+    syntax::read(text, dialect).map_err(|error| located(name, text, &error))
 }
 
 pub(crate) fn json_module(json: &str) -> String {
@@ -122,20 +159,25 @@ fn quoted(text: &str) -> String {
     literal + "\""
 }
 
-/// The file that a specifier means; `None` for the module that the engine has itself.
-fn resolve(files: &impl Files, importer: &str, specifier: &str) -> Result<Option<String>, String> {
-    if specifier == "orama" {
+/// The file that an import means; `None` for a module of the runtime.
+fn resolve(
+    files: &impl Files,
+    importer: &str,
+    import: &Import,
+) -> Result<Option<String>, SyntaxError> {
+    let specifier = import.specifier.as_str();
+    let error = |reason: &str, needs_bundler| SyntaxError {
+        at: import.at,
+        message: format!("cannot import {specifier:?}: {reason}"),
+        needs_bundler,
+    };
+    if specifier == "orama" || builtin_modules().any(|builtin| builtin == specifier) {
         return Ok(None);
     }
-    if specifier.starts_with("node:") {
-        return Err(format!(
-            "cannot import {specifier:?}: there are no modules of Node here, only the web's interfaces and \"orama\""
-        ));
-    }
     if !specifier.starts_with("./") && !specifier.starts_with("../") {
-        return Err(format!(
-            "cannot import {specifier:?}: a file of the project begins with \"./\", and a package comes through a bundler (`build.command` in function.yaml)"
-        ));
+        let reason =
+            "a file of the project begins with \"./\", and a package comes through a bundler";
+        return Err(error(reason, true));
     }
     let mut parts: Vec<&str> = importer.split('/').collect();
     parts.pop();
@@ -152,20 +194,28 @@ fn resolve(files: &impl Files, importer: &str, specifier: &str) -> Result<Option
     };
     // TypeScript's compiler wants its own files named as those that it would make of them.
     let compiled_from = path.strip_suffix(".js").map(|stem| format!("{stem}.ts"));
-    let endings = ["", ".ts", ".js", "/index.ts", "/index.js"];
+    let endings = [
+        "",
+        ".ts",
+        ".js",
+        ".tsx",
+        ".jsx",
+        "/index.ts",
+        "/index.js",
+        "/index.tsx",
+        "/index.jsx",
+    ];
     let candidates = endings.map(|ending| format!("{path}{ending}")).into_iter();
     let found = candidates.chain(compiled_from).find(|name| files.has(name));
     match found {
         Some(name) => Ok(Some(name)),
-        None => Err(format!(
-            "cannot import {specifier:?}: there is no file {path}"
-        )),
+        None => Err(error(&format!("there is no file {path}"), false)),
     }
 }
 
 /// Names line and column, and shows the place.
-fn mistake(name: &str, text: &str, at: usize, message: &str) -> ScriptError {
-    let (before, after) = text.split_at(text.floor_char_boundary(at));
+fn located(name: &str, text: &str, error: &SyntaxError) -> ScriptError {
+    let (before, after) = text.split_at(text.floor_char_boundary(error.at));
     let line = before.matches('\n').count() + 1;
     let left = before.rsplit('\n').next().unwrap_or_default();
     let right = after.split('\n').next().unwrap_or_default();
@@ -177,10 +227,11 @@ fn mistake(name: &str, text: &str, at: usize, message: &str) -> ScriptError {
         .map(visible)
         .collect();
     let pointer = " ".repeat(column.min(SHOWN));
-    ScriptError(format!(
-        "{name}:{line}:{}: {message}\n  {shown}\n  {pointer}^",
-        column + 1
-    ))
+    let (column, message) = (column + 1, &error.message);
+    ScriptError {
+        message: format!("{name}:{line}:{column}: {message}\n  {shown}\n  {pointer}^"),
+        needs_bundler: error.needs_bundler,
+    }
 }
 
 #[cfg(test)]
@@ -205,7 +256,7 @@ mod tests {
         let project = Project(&[
             (
                 "f.ts",
-                "import './lib'; import 'orama'; import type { T } from './none'; import('node:os')",
+                "import './lib'; import 'orama'; import type { T } from './none'; import('zod')",
             ),
             (
                 "lib/index.ts",
@@ -221,6 +272,7 @@ mod tests {
             names,
             ["../shared/x.js", "f.ts", "lib/index.ts", "lib/p.html"]
         );
+        assert_eq!(script.dynamic_packages(), ["zod"]);
         let page = &script.sources["lib/p.html"];
         assert_eq!(page, r#"export default "<a href=\"\\\">\x0a";"#);
     }
@@ -230,7 +282,7 @@ mod tests {
         let project = Project(&[("f.js", "// é\r\n\tlet é = 1 +;\r\n")]);
         assert_eq!(
             Script::read(&project, "f.js").unwrap_err().to_string(),
-            "f.js:2:13: expected an expression, found `;`\n   let é = 1 +;\n              ^"
+            "f.js:2:13: Unexpected token\n   let é = 1 +;\n              ^"
         );
     }
 }

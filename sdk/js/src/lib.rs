@@ -6,7 +6,7 @@ mod module;
 mod syntax;
 
 pub use imports::{Files, Script, ScriptError};
-pub use module::NoEngine;
+pub use module::{NoEngine, builtin_modules};
 
 /// The declarations of the module `orama`, for editors.
 pub const DECLARATIONS: &str = include_str!("../orama.d.ts");

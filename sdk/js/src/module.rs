@@ -6,19 +6,19 @@ use crate::imports::json_module;
 /// Empty when the build had no compiler for it.
 const ENGINE: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/engine.wasm"));
 
-macro_rules! runtime {
-    ($($file:literal)*) => {
-        &[$((concat!("orama:", $file), include_str!(concat!("../runtime/", $file)))),*]
-    };
-}
-
 /// The files of `runtime/`, by the names under which the engine looks for them.
-const RUNTIME: &[(&str, &str)] = runtime!(
-    "blob.js" "body.js" "bytes.js" "clone.js" "console.js" "crypto.js" "database.js" "der.js" "encoding.js"
-    "errors.js" "events.js" "fetch.js" "form-data.js" "globals.js" "headers.js" "host-name.js" "inspect.js" "keys.js"
-    "loop.js" "main.js" "orama.js" "platform.js" "readable-stream.js" "request.js" "response.js" "search-params.js"
-    "sockets.js" "url.js" "writable-stream.js"
-);
+const RUNTIME: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/runtime.rs"));
+
+/// The modules of Node.js and Cloudflare Workers that the runtime implements, such as `node:crypto`.
+pub fn builtin_modules() -> impl Iterator<Item = String> {
+    RUNTIME.iter().filter_map(|(file, _)| {
+        let (scheme, name) = file
+            .strip_prefix("orama:")?
+            .strip_suffix(".js")?
+            .split_once('/')?;
+        matches!(scheme, "node" | "cloudflare").then(|| format!("{scheme}:{name}"))
+    })
+}
 
 /// This program has no engine.
 #[derive(Debug, thiserror::Error)]
@@ -80,19 +80,4 @@ fn leb128(mut number: usize) -> Vec<u8> {
     }
     bytes.push(number as u8);
     bytes
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn modules_get_the_whole_runtime() {
-        let dir = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/runtime")).unwrap();
-        let name = |entry: std::fs::DirEntry| format!("orama:{}", entry.file_name().display());
-        let mut files: Vec<String> = dir.map(Result::unwrap).map(name).collect();
-        files.sort();
-        let listed: Vec<&str> = RUNTIME.iter().map(|(name, _)| *name).collect();
-        assert_eq!(files, listed);
-    }
 }

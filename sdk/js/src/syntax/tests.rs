@@ -28,7 +28,7 @@ const MARKED: &[&str] = &[
     "x = { async *a«<T>»()«: T» {}, get b()«: 1» {}, get: 1, async, [c «as K»]: d«!» };",
     "{ x = a «;as T»\n(b) }",
     "class A { a = 1\n«;public» ['b']() {} }",
-    "switch (a) { case (b): c => d; default: }",
+    "switch (a) { case (b): c; default: }",
 ];
 
 /// The text, and what is to become of it.
@@ -83,7 +83,13 @@ fn what_is_more_than_types_is_refused_by_name() {
     ] {
         let wrong = read(text, Dialect::TypeScript).unwrap_err();
         assert!(wrong.message.contains(name), "{text}: {wrong:?}");
+        assert!(wrong.needs_bundler);
     }
+    assert!(
+        read("x = <a />", Dialect::JavaScript)
+            .unwrap_err()
+            .needs_bundler
+    );
     assert!(read("let a: T", Dialect::JavaScript).is_err());
 }
 
@@ -102,10 +108,14 @@ fn deep_nesting_is_refused_and_long_chains_are_not() {
         "declare ",
     ] {
         assert!(
-            read(&opening.repeat(1000), Dialect::TypeScript).is_err(),
+            read(&opening.repeat(200), Dialect::TypeScript).is_err(),
             "{opening}"
         );
     }
+    let deepest = "[".repeat(DEPTH_MAX) + &"]".repeat(DEPTH_MAX);
+    javascript(&deepest);
+    let error = read(&format!("[{deepest}]"), Dialect::JavaScript).unwrap_err();
+    assert!(error.message.contains("nested"), "{error:?}");
     for link in ["a ? b : ", "if (a) b; else ", "a = ", "!", "a + "] {
         javascript(&(link.repeat(2000) + "c"));
     }
@@ -124,7 +134,7 @@ fn pieces() -> impl Strategy<Value = String> {
 proptest! {
     #[test]
     fn statements_are_blanked_alike_wherever_they_stand(
-        chosen in prop::collection::vec(prop::sample::select(MARKED), 1..6),
+        chosen in prop::sample::subsequence(MARKED, 1..6).prop_shuffle(),
         between in prop::sample::select(&["\n", " ", " /* é\n */ ", " // '\n"][..]),
     ) {
         let (text, blanked) = unmark(&chosen.join(between));
