@@ -163,6 +163,11 @@ impl FunctionSpec {
                 limits::ENV_TOTAL_MAX_BYTES
             )));
         }
+        if self.options.own_auth && !self.is_public {
+            return Err(ApiError::validation(
+                "own_auth needs a public function, because the platform authenticates the callers of a private one",
+            ));
+        }
         self.options.validate()
     }
 

@@ -52,6 +52,17 @@ impl<'a> Credentials<'a> {
             second: second.filter(|text| Some(*text) != first),
         })
     }
+
+    /// Like [`Self::find`], but skips a header that has another form than the platform's.
+    pub(crate) fn each(headers: &'a HeaderMap) -> impl Iterator<Item = &'a str> {
+        let value = |name| single(headers, name).ok().flatten();
+        let authorization = value(AUTHORIZATION).and_then(|value| strip_scheme(value).ok());
+        let mut found = [authorization, value(X_API_KEY)];
+        if !authorization.is_some_and(is_token) {
+            found.reverse();
+        }
+        found.into_iter().flatten()
+    }
 }
 
 /// The credential in a query, where browsers put it when they open a WebSocket: `api_key`, else `token`, else

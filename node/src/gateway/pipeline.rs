@@ -3,6 +3,8 @@
 //!
 //! It is generic over the backend, so that it can be tested without a node.
 
+mod caller;
+
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Instant;
@@ -16,17 +18,18 @@ use orama_actors::auth::is_expiry;
 use orama_actors::invoke::{Bodies, Share};
 use orama_actors::metering::Metering;
 use orama_actors::telemetry::Span;
+use orama_proto::function::FunctionVersion;
 use orama_proto::invocation::Principal;
 use orama_proto::traceparent::TraceParent;
 use orama_proto::{ApiError, ErrorCode, Namespace, RequestId};
 
 use super::client_address::{ClientAddress, TrustedProxies};
-use super::credential::{self, Credentials, forbidden, unauthorized};
+use super::credential::{self, forbidden};
 use super::headers::{ALLOW, TRACEPARENT, X_REQUEST_ID};
 use super::health::Health;
 use super::metrics::Metrics;
-use super::path::{self, FunctionRef};
-use super::routes::{Endpoint, Policy, ROUTES, Route, RouteMatch, Table, UNMATCHED};
+use super::path::FunctionRef;
+use super::routes::{Endpoint, ROUTES, Route, RouteMatch, Table, UNMATCHED};
 use super::{body, cookies, respond, sockets, traffic};
 
 /// How much of a client's own request id is logged.
@@ -106,9 +109,13 @@ pub(crate) trait Backend: 'static {
     fn domain(&self, _name: &str) -> Option<Namespace> {
         None
     }
-    /// Whether a function handles `OPTIONS` itself; without a name, the namespace's site.
-    fn handles_options(&self, _namespace: &Namespace, _function: Option<FunctionRef>) -> bool {
-        false
+    /// A function, if it is public; without a name, the namespace's site.
+    fn public_function(
+        &self,
+        _: &Namespace,
+        _: Option<FunctionRef>,
+    ) -> Option<Arc<FunctionVersion>> {
+        None
     }
     /// Notes a request that its route's policy did not admit.
     fn rejected(&self, _: &HttpRequest, _: &Route, _: ClientAddress, _: &RequestId, _: ErrorCode) {}
@@ -182,8 +189,7 @@ impl<B: Backend> Pipeline<B> {
             route: None,
             pattern: UNMATCHED,
         };
-        let mut response = if request.method() == Method::OPTIONS && !self.is_for_function(&request)
-        {
+        let mut response = if request.method() == Method::OPTIONS && !self.has_own_cors(&request) {
             respond::preflight(request.headers())
         } else {
             let routed = self.route(request, body, client, &request_id, &mut place);
@@ -318,49 +324,6 @@ impl<B: Backend> Pipeline<B> {
         self.backend.call(call).await
     }
 
-    /// Checks a request against the policy of its route.
-    async fn admit(
-        &self,
-        request: &HttpRequest,
-        route: &Route,
-    ) -> Result<(Arc<Principal>, Option<Namespace>), ApiError> {
-        let policy = route.policy;
-        if policy == Policy::Public {
-            let selected = self.host_namespace(request).unwrap_or_default();
-            return Ok((self.anonymous.clone(), selected));
-        }
-        let headers = request.headers();
-        let in_query = match route.endpoint.is_socket() {
-            true => credential::in_query(request.query_string())?,
-            false => None,
-        };
-        let credentials = match in_query.as_deref() {
-            Some(text) => Credentials::only(text),
-            None => Credentials::find(headers)?,
-        };
-        let found = match credential::identify(credentials, |text| self.backend.authenticate(text))
-        {
-            Err(error) if error.code == ErrorCode::Unauthorized => {
-                let named = self.named_namespace(request, route);
-                Box::pin(self.identify_confirmed(credentials, named.as_ref())).await?
-            }
-            known => known?,
-        };
-        let principal = found.map_or_else(|| self.anonymous.clone(), Arc::new);
-        policy.check(&principal)?;
-        let selected = self.host_namespace(request)?;
-        if let (Some(host), Some(own)) = (&selected, principal.namespace())
-            && host != own
-        {
-            return Err(forbidden(
-                "the host name and the credential select different namespaces",
-            ));
-        }
-        Ok((principal, selected))
-    }
-}
-
-impl<B: Backend> Pipeline<B> {
     /// The namespace that the host name selects.
     fn host_namespace(&self, request: &HttpRequest) -> Result<Option<Namespace>, ApiError> {
         if request.extensions().contains::<NoSites>() {
@@ -394,55 +357,6 @@ impl<B: Backend> Pipeline<B> {
             }
             found => found,
         }
-    }
-
-    /// Whether an `OPTIONS` is for a function that handles it itself.
-    fn is_for_function(&self, request: &HttpRequest) -> bool {
-        let RouteMatch::Route(index, Ok(captures)) = self.find(request) else {
-            return false;
-        };
-        let (namespace, function) = match (ROUTES[index].endpoint, captures.as_slice()) {
-            (Endpoint::Site, _) => (self.host_namespace(request).ok().flatten(), None),
-            (Endpoint::InvokeIn, [namespace, function]) => match FunctionRef::parse(function) {
-                Ok(function) => (Namespace::parse(namespace).ok(), Some(function)),
-                Err(_) => return false,
-            },
-            _ => return false,
-        };
-        namespace.is_some_and(|namespace| self.backend.handles_options(&namespace, function))
-    }
-
-    /// The namespace that a request names beside its credential: in its path, by its host, or in its query.
-    fn named_namespace(&self, request: &HttpRequest, route: &Route) -> Option<Namespace> {
-        if route.endpoint == Endpoint::InvokeIn {
-            return Namespace::parse(request.path().split('/').nth(3)?).ok();
-        }
-        self.host_namespace(request).ok()?.or_else(|| {
-            let named = path::query(request.query_string(), "namespace").ok()??;
-            Namespace::parse(&named).ok()
-        })
-    }
-
-    /// Checks refused credentials again, since another node may have just created one.
-    async fn identify_confirmed(
-        &self,
-        credentials: Credentials<'_>,
-        namespace: Option<&Namespace>,
-    ) -> Result<Option<Principal>, ApiError> {
-        let mut checked = Vec::with_capacity(2);
-        for text in [credentials.first, credentials.second]
-            .into_iter()
-            .flatten()
-        {
-            let answer = self.backend.authenticate_confirmed(text, namespace).await?;
-            checked.push((text, answer));
-        }
-        credential::identify(credentials, |text| {
-            let found = checked.iter().find(|(known, _)| *known == text);
-            found
-                .map(|(_, principal)| principal.clone())
-                .ok_or_else(|| unauthorized("invalid API key or token"))
-        })
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use actix_web::HttpRequest;
-use actix_web::http::header::{HeaderMap, HeaderName, X_FORWARDED_PROTO};
+use actix_web::http::header::{HeaderMap, HeaderName, HeaderValue, X_FORWARDED_PROTO};
 use orama_proto::http::RequestHead;
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
@@ -17,12 +17,13 @@ const SLASHES_ABOVE: usize = 4;
 /// The heads of most requests have less as JSON.
 const USUAL_BYTES: usize = 1024;
 
-/// The head as JSON. Credentials are left out: the platform has checked them, and a caller from another namespace
-/// gives its key to the platform and not to the function.
+/// The head as JSON. `Authorization` and `X-API-Key` are left out unless `is_shown` accepts their values, because a
+/// caller from another namespace gives its key to the platform and not to the function.
 pub(super) fn of(
     request: &HttpRequest,
     endpoint: Endpoint,
     client: ClientAddress,
+    is_shown: &dyn Fn(&str) -> bool,
 ) -> Option<Arc<str>> {
     let head = RequestHead {
         method: request.method().as_str(),
@@ -30,7 +31,11 @@ pub(super) fn of(
         path: own_path(request.uri().path(), endpoint),
         prefix: prefix(request.uri().path(), endpoint),
         query: request.query_string(),
-        headers: Headers(request.headers(), client.corrected_scheme(request)),
+        headers: Headers {
+            all: request.headers(),
+            scheme: client.corrected_scheme(request),
+            is_shown,
+        },
         client: client.ip.map_or_else(String::new, |ip| ip.to_string()),
     };
     // Texts always are JSON.
@@ -39,9 +44,21 @@ pub(super) fn of(
     std::str::from_utf8(&json).ok().map(Arc::from)
 }
 
-/// Headers are written from where they are, since this is on the way of every call that reads its request. The
-/// second field replaces `X-Forwarded-Proto`.
-struct Headers<'a>(&'a HeaderMap, Option<&'static str>);
+/// Headers are written from where they are, since this is on the way of every call that reads its request.
+struct Headers<'a> {
+    all: &'a HeaderMap,
+    /// Replaces `X-Forwarded-Proto`.
+    scheme: Option<&'static str>,
+    is_shown: &'a dyn Fn(&str) -> bool,
+}
+
+impl Headers<'_> {
+    fn is_withheld(&self, name: &HeaderName) -> bool {
+        let is_shown =
+            |value: &HeaderValue| (self.is_shown)(&String::from_utf8_lossy(value.as_bytes()));
+        (name == AUTHORIZATION || name == X_API_KEY) && !self.all.get_all(name).all(is_shown)
+    }
+}
 
 /// The values of one header.
 struct Values<'a>(&'a HeaderMap, &'a HeaderName);
@@ -49,16 +66,12 @@ struct Values<'a>(&'a HeaderMap, &'a HeaderName);
 impl Serialize for Headers<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let (mut map, mut written) = (serializer.serialize_map(None)?, String::with_capacity(64));
-        for name in self
-            .0
-            .keys()
-            .filter(|name| **name != AUTHORIZATION && **name != X_API_KEY)
-        {
+        for name in self.all.keys().filter(|name| !self.is_withheld(name)) {
             written.clear();
             written.extend(canonical(name.as_str()));
-            match self.1.filter(|_| *name == X_FORWARDED_PROTO) {
+            match self.scheme.filter(|_| *name == X_FORWARDED_PROTO) {
                 Some(scheme) => map.serialize_entry(&written, &[scheme])?,
-                None => map.serialize_entry(&written, &Values(self.0, name))?,
+                None => map.serialize_entry(&written, &Values(self.all, name))?,
             }
         }
         map.end()
@@ -126,7 +139,7 @@ mod tests {
             .peer_addr("203.0.113.7:1234".parse().unwrap())
             .to_http_request();
         let client = ClientAddress::of(&request, &Default::default());
-        let head = of(&request, Endpoint::InvokeIn, client).unwrap();
+        let head = of(&request, Endpoint::InvokeIn, client, &|_| false).unwrap();
         let head: Value = serde_json::from_str(&head).unwrap();
         let expected = json!({
             "method": "PATCH",

@@ -35,6 +35,20 @@ pub(crate) fn is_well_formed(credential: &str) -> bool {
         && Namespace::parse(namespace).is_ok()
 }
 
+/// Whether a text contains something in the form of an API key, also with the colon escaped as in a URL.
+pub(super) fn is_within(text: &str) -> bool {
+    text.match_indices(PREFIX).any(|(at, _)| {
+        let rest = text[at + PREFIX.len()..].split_at_checked(KEY_RANDOM_BYTES / 3 * 4);
+        rest.is_some_and(|(secret, rest)| {
+            let is_base64url = |b: u8| b.is_ascii_alphanumeric() || b"-_".contains(&b);
+            secret.bytes().all(is_base64url)
+                && [":", "%3A", "%3a"]
+                    .iter()
+                    .any(|colon| rest.starts_with(colon))
+        })
+    })
+}
+
 /// An API key as it may be shown again: `ak_…last4:namespace`. Anything of another form is hidden completely.
 pub fn mask_key(key: &str) -> String {
     let shown = key

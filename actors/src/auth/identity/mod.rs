@@ -4,6 +4,7 @@
 //! replicated, wrapped by the master key, so that all nodes accept the same credentials.
 
 mod api_key;
+mod headers;
 mod jwt;
 mod keys;
 mod oidc_token;
@@ -152,7 +153,7 @@ impl Identity {
         // One keyed hash serves both comparisons, and comparing hashes gives
         // away neither the length of the operator's token nor where it differs.
         let hash = self.hash(credential);
-        if self.admin.iter().any(|admin| hash.ct_eq(admin).into()) {
+        if self.is_admin_hash(&hash) {
             return Ok(Principal::Admin);
         }
         let limited = || directory.api_key(&self.mac(LIMITED_KEY, credential.as_bytes()));
@@ -164,6 +165,14 @@ impl Identity {
             }),
             None => Err(unauthorized()),
         }
+    }
+
+    fn is_admin_hash(&self, hash: &[u8; 32]) -> bool {
+        self.admin.iter().any(|admin| hash.ct_eq(admin).into())
+    }
+
+    fn is_admin_token(&self, text: &str) -> bool {
+        self.is_admin_hash(&self.hash(text))
     }
 
     /// Like [`Self::authenticate`]. A credential that may be valid by a recent change on another node is

@@ -39,6 +39,7 @@ use orama_actors::invoke::BodyMemory;
 use orama_actors::metering::Metering;
 use orama_actors::telemetry::Span;
 use orama_proto::api::node::NodeFacts;
+use orama_proto::function::FunctionVersion;
 use orama_proto::invocation::Principal;
 use orama_proto::{ApiError, ErrorCode, Namespace, RequestId};
 
@@ -106,8 +107,17 @@ impl Backend for Api {
         self.platform.meta().domain(name)
     }
 
-    fn handles_options(&self, namespace: &Namespace, function: Option<FunctionRef>) -> bool {
-        self.has_own_cors(namespace, function)
+    fn public_function(
+        &self,
+        namespace: &Namespace,
+        function: Option<FunctionRef>,
+    ) -> Option<Arc<FunctionVersion>> {
+        let meta = self.platform.meta();
+        let found = match function {
+            Some(FunctionRef { name, version }) => meta.resolve(namespace, &name, version),
+            None => meta.resolve(namespace, &meta.site(namespace)?, None),
+        };
+        found.filter(|found| found.spec.is_public)
     }
 
     fn metering(&self) -> Option<&Metering> {

@@ -1,0 +1,143 @@
+//! Finds out who sent a request, and checks the caller against the route's policy.
+
+use std::sync::Arc;
+
+use actix_web::HttpRequest;
+use orama_proto::function::FunctionVersion;
+use orama_proto::invocation::Principal;
+use orama_proto::{ApiError, ErrorCode, Namespace};
+
+use super::{Backend, Pipeline};
+use crate::gateway::credential::{self, Credentials, forbidden, unauthorized};
+use crate::gateway::path::{self, FunctionRef};
+use crate::gateway::routes::{Endpoint, Policy, ROUTES, Route, RouteMatch};
+
+impl<B: Backend> Pipeline<B> {
+    /// Checks a request against the policy of its route.
+    pub(super) async fn admit(
+        &self,
+        request: &HttpRequest,
+        route: &Route,
+    ) -> Result<(Arc<Principal>, Option<Namespace>), ApiError> {
+        let policy = route.policy;
+        if policy == Policy::Public {
+            let selected = self.host_namespace(request).unwrap_or_default();
+            return Ok((self.anonymous.clone(), selected));
+        }
+        let in_query = match route.endpoint.is_socket() {
+            true => credential::in_query(request.query_string())?,
+            false => None,
+        };
+        let credentials = match in_query.as_deref() {
+            Some(text) => Ok(Credentials::only(text)),
+            None => Credentials::find(request.headers()),
+        };
+        let authenticate = |text: &str| self.backend.authenticate(text);
+        let found = match credentials
+            .clone()
+            .and_then(|given| credential::identify(given, authenticate))
+        {
+            Err(error) if error.code == ErrorCode::Unauthorized => {
+                Box::pin(self.identify_again(request, route, credentials)).await?
+            }
+            known => known?,
+        };
+        let principal = found.map_or_else(|| self.anonymous.clone(), Arc::new);
+        policy.check(&principal)?;
+        let selected = self.host_namespace(request)?;
+        if let (Some(host), Some(own)) = (&selected, principal.namespace())
+            && host != own
+        {
+            return Err(forbidden(
+                "the host name and the credential select different namespaces",
+            ));
+        }
+        Ok((principal, selected))
+    }
+
+    /// Identifies a caller whose credentials the local metadata does not have.
+    async fn identify_again(
+        &self,
+        request: &HttpRequest,
+        route: &Route,
+        credentials: Result<Credentials<'_>, ApiError>,
+    ) -> Result<Option<Principal>, ApiError> {
+        let named = self.named_namespace(request, route);
+        let function = self.public_function(request);
+        if !function.is_some_and(|function| function.spec.options.own_auth) {
+            return self.identify_confirmed(credentials?, named.as_ref()).await;
+        }
+        // Either header may be the application's, so one valid credential is enough.
+        for text in Credentials::each(request.headers()) {
+            if let Ok(principal) = self
+                .backend
+                .authenticate_confirmed(text, named.as_ref())
+                .await
+            {
+                return Ok(Some(principal));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Whether an `OPTIONS` is for a function that handles it itself. Browsers send no credential with it, so only a
+    /// public function can.
+    pub(super) fn has_own_cors(&self, request: &HttpRequest) -> bool {
+        let function = self.public_function(request);
+        function.is_some_and(|function| function.spec.options.own_cors)
+    }
+
+    /// The function that a request invokes, if it is public.
+    fn public_function(&self, request: &HttpRequest) -> Option<Arc<FunctionVersion>> {
+        let RouteMatch::Route(index, Ok(captures)) = self.find(request) else {
+            return None;
+        };
+        let route = &ROUTES[index];
+        let function = match (route.endpoint, captures.as_slice()) {
+            (Endpoint::Site, _) => None,
+            (Endpoint::InvokeIn, [_, function]) | (Endpoint::Invoke, [function]) => {
+                Some(FunctionRef::parse(function).ok()?)
+            }
+            _ => return None,
+        };
+        let namespace = self.named_namespace(request, route)?;
+        self.backend.public_function(&namespace, function)
+    }
+
+    /// The namespace that a request names beside its credential: in its path, by its host, or in its query.
+    pub(super) fn named_namespace(
+        &self,
+        request: &HttpRequest,
+        route: &Route,
+    ) -> Option<Namespace> {
+        if route.endpoint == Endpoint::InvokeIn {
+            return Namespace::parse(request.path().split('/').nth(3)?).ok();
+        }
+        self.host_namespace(request).ok()?.or_else(|| {
+            let named = path::query(request.query_string(), "namespace").ok()??;
+            Namespace::parse(&named).ok()
+        })
+    }
+
+    /// Checks refused credentials again, since another node may have just created one.
+    async fn identify_confirmed(
+        &self,
+        credentials: Credentials<'_>,
+        namespace: Option<&Namespace>,
+    ) -> Result<Option<Principal>, ApiError> {
+        let mut checked = Vec::with_capacity(2);
+        for text in [credentials.first, credentials.second]
+            .into_iter()
+            .flatten()
+        {
+            let answer = self.backend.authenticate_confirmed(text, namespace).await?;
+            checked.push((text, answer));
+        }
+        credential::identify(credentials, |text| {
+            let found = checked.iter().find(|(known, _)| *known == text);
+            found
+                .map(|(_, principal)| principal.clone())
+                .ok_or_else(|| unauthorized("invalid API key or token"))
+        })
+    }
+}
