@@ -1,63 +1,110 @@
 // `structuredClone`.
-import { Blob } from "./blob.js";
-import { CryptoKey } from "./keys.js";
+import { Blob, File } from "./blob.js";
 
 const ERRORS = { EvalError, RangeError, ReferenceError, SyntaxError, TypeError, URIError };
 const WRAPPERS = [Boolean, Number, String, BigInt];
-const UNCLONEABLE = [Promise, WeakMap, WeakSet, WeakRef, Symbol];
 
-export function structuredClone(value, options) {
-  const copy = clone(value, new Map());
-  for (const buffer of options?.transfer ?? []) buffer.transfer();
+/** The method of a transferable object. It returns the successor and a function that moves the state into it. */
+export const TRANSFER = Symbol();
+
+const uncloneable = (what) => new DOMException(`${what} could not be cloned.`, "DataCloneError");
+
+export function structuredClone(...args) {
+  if (args.length === 0) throw new TypeError("structuredClone needs a value");
+  return cloneAndTransfer(args[0], [...(args[1]?.transfer ?? [])]).copy;
+}
+
+/** Returns the copy, and the successors of the objects in `transfer`. They move only if the value can be cloned. */
+export function cloneAndTransfer(value, transfer) {
+  const copies = new Map();
+  const moves = transfer.map((item) => {
+    const isBuffer = item instanceof ArrayBuffer;
+    const [successor, move] = (isBuffer ? [copyBuffer(item), () => item.transfer(0)] : item[TRANSFER]?.()) ?? [];
+    if (!successor || copies.has(item)) throw new DOMException("An object could not be transferred.", "DataCloneError");
+    copies.set(item, successor);
+    return move;
+  });
+  const copy = clone(value, copies);
+  for (const move of moves) move();
+  return { copy, successors: transfer.map((item) => copies.get(item)) };
+}
+
+function copyBuffer(buffer) {
+  if (buffer.detached) throw uncloneable("A detached ArrayBuffer");
+  const copy = new ArrayBuffer(buffer.byteLength, buffer.resizable ? { maxByteLength: buffer.maxByteLength } : {});
+  new Uint8Array(copy).set(new Uint8Array(buffer));
   return copy;
 }
 
+function copyView(view, buffer) {
+  try {
+    view.at ? view.at(0) : view.byteLength;
+  } catch {
+    throw uncloneable("A view beyond the end of its buffer");
+  }
+  // Whether a view follows the length of its buffer cannot be read.
+  const follows = buffer.resizable && view.byteOffset + view.byteLength === buffer.byteLength;
+  const View = globalThis[view[Symbol.toStringTag]];
+  return new View(buffer, view.byteOffset, follows ? undefined : (view.length ?? view.byteLength));
+}
+
+/** Copies an object that contains no other values. Returns undefined for an ordinary object. */
+function copyLeaf(value) {
+  if (value instanceof Date) return new Date(value);
+  if (value instanceof RegExp) return new RegExp(value.source, value.flags);
+  if (value instanceof ArrayBuffer) return copyBuffer(value);
+  if (value instanceof File) return new File([value], value.name, value);
+  if (value instanceof Blob) return new Blob([value], value);
+  if (WRAPPERS.some((kind) => value instanceof kind)) return Object(value.valueOf());
+  // The remaining built-in classes, such as Promise and Response, have state that cannot be copied.
+  const name = value[Symbol.toStringTag];
+  if (typeof name !== "string" || !globalThis[name]?.prototype || !(value instanceof globalThis[name])) return;
+  if (name === "CryptoKey" || name === "SharedArrayBuffer") return value;
+  throw uncloneable(`#<${name}>`);
+}
+
+const define = (object, key, value, enumerable) =>
+  Object.defineProperty(object, key, { value, enumerable, writable: true, configurable: true });
+
 function clone(value, copies) {
   const type = typeof value;
-  if (type === "function" || type === "symbol" || UNCLONEABLE.some((kind) => value instanceof kind)) {
-    throw new DOMException(`${String(value)} could not be cloned.`, "DataCloneError");
-  }
+  if (type === "function" || type === "symbol") throw uncloneable(String(value));
   if (type !== "object" || value === null) return value;
-  if (copies.has(value)) return copies.get(value);
+  let copy = copies.get(value);
+  if (copy) return copy;
+  const isArray = Array.isArray(value);
+  if (!isArray && Object.getPrototypeOf(value) !== Object.prototype) copy = cloneInstance(value, copies);
+  if (copy) return copy;
+  copies.set(value, (copy = isArray ? new Array(value.length) : {}));
+  for (const key of Object.keys(value)) {
+    const item = clone(value[key], copies);
+    // An assignment to `__proto__` would change the prototype.
+    if (key === "__proto__") define(copy, key, item, true);
+    else copy[key] = item;
+  }
+  return copy;
+}
+
+function cloneInstance(value, copies) {
   const inner = (item) => clone(item, copies);
   const kept = (copy) => (copies.set(value, copy), copy);
-  // These are immutable.
-  if (value instanceof Blob || value instanceof CryptoKey) return value;
-  if (value instanceof Date) return kept(new Date(value));
-  if (value instanceof RegExp) return kept(new RegExp(value.source, value.flags));
-  if (value instanceof ArrayBuffer) return kept(value.slice(0));
-  if (WRAPPERS.some((kind) => value instanceof kind)) return kept(Object(value.valueOf()));
-  if (ArrayBuffer.isView(value)) {
-    const View = globalThis[value[Symbol.toStringTag]];
-    // @ts-expect-error: a typed array has `length`, a DataView does not.
-    return kept(new View(inner(value.buffer), value.byteOffset, value.length ?? value.byteLength));
-  }
+  if (ArrayBuffer.isView(value)) return kept(copyView(value, inner(value.buffer)));
   if (value instanceof Map) {
     const copy = kept(new Map());
-    for (const [key, item] of value) copy.set(inner(key), inner(item));
+    for (const [key, item] of [...value]) copy.set(inner(key), inner(item));
     return copy;
   }
   if (value instanceof Set) {
     const copy = kept(new Set());
-    for (const item of value) copy.add(inner(item));
+    for (const item of [...value]) copy.add(inner(item));
     return copy;
   }
+  if (value instanceof DOMException) return kept(new DOMException(value.message, value.name));
   if (value instanceof Error) {
-    const copy = kept(new (Object.hasOwn(ERRORS, value.name) ? ERRORS[value.name] : Error)(value.message));
-    Object.defineProperty(copy, "stack", { value: value.stack, writable: true, configurable: true });
-    if ("cause" in value)
-      Object.defineProperty(copy, "cause", { value: inner(value.cause), writable: true, configurable: true });
-    return copy;
+    const Kind = Object.hasOwn(ERRORS, value.name) ? ERRORS[value.name] : Error;
+    const copy = kept(new Kind(Object.hasOwn(value, "message") ? value.message : undefined));
+    define(copy, "stack", value.stack, false);
+    return "cause" in value ? define(copy, "cause", inner(value.cause), false) : copy;
   }
-  const copy = kept(Array.isArray(value) ? new Array(value.length) : {});
-  for (const key of Object.keys(value)) {
-    // An assignment to `__proto__` would change the prototype.
-    Object.defineProperty(copy, key, {
-      value: inner(value[key]),
-      writable: true,
-      enumerable: true,
-      configurable: true,
-    });
-  }
-  return copy;
+  return kept(copyLeaf(value));
 }

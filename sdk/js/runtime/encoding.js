@@ -1,41 +1,11 @@
-// Text encoders and decoders of the Encoding Standard: UTF-8, UTF-16LE and windows-1252.
-import { bytesOf, concat, decode, encode, latin1, tag } from "./bytes.js";
-import { TransformStream } from "./writable-stream.js";
+// Text encoders and decoders. The engine handles UTF-8, and the node the other encodings of the Encoding Standard.
+import { bytesOf, concat, decode, encode, tag } from "./bytes.js";
+import { TransformStream } from "./streams/transform.js";
+import { webCall, webText } from "./web-call.js";
 
-/** The characters of windows-1252 for the bytes 0x80 to 0x9F. */
-const WINDOWS_1252 = "€\x81‚ƒ„…†‡ˆ‰Š‹Œ\x8DŽ\x8F\x90‘’“”•–—˜™š›œ\x9DžŸ";
 const NONE = new Uint8Array();
-
-/** For each encoding: its labels, the length of an incomplete character at the end of a chunk, and its decoder. */
-const ENCODINGS = {
-  "utf-8": {
-    labels: ["utf-8", "utf8", "unicode-1-1-utf-8"],
-    unfinished(bytes) {
-      for (let back = 1; back <= 3; back++) {
-        const byte = bytes[bytes.length - back];
-        if (byte >> 6 !== 2)
-          return byte >= 0xc2 && byte <= 0xf4 && back < (byte < 0xe0 ? 2 : byte < 0xf0 ? 3 : 4) ? back : 0;
-      }
-      return 0;
-    },
-    decode,
-  },
-  "utf-16le": {
-    labels: ["utf-16le", "utf-16"],
-    unfinished: (bytes) => (bytes.length % 2) + (bytes[(bytes.length & ~1) - 1] >> 2 === 0x36 ? 2 : 0),
-    decode(bytes, strictly) {
-      let text = "";
-      for (let at = 0; at + 1 < bytes.length; at += 2) text += String.fromCharCode(bytes[at] | (bytes[at + 1] << 8));
-      if (bytes.length % 2 && !/[\ud800-\udbff]$/.test(text)) text += "\ud800";
-      return strictly && !text.isWellFormed() ? undefined : text.toWellFormed();
-    },
-  },
-  "windows-1252": {
-    labels: ["windows-1252", "latin1", "iso-8859-1", "ascii", "us-ascii"],
-    unfinished: () => 0,
-    decode: (bytes) => latin1(bytes).replace(/[\x80-\x9f]/g, (c) => WINDOWS_1252[c.charCodeAt(0) - 0x80]),
-  },
-};
+/** How many bytes the node decodes in one call. */
+const SLICE = 256 * 1024;
 
 export class TextEncoder {
   get encoding() {
@@ -47,66 +17,146 @@ export class TextEncoder {
   }
 
   encodeInto(text, destination) {
-    const bytes = encode(`${text}`);
+    if (!(destination instanceof Uint8Array)) throw new TypeError("the destination must be a Uint8Array");
+    // Each code unit takes at least one byte. One more keeps the last surrogate pair intact.
+    const source = `${text}`.slice(0, destination.length + 1);
+    const bytes = encode(source);
     let written = Math.min(bytes.length, destination.length);
     while (bytes[written] >> 6 === 2) written--;
-    destination.set(bytes.subarray(0, written));
-    return { read: decode(bytes.subarray(0, written)).length, written };
+    const fitting = written < bytes.length ? bytes.subarray(0, written) : bytes;
+    if (written > 0) destination.set(fitting);
+    return { read: fitting === bytes ? source.length : decode(fitting).length, written };
   }
+}
+
+/** Returns the length of the incomplete UTF-8 character at the end, or 0 if no further byte can make it valid. */
+function unfinished(bytes) {
+  for (let back = 1; back <= 3; back++) {
+    const lead = bytes[bytes.length - back];
+    if (lead >> 6 === 2) continue;
+    const isShort = lead >= 0xc2 && lead <= 0xf4 && back < (lead < 0xe0 ? 2 : lead < 0xf0 ? 3 : 4);
+    // A valid prefix decodes to a single U+FFFD.
+    return isShort && decode(bytes.subarray(-back)).length === 1 ? back : 0;
+  }
+  return 0;
 }
 
 export class TextDecoder {
-  #rest = NONE;
+  #encoding;
+  #fatal;
+  #ignoreBOM;
+  /** The bytes that carry the state of a stream into the next call. */
+  #carry = NONE;
   #hasBegun = false;
 
-  constructor(label = "utf-8", { fatal = false, ignoreBOM = false } = {}) {
-    const wanted = `${label}`.trim().toLowerCase();
-    const encoding = Object.keys(ENCODINGS).find((name) => ENCODINGS[name].labels.includes(wanted));
-    if (!encoding) throw new RangeError(`The "${label}" encoding is not supported`);
-    this.encoding = encoding;
-    this.fatal = fatal;
-    this.ignoreBOM = ignoreBOM;
+  constructor(label = "utf-8", options = {}) {
+    const isUtf8 = label === "utf-8" || /^utf-?8$/i.test(label);
+    this.#encoding = isUtf8 ? "utf-8" : webText("encoding.name", undefined, `${label}`);
+    this.#fatal = !!options?.fatal;
+    this.#ignoreBOM = !!options?.ignoreBOM;
   }
 
-  decode(input = NONE, { stream = false } = {}) {
-    const encoding = ENCODINGS[this.encoding];
-    const bytes = this.#rest.length > 0 ? concat([this.#rest, bytesOf(input)]) : bytesOf(input);
-    const end = bytes.length - (stream ? encoding.unfinished(bytes) : 0);
-    this.#rest = bytes.slice(end);
-    const text = encoding.decode(bytes.subarray(0, end), this.fatal);
-    const mayHaveMark = !this.#hasBegun && !this.ignoreBOM;
-    this.#hasBegun = stream && (this.#hasBegun || end > 0);
-    if (text === undefined) throw new TypeError(`The encoded data was not valid for encoding ${this.encoding}`);
-    return mayHaveMark && text[0] === "\ufeff" ? text.slice(1) : text;
+  get encoding() {
+    return this.#encoding;
+  }
+
+  get fatal() {
+    return this.#fatal;
+  }
+
+  get ignoreBOM() {
+    return this.#ignoreBOM;
+  }
+
+  decode(input = NONE, options = {}) {
+    const stream = !!options?.stream;
+    const bytes = bytesOf(input);
+    const [carry, hadBegun] = [this.#carry, this.#hasBegun];
+    this.#carry = NONE;
+    this.#hasBegun = false;
+    const text = this.#encoding === "utf-8" ? this.#utf8(carry, bytes, stream) : this.#legacy(carry, bytes, stream);
+    this.#hasBegun = stream && (hadBegun || text !== "");
+    const hasMark = text[0] === "\ufeff" && !hadBegun && !this.#ignoreBOM && this.#encoding.startsWith("utf-");
+    return hasMark ? text.slice(1) : text;
+  }
+
+  #utf8(carry, chunk, stream) {
+    const bytes = carry.length > 0 ? concat([carry, chunk]) : chunk;
+    const held = stream ? unfinished(bytes) : 0;
+    const text = decode(held > 0 ? bytes.subarray(0, -held) : bytes, this.#fatal);
+    if (text === undefined) throw new TypeError("The encoded data was not valid for encoding utf-8");
+    if (held > 0) this.#carry = bytes.slice(-held);
+    return text;
+  }
+
+  #legacy(carry, bytes, stream) {
+    let text = "";
+    for (let at = 0; at === 0 || at < bytes.length; at += SLICE) {
+      const options = { encoding: this.#encoding, fatal: this.#fatal, stream: stream || at + SLICE < bytes.length };
+      const result = webCall("encoding.decode", options, bytes.subarray(at, at + SLICE), carry);
+      carry = result.slice(1, 1 + result[0]);
+      text += decode(result.subarray(1 + result[0]));
+    }
+    this.#carry = carry;
+    return text;
   }
 }
 
-export class TextEncoderStream extends TransformStream {
-  encoding = "utf-8";
+/** An object with the two sides of a transformation, which `pipeThrough` accepts. */
+export class StreamPair {
+  #sides;
 
+  constructor(sides) {
+    this.#sides = sides;
+  }
+
+  get readable() {
+    return this.#sides.readable;
+  }
+
+  get writable() {
+    return this.#sides.writable;
+  }
+}
+
+export class TextEncoderStream extends StreamPair {
   constructor() {
     // The first half of a surrogate pair waits for the next chunk.
     let half = "";
-    super({
-      transform(chunk, controller) {
-        const text = half + chunk;
-        half = /[\ud800-\udbff]$/.test(text) ? text.slice(-1) : "";
-        if (text.length > half.length) controller.enqueue(encode(text.slice(0, text.length - half.length)));
-      },
-      flush: (controller) => half && controller.enqueue(encode(half)),
-    });
+    const transform = (chunk, controller) => {
+      const text = `${half}${chunk}`;
+      half = text.charCodeAt(text.length - 1) >> 10 === 0x36 ? text.slice(-1) : "";
+      if (text.length > half.length) controller.enqueue(encode(text.slice(0, text.length - half.length)));
+    };
+    super(new TransformStream({ transform, flush: (controller) => half && controller.enqueue(encode(half)) }));
+  }
+
+  get encoding() {
+    return "utf-8";
   }
 }
 
-export class TextDecoderStream extends TransformStream {
+export class TextDecoderStream extends StreamPair {
+  #decoder;
+
   constructor(label, options) {
     const decoder = new TextDecoder(label, options);
     const pass = (text, controller) => text && controller.enqueue(text);
-    super({
-      transform: (chunk, controller) => pass(decoder.decode(chunk, { stream: true }), controller),
-      flush: (controller) => pass(decoder.decode(), controller),
-    });
-    Object.assign(this, decoder);
+    const transform = (chunk, controller) => pass(decoder.decode(chunk ?? null, { stream: true }), controller);
+    super(new TransformStream({ transform, flush: (controller) => pass(decoder.decode(), controller) }));
+    this.#decoder = decoder;
+  }
+
+  get encoding() {
+    return this.#decoder.encoding;
+  }
+
+  get fatal() {
+    return this.#decoder.fatal;
+  }
+
+  get ignoreBOM() {
+    return this.#decoder.ignoreBOM;
   }
 }
 

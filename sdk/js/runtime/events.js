@@ -1,86 +1,296 @@
-// `Event` and `EventTarget` (without bubbling), `AbortController` and `AbortSignal`.
+// Events, `EventTarget` (which has no parent to bubble to), `AbortController` and `AbortSignal`.
+import { system } from "orama:native";
 import { tag } from "./bytes.js";
 import { setQuietTimeout } from "./loop.js";
 
-/** Events on which `stopImmediatePropagation` was called. */
-const stopped = new WeakSet();
+const PHASES = { NONE: 0, CAPTURING_PHASE: 1, AT_TARGET: 2, BUBBLING_PHASE: 3 };
+/** The initial value of an instance's monotonic clock, in milliseconds. */
+const CLOCK_START = 1000;
+
+export const sinceStart = () => Math.max(system.now() - CLOCK_START, 0);
+
+let stateOf;
 
 export class Event {
-  target = null;
-  currentTarget = null;
-  defaultPrevented = false;
+  #state;
 
-  constructor(type, { bubbles = false, cancelable = false } = {}) {
-    this.type = `${type}`;
-    this.bubbles = bubbles;
-    this.cancelable = cancelable;
+  static {
+    stateOf = (event) => event.#state;
+  }
+
+  constructor(...args) {
+    if (args.length === 0) throw new TypeError("an event needs a type");
+    const type = `${args[0]}`;
+    const { bubbles, cancelable, composed } = args[1] ?? {};
+    this.#state = /** @type {any} */ ({ type, bubbles, cancelable, composed, time: sinceStart() });
+  }
+
+  get type() {
+    return this.#state.type;
+  }
+
+  get bubbles() {
+    return !!this.#state.bubbles;
+  }
+
+  get cancelable() {
+    return !!this.#state.cancelable;
+  }
+
+  get composed() {
+    return !!this.#state.composed;
+  }
+
+  get timeStamp() {
+    return this.#state.time;
+  }
+
+  get isTrusted() {
+    return !!this.#state.isTrusted;
+  }
+
+  get target() {
+    return this.#state.target ?? null;
+  }
+
+  get srcElement() {
+    return this.target;
+  }
+
+  get currentTarget() {
+    return this.#state.isDispatching ? this.#state.target : null;
+  }
+
+  get eventPhase() {
+    return this.#state.isDispatching ? PHASES.AT_TARGET : PHASES.NONE;
+  }
+
+  get defaultPrevented() {
+    return !!this.#state.isCanceled;
+  }
+
+  get returnValue() {
+    return !this.#state.isCanceled;
+  }
+
+  set returnValue(value) {
+    if (!value) this.preventDefault();
+  }
+
+  get cancelBubble() {
+    return !!this.#state.isStopped;
+  }
+
+  set cancelBubble(value) {
+    if (value) this.stopPropagation();
+  }
+
+  composedPath() {
+    return this.#state.isDispatching ? [this.#state.target] : [];
+  }
+
+  initEvent(type, bubbles, cancelable) {
+    if (!this.#state.isDispatching) this.#state = { type: `${type}`, bubbles, cancelable, time: this.timeStamp };
   }
 
   preventDefault() {
-    this.defaultPrevented ||= this.cancelable;
+    if (this.#state.cancelable && !this.#state.isPassive) this.#state.isCanceled = true;
   }
 
-  stopPropagation() {}
+  stopPropagation() {
+    this.#state.isStopped = true;
+  }
 
   stopImmediatePropagation() {
-    stopped.add(this);
+    this.#state.isStopped = this.#state.isStoppedAtOnce = true;
   }
 }
 
-export class CustomEvent extends Event {
-  constructor(type, options) {
-    super(type, options);
-    this.detail = options?.detail ?? null;
-  }
+Object.assign(Event, PHASES);
+Object.assign(Event.prototype, PHASES);
+
+/** Returns a subclass of `Event` with read-only attributes, which `read` takes from the constructor's options. */
+function eventClass(name, read) {
+  return class Subclass extends Event {
+    #attributes;
+
+    static {
+      Object.defineProperty(Subclass, "name", { value: name });
+      for (const key of Object.keys(read({}))) {
+        Object.defineProperty(Subclass.prototype, key, {
+          get() {
+            return this.#attributes[key];
+          },
+          enumerable: true,
+          configurable: true,
+        });
+      }
+    }
+
+    constructor(...args) {
+      super(...args);
+      this.#attributes = read(args[1] ?? {});
+    }
+  };
 }
+
+export const CustomEvent = eventClass("CustomEvent", ({ detail = null }) => ({ detail }));
+
+export const MessageEvent = eventClass(
+  "MessageEvent",
+  ({ data = null, lastEventId = "", origin = "", ports = [], source = null }) => ({
+    data,
+    lastEventId: `${lastEventId}`,
+    origin: `${origin}`,
+    ports: Object.freeze([...ports]),
+    source,
+  }),
+);
+
+export const ErrorEvent = eventClass("ErrorEvent", ({ colno, error, filename = "", lineno, message = "" }) => ({
+  message: `${message}`,
+  filename: `${filename}`,
+  lineno: lineno >>> 0,
+  colno: colno >>> 0,
+  error,
+}));
+
+export const CloseEvent = eventClass("CloseEvent", ({ code, reason = "", wasClean }) => ({
+  code: code & 0xffff,
+  reason: `${reason}`,
+  wasClean: !!wasClean,
+}));
+
+const capture = (options) => !!(Object(options) === options ? options.capture : options);
+/** Runs the listeners of `target`. The event is trusted if the runtime fires it. */
+let dispatch;
 
 export class EventTarget {
+  /** Replaced on each change, so that a dispatch can iterate over it. */
   #listeners = [];
 
-  addEventListener(type, callback, options) {
-    const isKnown = this.#listeners.some((known) => known.type === type && known.callback === callback);
-    if (!callback || isKnown || options?.signal?.aborted) return;
-    this.#listeners.push({ type, callback, once: options?.once });
-    options?.signal?.addEventListener("abort", () => this.removeEventListener(type, callback));
+  static {
+    dispatch = (target, event, isTrusted) => {
+      const listeners = target.#listeners;
+      const state = stateOf(event);
+      if (state.isDispatching) throw new DOMException("The event is already being dispatched", "InvalidStateError");
+      Object.assign(state, { target: target === globalEvents ? globalThis : target, isTrusted, isDispatching: true });
+      for (const captures of [true, false]) {
+        if (state.isStopped) break;
+        for (const listener of listeners) {
+          if (listener.type !== state.type || listener.captures !== captures) continue;
+          if (!listener.isRemoved && !state.isStoppedAtOnce) target.#call(listener, event, state);
+        }
+      }
+      state.isDispatching = state.isStopped = state.isStoppedAtOnce = state.isPassive = false;
+      return !state.isCanceled;
+    };
   }
 
-  removeEventListener(type, callback) {
-    this.#listeners = this.#listeners.filter((known) => known.type !== type || known.callback !== callback);
+  #call(listener, event, state) {
+    const { callback } = listener;
+    if (listener.once) this.#remove(listener);
+    state.isPassive = listener.passive;
+    try {
+      if (typeof callback === "function") callback.call(state.target, event);
+      else callback.handleEvent(event);
+    } catch (error) {
+      // Becomes an unhandled rejection, because `dispatchEvent` must not throw it.
+      if (isUnhandled(error)) Promise.reject(error);
+    }
+  }
+
+  #find(type, callback, captures) {
+    return this.#listeners.find((one) => one.type === type && one.callback === callback && one.captures === captures);
+  }
+
+  #remove(listener) {
+    listener.isRemoved = true;
+    this.#listeners = this.#listeners.filter((other) => other !== listener);
+  }
+
+  addEventListener(type, callback, options) {
+    const captures = capture(options);
+    const { once, passive, signal } = options ?? {};
+    if (signal !== undefined && typeof signal?.aborted !== "boolean")
+      throw new TypeError("the option `signal` must be an AbortSignal");
+    if (!callback || signal?.aborted || this.#find(`${type}`, callback, captures)) return;
+    const listener = { type: `${type}`, callback, captures, once, passive };
+    this.#listeners = [...this.#listeners, listener];
+    signal?.addEventListener("abort", () => this.#remove(listener), true);
+  }
+
+  removeEventListener(type, callback, options) {
+    const listener = this.#find(`${type}`, callback, capture(options));
+    if (listener) this.#remove(listener);
   }
 
   dispatchEvent(event) {
-    event.target = event.currentTarget = this;
-    for (const listener of this.#listeners.filter(({ type }) => type === event.type)) {
-      const { type, callback, once } = listener;
-      if (stopped.has(event) || !this.#listeners.includes(listener)) continue;
-      if (once) this.removeEventListener(type, callback);
-      try {
-        if (typeof callback === "function") callback.call(this, event);
-        else callback.handleEvent(event);
-      } catch (error) {
-        // Fails the invocation, but does not throw from `dispatchEvent`.
-        Promise.reject(error);
-      }
-    }
-    event.currentTarget = null;
-    return !event.defaultPrevented;
+    if (!(event instanceof Event)) throw new TypeError("dispatchEvent needs an Event");
+    return dispatch(this, event, false);
   }
 }
 
-let abort;
+/** Dispatches an event of the runtime, for which `isTrusted` is true. */
+export const fire = (target, event) => dispatch(target, event, true);
+
+/** Holds the listeners of the global object. */
+export const globalEvents = new EventTarget();
+let isReporting = false;
+
+/** Fires `error` on the global object, and returns false if a listener called `preventDefault`. */
+export function isUnhandled(error) {
+  if (isReporting) return true;
+  isReporting = true;
+  try {
+    const message = typeof error === "string" ? error : error instanceof Error ? error.message : "";
+    return fire(globalEvents, new ErrorEvent("error", { error, message, cancelable: true }));
+  } finally {
+    isReporting = false;
+  }
+}
+
+/** Defines the attribute `onTYPE` on a subclass of `EventTarget`, for each type. `assigned` runs when one is set. */
+export function defineHandlers({ prototype }, types, assigned) {
+  const { addEventListener, removeEventListener } = EventTarget.prototype;
+  for (const type of types) {
+    const handlers = new WeakMap();
+    // A handler that replaces another keeps its position among the listeners.
+    const listener = (event) => handlers.get(event.currentTarget).call(event.currentTarget, event);
+    Object.defineProperty(prototype, `on${type}`, {
+      get() {
+        return handlers.get(this) ?? null;
+      },
+      set(handler) {
+        const isSet = typeof handler === "function";
+        handlers.set(this, isSet ? handler : null);
+        (isSet ? addEventListener : removeEventListener).call(this, type, listener);
+        assigned?.(this);
+      },
+      enumerable: true,
+      configurable: true,
+    });
+  }
+}
+
+/** Aborts a signal that has no controller. */
+export let abort;
 
 export class AbortSignal extends EventTarget {
-  #aborted = false;
+  /** Undefined until the signal is aborted. */
   #reason;
-  onabort = null;
+  /** For a result of `any`: the signals that it follows, none of which is such a result. */
+  #sources;
+  #followers;
 
   static {
     abort = (signal, reason = new DOMException("This operation was aborted", "AbortError")) => {
-      if (signal.#aborted) return signal;
-      signal.#aborted = true;
-      signal.#reason = reason;
-      signal.addEventListener("abort", signal.onabort);
-      signal.dispatchEvent(new Event("abort"));
+      const aborted = [signal, ...(signal.#followers ?? [])].filter((one) => one.#reason === undefined);
+      for (const one of aborted) {
+        one.#reason = reason;
+        for (const source of one.#sources ?? []) source.#followers.delete(one);
+      }
+      for (const one of aborted) fire(one, new Event("abort"));
       return signal;
     };
   }
@@ -90,23 +300,27 @@ export class AbortSignal extends EventTarget {
   }
 
   static timeout(milliseconds) {
+    if (!(milliseconds >= 0 && milliseconds <= Number.MAX_SAFE_INTEGER))
+      throw new TypeError("the timeout must be a number of milliseconds that is not negative");
     const signal = new AbortSignal();
     const late = () => new DOMException("The operation was aborted due to timeout", "TimeoutError");
-    setQuietTimeout(() => abort(signal, late()), milliseconds);
+    // A timer with a longer delay would fire at once.
+    setQuietTimeout(() => abort(signal, late()), Math.min(milliseconds, 2 ** 31 - 1));
     return signal;
   }
 
   static any(signals) {
+    const all = [...signals];
     const signal = new AbortSignal();
-    for (const one of signals) {
-      if (one.aborted) return abort(signal, one.reason);
-      one.addEventListener("abort", () => abort(signal, one.reason));
-    }
+    const aborted = all.find((one) => one.#reason !== undefined);
+    if (aborted) return abort(signal, aborted.#reason);
+    signal.#sources = all.flatMap((one) => one.#sources ?? one);
+    for (const source of signal.#sources) (source.#followers ??= new Set()).add(signal);
     return signal;
   }
 
   get aborted() {
-    return this.#aborted;
+    return this.#reason !== undefined;
   }
 
   get reason() {
@@ -114,7 +328,7 @@ export class AbortSignal extends EventTarget {
   }
 
   throwIfAborted() {
-    if (this.#aborted) throw this.#reason;
+    if (this.#reason !== undefined) throw this.#reason;
   }
 }
 
@@ -130,4 +344,5 @@ export class AbortController {
   }
 }
 
-tag(Event, CustomEvent, EventTarget, AbortSignal, AbortController);
+defineHandlers(AbortSignal, ["abort"]);
+tag(Event, CustomEvent, MessageEvent, ErrorEvent, CloseEvent, EventTarget, AbortSignal, AbortController);

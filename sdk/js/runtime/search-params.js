@@ -102,11 +102,13 @@ const matches = (pair, name, value) =>
 export class URLSearchParams extends PairList {
   constructor(init = "") {
     super();
-    if (typeof init !== "object" || init === null) {
+    if (Object(init) !== init) {
       replacePairs(this, parse(wellFormed(init).replace(/^\?/, "")));
       return;
     }
-    for (const entry of init[Symbol.iterator] ? init : Object.entries(init)) {
+    // Keys that differ only in unpaired surrogates are the same key.
+    const record = () => new Map(Object.entries(init).map(([name, value]) => [wellFormed(name), value]));
+    for (const entry of init[Symbol.iterator] ? init : record()) {
       const pair = typeof entry === "object" ? [...entry] : [];
       if (pair.length !== 2) throw new TypeError("Each query pair must be an iterable [name, value] tuple");
       this.append(...pair);

@@ -1,7 +1,7 @@
-// `URL`, following the URL Standard except for Windows drive letters.
+// `URL`. The node parses IP addresses and internationalized domain names: see actors/web/src/url.rs.
 import { tag } from "./bytes.js";
-import { parseHost } from "./host-name.js";
 import { URLSearchParams, mirrorQuery, percentEncode, wellFormed } from "./search-params.js";
+import { webText } from "./web-call.js";
 
 /** The special schemes with their default ports. */
 const PORTS = { __proto__: null, ftp: "21", file: "", http: "80", https: "443", ws: "80", wss: "443" };
@@ -12,12 +12,19 @@ const OPAQUE = /[^ -~]+/g;
 const FRAGMENT = /(?:[^!-~]|["<>`])+/g;
 const QUERY = /(?:[^!-~]|["#<>])+/g;
 const SPECIAL_QUERY = /(?:[^!-~]|["#<>'])+/g;
-const PATH = /(?:[^!-~]|["#<>?`{}])+/g;
+const PATH = /(?:[^!-~]|["#<>?^`{}])+/g;
 const USER = /(?:[^!-~]|["#<>?`{}/:;=@[\\\]^|])+/g;
 
 // Both match every string.
 const PARTS = /^(?:([a-zA-Z][a-zA-Z0-9+.-]*):)?([^?#]*)(?:\?([^#]*))?(?:#(.*))?$/s;
 const HOST_AND_PORT = /^(\[[^\]]*\]|[^:]*)(?::(.*))?$/s;
+
+/** The usual URL of a request, whose path and query need no change. */
+const PLAIN = /^(https?):\/\/([\w.-]+)(?::(\d+))?((?:\/(?!\.|%2[eE])[\w!$-.:;=@~]*)+)(?:\?([!$-&(-;=?-~]*))?$/;
+/** An ASCII domain whose last label is no number. */
+const DOMAIN = /^(?:[\w-]+\.)*[a-z][\w-]*$/i;
+/** The Windows drive letter at the start of a `file:` URL's path. */
+const DRIVE = /^\/[a-z][:|](?=\/|$)/i;
 
 const oneLine = (value) => wellFormed(value).replace(/[\t\n\r]/g, "");
 const encodeQuery = (query, scheme) => percentEncode(query, isSpecial(scheme) ? SPECIAL_QUERY : QUERY);
@@ -25,6 +32,15 @@ const isOpaque = (url) => url.host === null && !url.path.startsWith("/");
 
 /** Returns the components of a URL, or null if it is invalid. An absent host, query or fragment is null. */
 function parse(input, base) {
+  const text = `${input}`;
+  const plain = PLAIN.exec(text);
+  if (!plain) return parseAny(text, base);
+  const [scheme, path, query] = [plain[1], plain[4], plain[5] ?? null];
+  const url = { scheme, username: "", password: "", host: "", port: "", path, query, fragment: null };
+  return setHost(url, plain[2]) && (!plain[3] || setPort(url, plain[3])) ? url : null;
+}
+
+function parseAny(input, base) {
   let [, scheme, rest, query, fragment] = /** @type {string[]} */ (
     PARTS.exec(oneLine(input).replace(/^[\0- ]+|[\0- ]+$/g, ""))
   );
@@ -33,6 +49,7 @@ function parse(input, base) {
   if (isRelative && (!base || (isOpaque(base) && (rest || query !== undefined || fragment === undefined)))) return null;
   scheme ??= base.scheme;
   if (isSpecial(scheme)) rest = rest.replaceAll("\\", "/");
+  if (scheme === "file") rest = withDrive(rest, isRelative ? base.path : "");
   let url = {
     scheme,
     username: "",
@@ -53,12 +70,27 @@ function parse(input, base) {
     url = { ...base };
     const directory = rest.startsWith("/") ? "" : base.path.slice(0, base.path.lastIndexOf("/") + 1) || "/";
     if (rest) Object.assign(url, { path: normalPath(directory + rest, scheme), query: null });
+  } else if (rest.startsWith("/") || scheme === "file") {
+    url.path = normalPath(rest, scheme);
   } else {
-    url.path = rest.startsWith("/") || scheme === "file" ? normalPath(rest, scheme) : percentEncode(rest, OPAQUE);
+    url.path = percentEncode(rest, OPAQUE).replace(/ $/, "%20");
   }
   if (query !== undefined) url.query = encodeQuery(query, scheme);
   url.fragment = fragment === undefined ? null : percentEncode(fragment, FRAGMENT);
   return url;
+}
+
+/** A drive letter is never a host or a relative path, and an absolute path stays on the drive of the base. */
+function withDrive(rest, basePath) {
+  if (DRIVE.test(`/${rest}`) || (rest.startsWith("//") && DRIVE.test(rest.slice(1)))) return `/${rest}`;
+  return /^\/(?!\/)/.test(rest) && !DRIVE.test(rest) ? (DRIVE.exec(basePath)?.[0] ?? "") + rest : rest;
+}
+
+/** Returns the serialized host, or null if it is invalid. */
+function parseHost(text, scheme) {
+  if (!isSpecial(scheme) && !text.startsWith("["))
+    return /[\0 #/:<>?@[\\\]^|]/.test(text) ? null : percentEncode(text, OPAQUE);
+  return DOMAIN.test(text) ? text.toLowerCase() : webText("url.host", undefined, text) || null;
 }
 
 function setAuthority(url, authority) {
@@ -76,7 +108,7 @@ function setAuthority(url, authority) {
 
 function setHost(url, text) {
   const isFile = url.scheme === "file";
-  const host = isFile && text === "" ? "" : parseHost(text, isSpecial(url.scheme));
+  const host = isFile && text === "" ? "" : parseHost(text, url.scheme);
   if (host !== null) url.host = isFile && host === "localhost" ? "" : host;
   return host !== null;
 }
@@ -92,6 +124,7 @@ function setPort(url, text) {
 function normalPath(path, scheme) {
   if (path === "") return isSpecial(scheme) ? "/" : "";
   path = percentEncode(path.startsWith("/") ? path : `/${path}`, PATH);
+  if (scheme === "file") path = path.replace(DRIVE, (drive) => drive.replace("|", ":"));
   if (!/\/(?:\.|%2e)/i.test(path)) return path;
   const kept = [];
   path
@@ -99,7 +132,8 @@ function normalPath(path, scheme) {
     .split("/")
     .forEach((segment, at, all) => {
       const dots = segment.replace(/%2e/gi, ".");
-      if (dots === "..") kept.pop();
+      const isAtDrive = scheme === "file" && kept.length === 1 && DRIVE.test(`/${kept[0]}`);
+      if (dots === ".." && !isAtDrive) kept.pop();
       if (dots !== "." && dots !== "..") kept.push(segment);
       else if (at === all.length - 1) kept.push("");
     });
@@ -134,7 +168,8 @@ export class URL {
     const user = username || password ? `${username}${password && `:${password}`}@` : "";
     // Without a host, a path that begins with two slashes would be read as one.
     const authority = host !== null ? `//${user}${this.host}` : path.startsWith("//") ? "/." : "";
-    return `${scheme}:${authority}${path}${query === null ? "" : `?${query}`}${fragment === null ? "" : `#${fragment}`}`;
+    const search = query === null ? "" : `?${query}`;
+    return `${scheme}:${authority}${path}${search}${fragment === null ? "" : `#${fragment}`}`;
   }
 
   set href(value) {
@@ -186,8 +221,16 @@ export class URL {
   }
 
   set host(value) {
-    const [, host, port] = /** @type {string[]} */ (HOST_AND_PORT.exec(oneLine(value).split(/[/?#\\]/)[0]));
-    if (!isOpaque(this.#url) && setHost(this.#url, host) && port) this.port = port;
+    this.#setHost(value, this.#url.scheme !== "file");
+  }
+
+  #setHost(value, mayHavePort) {
+    const url = this.#url;
+    const [authority] = oneLine(value).split(isSpecial(url.scheme) ? /[/?#\\]/ : /[/?#]/);
+    const [, host, port] = /** @type {string[]} */ (HOST_AND_PORT.exec(authority));
+    if (isOpaque(url) || (port !== undefined && !(mayHavePort && host))) return;
+    if (!host && (url.username || url.password || url.port)) return;
+    if (setHost(url, host) && port) this.port = port;
   }
 
   get hostname() {
@@ -195,7 +238,7 @@ export class URL {
   }
 
   set hostname(value) {
-    if (!isOpaque(this.#url)) setHost(this.#url, oneLine(value).split(/[/?#\\]/)[0]);
+    this.#setHost(value, false);
   }
 
   get port() {
@@ -203,7 +246,7 @@ export class URL {
   }
 
   set port(value) {
-    const digits = /^\d+|^$/.exec(oneLine(value));
+    const digits = `${value}` === "" ? [""] : /^\d+/.exec(oneLine(value));
     if (digits && this.#mayHaveUser) setPort(this.#url, digits[0]);
   }
 

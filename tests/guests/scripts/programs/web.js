@@ -1,6 +1,8 @@
 // URLs, headers, bodies and encodings.
 import { TEXTS, VALUES, bytesOf, hex, outcome, twenty } from "./inputs.js";
 
+export * from "./web-objects.js";
+
 const PARTS = [
   "href",
   "origin",
