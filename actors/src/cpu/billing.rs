@@ -9,6 +9,7 @@ use rustix::time::ClockId;
 
 use super::{CHEAP, cpu_time};
 use crate::metering::FunctionAccount;
+use crate::runtime::operations;
 
 thread_local! {
     /// The last value that was read from this thread's CPU clock.
@@ -37,7 +38,7 @@ pub(crate) fn billed<F: Future>(
             let before = LAST_READING.get();
             time = time.min(thread_cpu_time().saturating_sub(before));
         }
-        account.used_cpu(time);
+        account.used_cpu(time + operations::take_unbilled());
         poll
     })
 }

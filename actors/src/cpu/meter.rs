@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::{Notify, Semaphore};
 
 use super::{Cost, FunctionCost, NodeLoad, Work, thread_cpu_time};
-use crate::runtime::{Activity, Outcome};
+use crate::runtime::{Activity, Outcome, operations};
 
 /// Invocations of one function that may want the CPU on one thread before the next one waits.
 const ACTIVE_MAX: usize = 2;
@@ -112,6 +112,7 @@ impl<'a> Meter<'a> {
             let poll = guest.as_mut().poll(context);
             let cpu = thread_cpu_time().saturating_sub(before);
             self.node.ran(cpu, began.elapsed());
+            let cpu = cpu + operations::take_unbilled();
             self.function.account.used_cpu(cpu);
             self.used.cpu += cpu;
             self.after_poll();

@@ -76,6 +76,7 @@ impl Metrics {
             .buckets(vec![0.01, 0.05, 0.1, 0.5, 1.0, 2.0, 5.0, 10.0, 30.0, 60.0]),
         )?;
         registry.register(Box::new(compile_seconds.clone()))?;
+        super::operations::register_metrics(registry)?;
         Ok(Self {
             compilations: counter(
                 "orama_runtime_compilations_total",

@@ -16,6 +16,7 @@ mod limiter;
 pub(crate) mod memory;
 mod metrics;
 mod modules;
+pub(crate) mod operations;
 mod output;
 mod prepared;
 mod run;
@@ -41,6 +42,7 @@ use orama_proto::ContentId;
 use orama_proto::function::FunctionVersion;
 use orama_proto::gather::Program;
 use orama_proto::limits::MIB;
+use orama_proto::topology::Release;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
@@ -54,7 +56,7 @@ pub use error::{ModuleError, RuntimeError};
 pub(crate) use failure::Stop;
 pub use import::ImportTable;
 pub use prepared::PreparedModule;
-pub(crate) use script::is_script;
+pub(crate) use script::{STACK_FAMILY, is_script};
 pub use session::{ClientEvent, Session};
 pub use slices::{Activity, SlowLane};
 
@@ -166,6 +168,12 @@ impl Runtime {
     /// A module that is already in memory. Every invocation tries this first.
     pub fn loaded(&self, cid: &ContentId) -> Option<Arc<PreparedModule>> {
         self.inner.modules.loaded(cid, self.inner.ticker.now())
+    }
+
+    /// The first release whose nodes can run a module. A script's state has the imports of its engine.
+    pub(crate) fn release_needed(&self, module: &PreparedModule) -> Release {
+        let imports = &self.inner.modules.imports;
+        imports.release_needed(module.pre.module())
     }
 
     /// The memory to reserve for a call of this module: as much as recent calls took.

@@ -5,6 +5,8 @@ pub(crate) struct Errno(pub(crate) u16);
 
 impl Errno {
     pub(crate) const SUCCESS: Self = Self(0);
+    /// There is nothing to read yet.
+    pub(crate) const AGAIN: Self = Self(6);
     /// The descriptor is not open.
     pub(crate) const BADF: Self = Self(8);
     /// A pointer is outside of the guest's memory.

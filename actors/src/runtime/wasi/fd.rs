@@ -1,4 +1,4 @@
-//! The standard streams as descriptors 0, 1 and 2.
+//! Descriptors: the standard streams are 0, 1 and 2, and all others are operations.
 
 use orama_proto::limits::MIB;
 use wasmtime::Caller;
@@ -8,11 +8,12 @@ use super::{Errno, Refusal, answer};
 use crate::runtime::guest::{Guest, Stdout};
 use crate::runtime::import::{Import, import};
 use crate::runtime::memory::{Fault, GuestMemory, offset, split};
+use crate::runtime::operations;
 
 pub(super) const TABLE: &[Import] = &[
     import!(fd_read(fd: u32, iovs: u32, count: u32, read: u32) -> u32 = |c, fd, iovs, n, to| answer(self::read(c, fd, iovs, n, to))),
     import!(fd_write(fd: u32, iovs: u32, count: u32, written: u32) -> u32 = |c, fd, iovs, n, to| answer(write(c, fd, iovs, n, to))),
-    import!(fd_close(fd: u32) -> u32 = |c: &mut Caller<'_, Guest>, fd| answer(c.data_mut().stdio.close(fd))),
+    import!(fd_close(fd: u32) -> u32 = |c, fd| answer(close(c, fd))),
     import!(fd_fdstat_get(fd: u32, stat: u32) -> u32 = |c, fd, to| answer(fdstat(c, fd, to))),
     import!(fd_fdstat_set_flags(fd: u32, flags: u32) -> u32 = |c, fd, flags| answer(set_flags(c, fd, flags))),
     import!(fd_filestat_get(fd: u32, stat: u32) -> u32 = |c, fd, to| answer(filestat(c, fd, to))),
@@ -22,6 +23,8 @@ pub(super) const TABLE: &[Import] = &[
     import!(fd_tell(fd: u32, position: u32) -> u32 = |c, fd, _| answer(seek(c, fd, 1))),
 ];
 
+/// The flag of a descriptor whose reads fail with `EAGAIN` instead of waiting.
+const NONBLOCK: u8 = 4;
 /// Most buffers of one read or write.
 const IOVS_MAX: u32 = 1024;
 /// Most bytes of stderr that one call accepts. The guest writes the rest in the next call, and other tasks of
@@ -53,6 +56,22 @@ fn total(memory: &GuestMemory<'_>, iovs: u32, count: u32) -> Result<usize, Errno
     Ok(total)
 }
 
+/// The kind of a descriptor. An operation is read like stdin.
+fn stream(guest: &Guest, fd: u32) -> Result<Stream, Errno> {
+    match guest.operations.is_open(fd) {
+        true => Ok(Stream::In),
+        false => guest.stdio.get(fd),
+    }
+}
+
+fn close(caller: &mut Caller<'_, Guest>, fd: u32) -> Result<(), Errno> {
+    let guest = caller.data_mut();
+    match guest.operations.close(fd) {
+        true => Ok(()),
+        false => guest.stdio.close(fd),
+    }
+}
+
 fn read(
     caller: &mut Caller<'_, Guest>,
     fd: u32,
@@ -61,13 +80,22 @@ fn read(
     read: u32,
 ) -> Result<(), Errno> {
     let (mut memory, guest) = split(caller);
-    if guest.stdio.get(fd)? != Stream::In {
+    if stream(guest, fd)? != Stream::In {
         return Err(Errno::BADF);
     }
     total(&memory, iovs, count)?;
     // Before anything is consumed.
     memory.check(read, 4)?;
     let mut taken = 0;
+    if let Some(operation) = guest.operations.get(fd) {
+        operation.readable().ok_or(Errno::AGAIN)?;
+        for i in 0..count {
+            let (ptr, len) = iovec(&memory, iovs, i)?;
+            taken += operation.read(memory.slice_mut(ptr, len)?);
+        }
+        operations::update_accounts(guest);
+        return Ok(memory.put_u32(read, u32::try_from(taken).unwrap_or(u32::MAX))?);
+    }
     for i in 0..count {
         let rest = guest.stdin.get(guest.stdin_read..).unwrap_or_default();
         // Read here and not before: an earlier buffer may lie over this entry.
@@ -140,16 +168,20 @@ fn text(
 /// for a terminal and write it line by line.
 fn fdstat(caller: &mut Caller<'_, Guest>, fd: u32, to: u32) -> Result<(), Errno> {
     let (mut memory, guest) = split(caller);
-    let rights = guest.stdio.get(fd)?.rights();
+    let rights = stream(guest, fd)?.rights();
     let mut stat = [0; 24];
+    if guest.operations.is_open(fd) {
+        // Go's `os.NewFile` hands a descriptor with this flag to its scheduler.
+        stat[2] = NONBLOCK;
+    }
     stat[8..16].copy_from_slice(&rights.to_le_bytes());
     Ok(memory.write(to, &stat)?)
 }
 
-/// Accepts flags without effect. No call on these streams ever waits, so the flags make no difference.
+/// Accepts flags without effect. No read or write ever waits.
 fn set_flags(caller: &mut Caller<'_, Guest>, fd: u32, flags: u32) -> Result<(), Errno> {
     const ALL: u32 = 0x1f;
-    caller.data().stdio.get(fd)?;
+    stream(caller.data(), fd)?;
     if flags & !ALL == 0 {
         Ok(())
     } else {
@@ -159,7 +191,7 @@ fn set_flags(caller: &mut Caller<'_, Guest>, fd: u32, flags: u32) -> Result<(), 
 
 fn filestat(caller: &mut Caller<'_, Guest>, fd: u32, to: u32) -> Result<(), Errno> {
     let (mut memory, guest) = split(caller);
-    guest.stdio.get(fd)?;
+    stream(guest, fd)?;
     // A stream of unknown type, without size, times or links.
     Ok(memory.write(to, &[0; 64])?)
 }
@@ -170,7 +202,7 @@ fn no_preopen() -> Result<(), Errno> {
 }
 
 fn seek(caller: &mut Caller<'_, Guest>, fd: u32, whence: u32) -> Result<(), Errno> {
-    caller.data().stdio.get(fd)?;
+    stream(caller.data(), fd)?;
     Err(if whence > 2 {
         Errno::INVAL
     } else {

@@ -1,5 +1,6 @@
-//! `poll_oneoff`: sleeping, and waiting for the standard streams.
+//! `poll_oneoff`: sleeping, and waiting for the standard streams and for operations.
 
+use std::task::Poll;
 use std::time::Duration;
 
 use wasmtime::Caller;
@@ -10,7 +11,7 @@ use super::{Errno, answer};
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{Import, import};
 use crate::runtime::memory::{Fault, GuestMemory, offset, split};
-use crate::runtime::slices;
+use crate::runtime::{operations, slices};
 
 pub(super) const TABLE: &[Import] = &[
     import!(async poll_oneoff(subscriptions: u32, events: u32, count: u32, stored: u32) -> u32 = poll_oneoff),
@@ -36,6 +37,8 @@ enum Ready {
     },
     /// After this many nanoseconds.
     After(u64),
+    /// When the operation with this descriptor has a frame, or has ended.
+    Readable(u32),
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -57,20 +60,58 @@ async fn poll_oneoff(
         Ok(subscriptions) => subscriptions,
         Err(errno) => return answer(Err(errno)),
     };
-    let wait = subscriptions
+    let mut wait = subscriptions
         .iter()
         .map(|subscription| match subscription.ready {
             Ready::Now { .. } => 0,
             Ready::After(nanos) => nanos,
+            Ready::Readable(_) => u64::MAX,
         })
         .min()
         .unwrap_or(0);
     if wait > 0 {
         // Bounded by the guest's own limit.
         let sleep = tokio::time::sleep(Duration::from_nanos(wait));
-        slices::wait(&mut caller, sleep).await;
+        if !subscriptions.iter().any(|s| s.descriptor().is_some()) {
+            slices::wait(&mut caller, sleep).await;
+        } else if wait_for_operations(&mut caller, &subscriptions, sleep).await {
+            wait = 0;
+        }
     }
     answer(report(&mut caller, &subscriptions, wait, events, stored))
+}
+
+impl Subscription {
+    fn descriptor(&self) -> Option<u32> {
+        match self.ready {
+            Ready::Readable(descriptor) => Some(descriptor),
+            _ => None,
+        }
+    }
+}
+
+/// Returns whether an operation became readable before `sleep` ended.
+async fn wait_for_operations(
+    caller: &mut Caller<'_, Guest>,
+    subscriptions: &[Subscription],
+    sleep: tokio::time::Sleep,
+) -> bool {
+    operations::update_accounts(caller.data_mut());
+    // If the guest is stopped meanwhile, they are dropped with this future, which cancels them.
+    let mut open = std::mem::take(&mut caller.data_mut().operations);
+    let mut sleep = std::pin::pin!(sleep);
+    let either = std::future::poll_fn(|cx| {
+        for descriptor in subscriptions.iter().filter_map(Subscription::descriptor) {
+            let operation = open.get(descriptor);
+            if operation.is_none_or(|operation| operation.poll_readable(cx).is_ready()) {
+                return Poll::Ready(true);
+            }
+        }
+        sleep.as_mut().poll(cx).map(|()| false)
+    });
+    let is_readable = slices::wait(caller, either).await;
+    caller.data_mut().operations = open;
+    is_readable
 }
 
 /// Reads all subscriptions before any event is written, as the arrays may overlap.
@@ -106,6 +147,9 @@ fn subscription(memory: &GuestMemory<'_>, guest: &Guest, at: u32) -> Result<Subs
             memory.u64(field(24)?)?,
             memory.u16(field(40)?)?,
         ),
+        1 if guest.operations.is_open(memory.u32(field(16)?)?) => {
+            Ok(Ready::Readable(memory.u32(field(16)?)?))
+        }
         1 | 2 => stream(guest, tag, memory.u32(field(16)?)?),
         _ => return Err(Errno::INVAL),
     };
@@ -160,7 +204,7 @@ fn report(
     events: u32,
     stored: u32,
 ) -> Result<(), Fault> {
-    let (mut memory, _) = split(caller);
+    let (mut memory, guest) = split(caller);
     let mut count = 0;
     for subscription in subscriptions {
         let (errno, bytes, flags) = match subscription.ready {
@@ -171,6 +215,11 @@ fn report(
             } => (errno, bytes, flags),
             Ready::After(nanos) if nanos <= waited => (Errno::SUCCESS, 0, 0),
             Ready::After(_) => continue,
+            Ready::Readable(fd) => match guest.operations.get(fd).and_then(|o| o.readable()) {
+                Some(0) => (Errno::SUCCESS, 0, HANGUP),
+                Some(bytes) => (Errno::SUCCESS, bytes as u64, 0),
+                None => continue,
+            },
         };
         let mut event = [0; EVENT_BYTES as usize];
         event[0..8].copy_from_slice(&subscription.userdata.to_le_bytes());

@@ -1,5 +1,6 @@
 //! Tests of each function with valid and invalid arguments.
 
+mod operations;
 mod poll;
 mod process;
 mod streams;

@@ -1,0 +1,289 @@
+//! Asynchronous operations: host work that continues while the guest computes or waits for something else.
+//!
+//! A `…_start` host function spawns a task on the guest's thread and returns a WASI descriptor. The task sends
+//! frames, which the guest reads with `fd_read` and waits for with `poll_oneoff`. `fd_close` cancels the task. A frame
+//! is one byte for its kind, its length as a little-endian `u32`, and its data.
+
+mod buffers;
+mod cpu_time;
+mod metrics;
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use bytes::buf::Chain;
+use bytes::{Buf, Bytes};
+use orama_proto::limits::KIB;
+use tokio::sync::mpsc::error::TryRecvError;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::task::AbortHandle;
+
+use super::guest::Guest;
+use buffers::Buffers;
+pub(crate) use buffers::Held;
+use cpu_time::CpuTime;
+pub(crate) use cpu_time::take_unbilled;
+use metrics::Counted;
+pub(super) use metrics::register as register_metrics;
+
+/// Most open descriptors of an invocation. With a timer, they fit into one call of `poll_oneoff`.
+pub(crate) const OPEN_MAX: usize = 1000;
+/// Most operations of an invocation that hold a [`Frames::slot`].
+pub(crate) const RUNNING_MAX: usize = 32;
+/// An operation waits while the guest has this much of it to read. A larger frame is sent alone.
+const UNREAD_MAX_BYTES: usize = 128 * KIB;
+/// The memory of a frame besides its data.
+const FRAME_OVERHEAD: usize = 128;
+/// The kind of the last frame of an operation that failed. Its data is the message.
+const FAILURE: u8 = 0;
+/// The descriptors before it are the standard streams.
+const FIRST_DESCRIPTOR: u32 = 3;
+
+/// Why an operation failed, in words for the function's author.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct Failed(pub(crate) String);
+
+impl From<String> for Failed {
+    fn from(message: String) -> Self {
+        Self(message)
+    }
+}
+
+struct Frame {
+    unread: Chain<std::io::Cursor<[u8; 5]>, Bytes>,
+    _room: Option<(Held, OwnedSemaphorePermit)>,
+}
+
+impl Frame {
+    fn new(kind: u8, data: Bytes, room: Option<(Held, OwnedSemaphorePermit)>) -> Self {
+        // The data fits into the guest's memory.
+        let [a, b, c, d] = u32::try_from(data.len()).unwrap_or(u32::MAX).to_le_bytes();
+        Self {
+            unread: std::io::Cursor::new([kind, a, b, c, d]).chain(data),
+            _room: room,
+        }
+    }
+}
+
+/// The task's side of an operation.
+pub(crate) struct Frames {
+    /// `None` marks the end.
+    sender: mpsc::UnboundedSender<Option<Frame>>,
+    /// Bounds the channel, in bytes.
+    room: Arc<Semaphore>,
+    slots: Arc<Semaphore>,
+    buffers: Arc<Buffers>,
+}
+
+impl Frames {
+    /// Sends a frame, whose `kind` is not 0. Waits while the guest is behind with reading.
+    pub(crate) async fn send(&self, kind: u8, data: impl Into<Bytes>) -> Result<(), Failed> {
+        let data: Bytes = data.into();
+        let size = data.len() + FRAME_OVERHEAD;
+        let held = self.hold(size)?;
+        let room = Arc::clone(&self.room).acquire_many_owned(size.min(UNREAD_MAX_BYTES) as u32);
+        // Both fail only after the operation was cancelled.
+        if let Ok(room) = room.await {
+            let frame = Frame::new(kind, data, Some((held, room)));
+            let _ = self.sender.send(Some(frame));
+        }
+        Ok(())
+    }
+
+    /// Waits until fewer than [`RUNNING_MAX`] operations of the invocation hold a slot. Release the slot before
+    /// waiting for the guest, which may itself be waiting for an operation in this queue.
+    pub(crate) async fn slot(&self) -> Option<OwnedSemaphorePermit> {
+        let _queued = Counted::new(|metrics| &metrics.queued);
+        Arc::clone(&self.slots).acquire_owned().await.ok()
+    }
+
+    /// Counts memory that the task keeps, such as a request's body, in the invocation's memory.
+    pub(crate) fn hold(&self, bytes: usize) -> Result<Held, Failed> {
+        self.buffers.hold(bytes)
+    }
+}
+
+/// The guest's side of an operation.
+pub(super) struct Descriptor {
+    receiver: mpsc::UnboundedReceiver<Option<Frame>>,
+    /// The frame that the guest reads next.
+    frame: Option<Frame>,
+    has_ended: bool,
+    task: Option<AbortHandle>,
+    _open: Counted,
+}
+
+impl Descriptor {
+    fn accept(&mut self, received: Option<Option<Frame>>) {
+        self.has_ended = !matches!(received, Some(Some(_)));
+        // A task that panicked must not look like one that has sent everything.
+        let broken = || Some(Frame::new(FAILURE, "internal error".into(), None));
+        self.frame = received.unwrap_or_else(broken);
+    }
+
+    /// How many bytes can be read now, 0 at the end; `None` if the guest has to wait.
+    pub(super) fn readable(&mut self) -> Option<usize> {
+        if self.frame.is_none() && !self.has_ended {
+            match self.receiver.try_recv() {
+                Err(TryRecvError::Empty) => return None,
+                received => self.accept(received.ok()),
+            }
+        }
+        Some(self.frame.as_ref().map_or(0, |f| f.unread.remaining()))
+    }
+
+    pub(super) fn poll_readable(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        if self.frame.is_none() && !self.has_ended {
+            let received = ready!(self.receiver.poll_recv(cx));
+            self.accept(received);
+        }
+        Poll::Ready(())
+    }
+
+    /// Fills `buffer` with as much as has arrived, and returns the length.
+    pub(super) fn read(&mut self, buffer: &mut [u8]) -> usize {
+        let mut filled = 0;
+        while filled < buffer.len()
+            && let Some(readable) = self.readable()
+            && let Some(frame) = &mut self.frame
+        {
+            let len = readable.min(buffer.len() - filled);
+            frame.unread.copy_to_slice(&mut buffer[filled..][..len]);
+            filled += len;
+            if len == readable {
+                self.frame = None;
+            }
+        }
+        filled
+    }
+}
+
+impl Drop for Descriptor {
+    fn drop(&mut self) {
+        if let Some(task) = &self.task {
+            task.abort();
+        }
+    }
+}
+
+struct Open {
+    descriptors: HashMap<u32, Descriptor>,
+    slots: Arc<Semaphore>,
+    buffers: Arc<Buffers>,
+    cpu_time: Arc<CpuTime>,
+}
+
+/// The operations of an instance.
+#[derive(Default)]
+pub(crate) struct Operations {
+    /// Created by a call's first operation.
+    open: Option<Box<Open>>,
+    /// Numbers are not reused, so a descriptor from an earlier call of a WebSocket instance stays invalid.
+    started: u32,
+}
+
+impl Operations {
+    pub(super) fn get(&mut self, descriptor: u32) -> Option<&mut Descriptor> {
+        self.open.as_mut()?.descriptors.get_mut(&descriptor)
+    }
+
+    pub(crate) fn is_open(&self, descriptor: u32) -> bool {
+        let open = self.open.as_ref();
+        open.is_some_and(|open| open.descriptors.contains_key(&descriptor))
+    }
+
+    /// Cancels an operation. Returns whether it was open.
+    pub(super) fn close(&mut self, descriptor: u32) -> bool {
+        let open = self.open.as_mut();
+        open.is_some_and(|open| open.descriptors.remove(&descriptor).is_some())
+    }
+
+    /// Cancels all operations, at the end of a call.
+    pub(super) fn close_all(&mut self) {
+        self.open = None;
+    }
+}
+
+/// The state of the call's operations, with the limit of their buffers brought up to date.
+fn state(guest: &mut Guest) -> &mut Open {
+    let open = guest.operations.open.get_or_insert_with(|| {
+        Box::new(Open {
+            descriptors: HashMap::new(),
+            slots: Arc::new(Semaphore::new(RUNNING_MAX)),
+            buffers: Arc::new(Buffers::new(&guest.account)),
+            cpu_time: Arc::default(),
+        })
+    });
+    open.buffers.follow(&guest.account);
+    open
+}
+
+/// Called when the guest reads or awaits its operations: its memory may have grown, and they have used CPU time.
+pub(super) fn update_accounts(guest: &mut Guest) {
+    state(guest).cpu_time.hand_over();
+}
+
+/// Counts memory in the invocation's, like [`Frames::hold`]. For an input, before it is copied from the guest.
+pub(crate) fn hold(guest: &mut Guest, bytes: usize) -> Result<Held, Failed> {
+    state(guest).buffers.hold(bytes)
+}
+
+/// Starts an operation and returns its descriptor, or 0 if the guest has [`OPEN_MAX`] of them. `task` is called at
+/// once, and its future is dropped when the guest closes the descriptor or its call ends.
+pub(crate) fn start<F>(guest: &mut Guest, task: impl FnOnce(Frames) -> F) -> u32
+where
+    F: Future<Output = Result<(), Failed>> + 'static,
+{
+    let cpu_time = Arc::clone(&state(guest).cpu_time);
+    open(guest, |frames| {
+        let sender = frames.sender.clone();
+        let task = Box::pin(task(frames));
+        let task = async move { end(&sender, cpu_time.measure(task).await) };
+        Some(tokio::task::spawn_local(task).abort_handle())
+    })
+}
+
+/// Like [`start`], for an operation that fails at once, such as for an invalid argument.
+pub(crate) fn fail(guest: &mut Guest, failed: impl Into<Failed>) -> u32 {
+    open(guest, |frames| {
+        end(&frames.sender, Err(failed.into()));
+        None
+    })
+}
+
+fn end(sender: &mpsc::UnboundedSender<Option<Frame>>, result: Result<(), Failed>) {
+    // The guest may have closed the descriptor.
+    if let Err(Failed(message)) = result {
+        let _ = sender.send(Some(Frame::new(FAILURE, message.into(), None)));
+    }
+    let _ = sender.send(None);
+}
+
+fn open(guest: &mut Guest, spawn: impl FnOnce(Frames) -> Option<AbortHandle>) -> u32 {
+    let number = FIRST_DESCRIPTOR + guest.operations.started;
+    let open = state(guest);
+    // Guests take descriptors for signed numbers.
+    if open.descriptors.len() >= OPEN_MAX || number > i32::MAX as u32 {
+        metrics::rejected("descriptors");
+        return 0;
+    }
+    let (sender, receiver) = mpsc::unbounded_channel();
+    let task = spawn(Frames {
+        sender,
+        room: Arc::new(Semaphore::new(UNREAD_MAX_BYTES)),
+        slots: Arc::clone(&open.slots),
+        buffers: Arc::clone(&open.buffers),
+    });
+    let descriptor = Descriptor {
+        receiver,
+        frame: None,
+        has_ended: false,
+        task,
+        _open: Counted::new(|metrics| &metrics.open),
+    };
+    open.descriptors.insert(number, descriptor);
+    guest.operations.started += 1;
+    number
+}

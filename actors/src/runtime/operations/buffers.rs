@@ -1,0 +1,75 @@
+//! Counts the buffers of operations against the function's memory limit and the node's memory budget.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use orama_proto::limits::MIB;
+
+use super::{Failed, metrics};
+use crate::budget::Reservation;
+use crate::runtime::limiter::MemoryAccount;
+
+/// Linear memory never shrinks, so a guest that once came close to its limit still gets this much.
+const ROOM_MIN_BYTES: usize = MIB;
+
+/// The buffers of one invocation.
+pub(super) struct Buffers {
+    limit_mb: u32,
+    /// The part of the limit that the guest's linear memory leaves.
+    room: AtomicUsize,
+    used: AtomicUsize,
+    /// An empty reservation, from which the buffers get theirs.
+    budget: Option<Reservation>,
+}
+
+/// Counts a buffer until it is dropped.
+pub(crate) struct Held {
+    buffers: Arc<Buffers>,
+    bytes: usize,
+    _reserved: Option<Reservation>,
+}
+
+impl Buffers {
+    pub(super) fn new(account: &MemoryAccount) -> Self {
+        Self {
+            limit_mb: account.limit_mb(),
+            room: AtomicUsize::new(0),
+            used: AtomicUsize::new(0),
+            budget: account.reservation().map(|reserved| reserved.split(0)),
+        }
+    }
+
+    /// Takes note of the guest's linear memory.
+    pub(super) fn follow(&self, account: &MemoryAccount) {
+        let room = (self.limit_mb as usize * MIB).saturating_sub(account.peak);
+        self.room.store(room.max(ROOM_MIN_BYTES), Ordering::Relaxed);
+    }
+
+    pub(super) fn hold(self: &Arc<Self>, bytes: usize) -> Result<Held, Failed> {
+        // The guest and its tasks share a thread.
+        if self.used.load(Ordering::Relaxed) + bytes > self.room.load(Ordering::Relaxed) {
+            metrics::rejected("memory");
+            return Err(Failed(format!(
+                "memory limit exceeded ({} MB): it includes pending requests and unread responses",
+                self.limit_mb
+            )));
+        }
+        let reserved = self.budget.as_ref().map(|budget| budget.split(0));
+        if reserved.as_ref().is_some_and(|part| !part.cover(bytes)) {
+            metrics::rejected("memory");
+            return Err(Failed("this node has no more memory for it now".into()));
+        }
+        self.used.fetch_add(bytes, Ordering::Relaxed);
+        Ok(Held {
+            buffers: Arc::clone(self),
+            bytes,
+            _reserved: reserved,
+        })
+    }
+}
+
+impl Drop for Held {
+    fn drop(&mut self) {
+        self.buffers.used.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
+}

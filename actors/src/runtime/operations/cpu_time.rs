@@ -1,0 +1,41 @@
+//! The CPU time of operations, such as for decompression. Their tasks run outside the guest's future, whose polls are
+//! billed, so the guest hands the time over during one of its polls.
+
+use std::cell::Cell;
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use rustix::time::{ClockId, clock_gettime};
+
+thread_local! {
+    static UNBILLED: Cell<Duration> = const { Cell::new(Duration::ZERO) };
+}
+
+/// The time that the guest which was just polled has handed over.
+pub(crate) fn take_unbilled() -> Duration {
+    UNBILLED.take()
+}
+
+/// The time that one invocation's operations have used and that is not billed yet.
+#[derive(Default)]
+pub(super) struct CpuTime(Mutex<Duration>);
+
+impl CpuTime {
+    pub(super) async fn measure<F: Future>(&self, mut task: Pin<Box<F>>) -> F::Output {
+        let now = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default();
+        poll_fn(|cx| {
+            let before = now();
+            let poll = task.as_mut().poll(cx);
+            *self.0.lock() += now().saturating_sub(before);
+            poll
+        })
+        .await
+    }
+
+    /// Call this only while the guest is polled. Otherwise the next guest of the thread would be billed.
+    pub(super) fn hand_over(&self) {
+        UNBILLED.set(UNBILLED.get() + std::mem::take(&mut *self.0.lock()));
+    }
+}

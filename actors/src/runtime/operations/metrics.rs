@@ -1,0 +1,61 @@
+//! Metrics of operations. They belong to the process, so that invocations without operations carry no reference.
+
+use std::sync::OnceLock;
+
+use orama_cluster::Counters;
+use prometheus::{IntGauge, Registry};
+
+static METRICS: OnceLock<Metrics> = OnceLock::new();
+
+pub(super) struct Metrics {
+    pub(super) open: IntGauge,
+    pub(super) queued: IntGauge,
+    rejected: Counters,
+}
+
+pub(crate) fn register(registry: &Registry) -> Result<(), prometheus::Error> {
+    let metrics = Metrics {
+        open: IntGauge::new(
+            "orama_runtime_operations_open",
+            "Asynchronous operations (fetches, WebSockets, SQL calls, invocations) that functions have open.",
+        )?,
+        queued: IntGauge::new(
+            "orama_runtime_operations_queued",
+            "Asynchronous operations that wait for one of their invocation's concurrency slots.",
+        )?,
+        rejected: Counters::register(
+            registry,
+            "orama_runtime_operations_rejected_total",
+            "Asynchronous operations that failed at a limit: too many open descriptors, or memory for buffers.",
+            &[("limit", &["descriptors", "memory"])],
+        )?,
+    };
+    registry.register(Box::new(metrics.open.clone()))?;
+    registry.register(Box::new(metrics.queued.clone()))?;
+    // Only tests have a second runtime in their process.
+    METRICS.get_or_init(|| metrics);
+    Ok(())
+}
+
+pub(super) fn rejected(limit: &str) {
+    if let Some(metrics) = METRICS.get() {
+        metrics.rejected.with_label_values(&[limit]).inc();
+    }
+}
+
+/// Raises a gauge while it exists.
+pub(super) struct Counted(Option<&'static IntGauge>);
+
+impl Counted {
+    pub(super) fn new(gauge: fn(&'static Metrics) -> &'static IntGauge) -> Self {
+        Self(METRICS.get().map(gauge).inspect(|gauge| gauge.inc()))
+    }
+}
+
+impl Drop for Counted {
+    fn drop(&mut self) {
+        if let Some(gauge) = self.0 {
+            gauge.dec();
+        }
+    }
+}

@@ -1,0 +1,102 @@
+// The host's asynchronous operations. Each is a descriptor from which frames are read.
+import { system } from "orama:native";
+
+// biome-ignore lint/suspicious/noShadowRestrictedNames: a script may replace the global.
+const { Promise } = globalThis;
+/** The kind of frame that holds the message of a failure. */
+const FAILURE = 0;
+
+/** @typedef {{ kind: number, data: Uint8Array<ArrayBuffer> }} Frame */
+
+/** @type {Map<number, { operation: Operation, resolve: Function, reject: Function }>} Calls of `next`, by descriptor. */
+const waiting = new Map();
+
+export class Operation {
+  /** Whether `hasPending` counts a call of `next`. */
+  keepsAlive = true;
+  /** 0 once it is closed. */
+  descriptor;
+
+  /** @param {number} descriptor The result of a `…_start` host function. */
+  constructor(descriptor) {
+    if (!descriptor)
+      throw new RangeError(
+        "too many open operations: an invocation can have 1000 fetches, queries and calls that are pending or unread",
+      );
+    this.descriptor = descriptor;
+  }
+
+  /**
+   * The next frame, or undefined at the end and after `cancel`. Rejects if the operation failed. One call at a time.
+   * Only `poll` settles it, so that a fast stream cannot starve timers.
+   * @returns {Promise<Frame | undefined>}
+   */
+  next() {
+    return new Promise((resolve, reject) => {
+      if (this.descriptor) waiting.set(this.descriptor, { operation: this, resolve, reject });
+      else resolve(undefined);
+    });
+  }
+
+  /**
+   * Like `next`, but no JavaScript runs until the frame is there.
+   * @returns {Frame | undefined}
+   */
+  nextSync() {
+    try {
+      while (this.descriptor) {
+        const frame = system.readFrame(this.descriptor);
+        if (frame?.kind === FAILURE) throw new Error(system.decode(frame.data));
+        if (frame) return frame;
+        if (frame === null) this.cancel();
+        else system.poll([this.descriptor], Infinity);
+      }
+    } catch (error) {
+      this.cancel();
+      throw error;
+    }
+  }
+
+  /** Stops the operation and closes its descriptor, which also happens at its end and when it fails. */
+  cancel() {
+    if (!this.descriptor) return;
+    system.close(this.descriptor);
+    waiting.get(this.descriptor)?.resolve(undefined);
+    waiting.delete(this.descriptor);
+    this.descriptor = 0;
+  }
+}
+
+/** Whether something waits for an operation that keeps the invocation alive. */
+export function hasPending() {
+  if (waiting.size === 0) return false;
+  for (const { operation } of waiting.values()) if (operation.keepsAlive) return true;
+  return false;
+}
+
+/** Whether something waits for any operation, so that `poll` may settle a promise. */
+export const isWaiting = () => waiting.size > 0;
+
+/**
+ * Waits until an operation has a frame or the time is up, and settles the promises of `next` in the order in which
+ * they were made. Returns whether there was one.
+ * @param {number} [timeout] In milliseconds.
+ */
+export function poll(timeout = Infinity) {
+  const ready = system.poll([...waiting.keys()], timeout);
+  for (const descriptor of ready) {
+    const call = waiting.get(descriptor);
+    waiting.delete(descriptor);
+    try {
+      call?.resolve(call.operation.nextSync());
+    } catch (error) {
+      call?.reject(error);
+    }
+  }
+  return ready.length > 0;
+}
+
+/** Forgets the calls of `next` at the end of an invocation, when the host cancels the operations. */
+export function forgetOperations() {
+  if (waiting.size > 0) waiting.clear();
+}
