@@ -1,4 +1,4 @@
-//! `http_fetch`: lets functions send requests to the Internet.
+//! The host functions for outbound requests, and among them `http_fetch`, which blocks and buffers.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -8,10 +8,14 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use orama_proto::limits::{FETCH_BODY_MAX_BYTES, KIB};
+use orama_proto::topology::Release;
 use orama_proto::traceparent::TraceParent;
+use reqwest::header::HeaderMap;
 use serde::Serialize;
 use wasmtime::Caller;
 
+use super::streaming::fetch_start;
+use super::websocket::{websocket_send, websocket_start};
 use super::{Outbound, Request, Response};
 use crate::hostfn::bytes::{give, give_sized, text, warn};
 use crate::runtime::guest::Guest;
@@ -23,10 +27,17 @@ use crate::telemetry::Span;
 type HostResult = Result<u64, wasmtime::Error>;
 
 /// Longest method, URL or JSON of headers.
-const TEXT_MAX_BYTES: usize = 64 * KIB;
+pub(super) const TEXT_MAX_BYTES: usize = 64 * KIB;
+pub(super) const NOT_IN_CALL: &str = "requests cannot be sent while the module initialises";
 
 pub(crate) const FAMILY: &[Import<Arc<Outbound>>] = &[
     import!(bytes http_fetch(method: u32, method_len: u32, url: u32, url_len: u32, headers: u32, headers_len: u32, body: u32, body_len: u32) = fetch(outbound)),
+    import!(async fetch_start(request: u32, request_len: u32, body: u32, body_len: u32) -> u32 = fetch_start(outbound))
+        .since(Release::ASYNC_IO),
+    import!(async websocket_start(request: u32, request_len: u32) -> u32 = websocket_start(outbound))
+        .since(Release::ASYNC_IO),
+    import!(websocket_send(descriptor: u32, kind: u32, data: u32, data_len: u32) -> u32 = websocket_send)
+        .since(Release::ASYNC_IO),
     import!(bytes anon_fetch(method: u32, method_len: u32, url: u32, url_len: u32, headers: u32, headers_len: u32, body: u32, body_len: u32) = fetch_anonymously),
     import!(bytes anyone_fetch(method: u32, method_len: u32, url: u32, url_len: u32, headers: u32, headers_len: u32, body: u32, body_len: u32) = fetch_anonymously),
 ];
@@ -67,16 +78,7 @@ async fn fetch(
         Ok(request) => request,
         Err(problem) => return fail(&mut caller, &problem, 0).await,
     };
-    let id = &caller.data().request_id;
-    let span = Span::fetch(id, &request.method, &request.url);
-    // A function that traces by itself names its own span.
-    let is_traceparent = |(name, _): &(String, _)| name.eq_ignore_ascii_case(TraceParent::HEADER);
-    if let Some(parent) = span.context().or_else(|| id.parent())
-        && !request.headers.iter().any(is_traceparent)
-    {
-        let header = (TraceParent::HEADER.into(), parent.to_string());
-        request.headers.push(header);
-    }
+    let span = trace(caller.data(), &mut request);
     let function = caller.data().function.clone();
     let sent = async {
         let result = outbound.send(&function.namespace, request).await;
@@ -99,6 +101,21 @@ async fn fetch(
         }
         Err(failure) => fail(&mut caller, &failure.to_string(), failure.status).await,
     }
+}
+
+/// Starts the span of a request, and adds its `traceparent`.
+pub(super) fn trace(guest: &Guest, request: &mut Request) -> Span {
+    let id = &guest.request_id;
+    let span = Span::fetch(id, &request.method, &request.url);
+    // A function that traces by itself names its own span.
+    let is_traceparent = |(name, _): &(String, _)| name.eq_ignore_ascii_case(TraceParent::HEADER);
+    if let Some(parent) = span.context().or_else(|| id.parent())
+        && !request.headers.iter().any(is_traceparent)
+    {
+        let header = (TraceParent::HEADER.into(), parent.to_string());
+        request.headers.push(header);
+    }
+    span
 }
 
 /// Anonymous requests are not offered here. Functions that import them get an error when they call this,
@@ -135,7 +152,7 @@ fn request(
     (body, body_len): (u32, u32),
 ) -> Result<Request, String> {
     if !caller.data().in_call {
-        return Err("requests cannot be sent while the module initialises".into());
+        return Err(NOT_IN_CALL.into());
     }
     let headers = text(caller, "the JSON of headers", headers, TEXT_MAX_BYTES)?;
     let headers = match &*headers {
@@ -162,20 +179,25 @@ fn request(
     })
 }
 
-fn answered(response: &Response) -> Vec<u8> {
+/// The values of each header, by its canonical name.
+pub(super) fn lists(all: &HeaderMap) -> BTreeMap<String, Vec<Cow<'_, str>>> {
     let mut headers: BTreeMap<String, Vec<Cow<'_, str>>> = BTreeMap::new();
-    for (name, value) in &response.headers {
+    for (name, value) in all {
         let value = String::from_utf8_lossy(value.as_bytes());
         headers
             .entry(canonical(name.as_str()))
             .or_default()
             .push(value);
     }
+    headers
+}
+
+fn answered(response: &Response) -> Vec<u8> {
     let body = String::from_utf8_lossy(&response.body);
     let replaced = matches!(body, Cow::Owned(_));
     json(&FetchResponse {
         status: response.status,
-        headers,
+        headers: lists(&response.headers),
         body,
         body_base64: replaced.then(|| STANDARD.encode(&response.body)),
     })
@@ -192,7 +214,7 @@ fn canonical(name: &str) -> String {
     name.chars().map(letter).collect()
 }
 
-fn json(value: &impl Serialize) -> Vec<u8> {
+pub(super) fn json(value: &impl Serialize) -> Vec<u8> {
     // These types can always be serialized.
     serde_json::to_vec(value).unwrap_or_default()
 }

@@ -3,7 +3,7 @@
 use orama_cluster::Counters;
 use prometheus::{Histogram, HistogramOpts, HistogramTimer, IntGauge, Registry};
 
-use super::{Failure, Problem, Response};
+use super::{Failure, Problem};
 
 pub(super) struct Metrics {
     requests: Counters,
@@ -46,6 +46,7 @@ impl Metrics {
         self.running.inc();
         Running {
             metrics: self,
+            result: None,
             _timer: self.seconds.start_timer(),
         }
     }
@@ -53,11 +54,13 @@ impl Metrics {
 
 pub(super) struct Running<'a> {
     metrics: &'a Metrics,
+    result: Option<&'static str>,
     _timer: HistogramTimer,
 }
 
 impl Running<'_> {
-    pub(super) fn end(self, result: &Result<Response, Failure>) {
+    /// The last result that was noted is counted: a stream may fail after its head, or be cancelled.
+    pub(super) fn note<T>(&mut self, result: &Result<T, Failure>) {
         let result = match result.as_ref().map_err(|failure| &failure.problem) {
             Ok(_) => "answered",
             Err(Problem::Blocked(_) | Problem::Mesh(_)) => "closed",
@@ -65,12 +68,15 @@ impl Running<'_> {
             Err(Problem::Late | Problem::Busy) => "late",
             Err(_) => "failed",
         };
-        self.metrics.requests.with_label_values(&[result]).inc();
+        self.result = Some(result);
     }
 }
 
 impl Drop for Running<'_> {
     fn drop(&mut self) {
+        if let Some(result) = self.result {
+            self.metrics.requests.with_label_values(&[result]).inc();
+        }
         self.metrics.running.dec();
     }
 }

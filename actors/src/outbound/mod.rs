@@ -7,9 +7,12 @@ pub(crate) mod host;
 mod members;
 mod metrics;
 mod resolver;
+mod streaming;
 #[cfg(test)]
 pub(crate) mod tests;
+mod websocket;
 
+use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,9 +22,9 @@ use orama_proto::limits::{
     FETCH_BODY_MAX_BYTES, FETCH_MAX_SECS, FETCH_REDIRECTS_MAX, FETCHES_MAX, FETCHES_PER_NAMESPACE,
 };
 use prometheus::Registry;
-use reqwest::header::{CONTENT_LENGTH, HeaderMap, HeaderValue};
+use reqwest::header::{CONNECTION, CONTENT_LENGTH, HeaderMap, HeaderValue, UPGRADE};
 use reqwest::{Client, Method, Url, redirect};
-use tokio::sync::{OnceCell, Semaphore};
+use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout_at};
 
 use crate::keyed_semaphore::KeyedSemaphore;
@@ -60,13 +63,48 @@ pub struct Response {
     pub body: Vec<u8>,
 }
 
-/// The one HTTP client of a node.
+/// How a response is received.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    /// As a whole, within the timeout of a request.
+    Buffered,
+    /// At the pace of its reader, who decides how long to wait.
+    Stream { follows_redirects: bool },
+    /// As a stream that is upgraded to a WebSocket.
+    WebSocket,
+}
+
+/// The redirects of one request.
+struct Redirects {
+    are_followed: bool,
+    happened: Cell<bool>,
+}
+
+tokio::task_local! {
+    /// reqwest has one redirect policy for a whole client. It runs in the request's future, where it finds this.
+    static REDIRECTS: Redirects;
+}
+
+/// A response whose head has arrived.
+struct Begun<'a> {
+    response: reqwest::Response,
+    /// The host that was asked, for error messages.
+    host: String,
+    redirected: bool,
+    /// The concurrency slots of the namespace and the node.
+    _slots: (Option<OwnedSemaphorePermit>, Option<SemaphorePermit<'a>>),
+}
+
+/// The HTTP client of a node.
 pub struct Outbound {
     egress: Arc<Egress>,
     members: Members,
     lookup: Lookup,
     /// Created for the first request, because it reads the system's certificates.
     client: OnceCell<Client>,
+    /// Speaks only HTTP/1.1. On a shared HTTP/2 connection, one tenant's unread responses would use up the flow
+    /// control window and stall those of the others.
+    client_for_streams: OnceCell<Client>,
     everybody: Semaphore,
     namespaces: KeyedSemaphore<Namespace>,
     /// The timeout of a request.
@@ -95,6 +133,7 @@ impl Outbound {
             members,
             lookup,
             client: OnceCell::new(),
+            client_for_streams: OnceCell::new(),
             everybody: Semaphore::new(FETCHES_MAX),
             namespaces: KeyedSemaphore::new(FETCHES_PER_NAMESPACE),
             within: Duration::from_secs(FETCH_MAX_SECS),
@@ -109,9 +148,9 @@ impl Outbound {
     /// When there is no complete response. One with status 500 is no error.
     pub async fn send(&self, namespace: &Namespace, request: Request) -> Result<Response, Failure> {
         let until = Instant::now() + self.within;
-        let running = self.metrics.begin();
+        let mut running = self.metrics.begin();
         let result = self.exchange(namespace, request, until).await;
-        running.end(&result);
+        running.note(&result);
         result
     }
 
@@ -135,15 +174,22 @@ impl Outbound {
         Ok(())
     }
 
-    async fn exchange(
+    /// Checks and sends a request, and waits for the head of its response. `until` limits the wait for a slot, and
+    /// in [`Mode::Buffered`] also the wait for the response.
+    async fn begin(
         &self,
         namespace: &Namespace,
         request: Request,
+        mode: Mode,
         until: Instant,
-    ) -> Result<Response, Failure> {
+    ) -> Result<Begun<'_>, Failure> {
         let (method, url) = (method(&request.method)?, url(&request.url)?);
         let mut headers = headers::parse(&request.headers)?;
         headers.insert(OF_FUNCTIONS, HeaderValue::from_static("1"));
+        if mode == Mode::WebSocket {
+            headers.insert(CONNECTION, HeaderValue::from_static("Upgrade"));
+            headers.insert(UPGRADE, HeaderValue::from_static("websocket"));
+        }
         if request.body.is_empty() && [Method::POST, Method::PUT, Method::PATCH].contains(&method) {
             // Servers want to be told that there is no body.
             headers.insert(CONTENT_LENGTH, HeaderValue::from_static("0"));
@@ -163,12 +209,19 @@ impl Outbound {
         }
 
         let turn = self.namespaces.of(namespace);
-        let places = async { (turn.acquire().await, self.everybody.acquire().await) };
-        let _places = timeout_at(until, places)
+        let slots = async {
+            let own = turn.acquire_owned().await.ok();
+            (own, self.everybody.acquire().await.ok())
+        };
+        let _slots = timeout_at(until, slots)
             .await
             .map_err(|_| Failure::new(0, Problem::Busy))?;
 
-        let client = self.client.get_or_try_init(|| self.make_client()).await?;
+        let client = match mode {
+            Mode::Buffered => &self.client,
+            _ => &self.client_for_streams,
+        };
+        let client = client.get_or_try_init(|| self.make_client(mode)).await?;
         let only_reads = [Method::GET, Method::HEAD].contains(&method);
         let mut sent = client.request(method, url).headers(headers);
         if !request.body.is_empty() {
@@ -176,17 +229,45 @@ impl Outbound {
         }
         // A server may close a kept connection just when it is used again.
         let again = sent.try_clone().filter(|_| only_reads);
-        let answer = async {
-            match (sent.send().await, again) {
+        let redirects = Redirects {
+            are_followed: match mode {
+                Mode::Buffered => true,
+                Mode::Stream { follows_redirects } => follows_redirects,
+                Mode::WebSocket => false,
+            },
+            happened: Cell::new(false),
+        };
+        let answer = REDIRECTS.scope(redirects, async {
+            let answer = match (sent.send().await, again) {
                 (Err(error), Some(again)) if failure::broke_off(&error) => again.send().await,
                 (answer, _) => answer,
-            }
+            };
+            (answer, REDIRECTS.with(|redirects| redirects.happened.get()))
+        });
+        let (response, redirected) = match mode {
+            Mode::Buffered => timeout_at(until, answer)
+                .await
+                .map_err(|_| Failure::new(0, Problem::Late))?,
+            _ => answer.await,
         };
-        let mut response = match timeout_at(until, answer).await {
-            Ok(Ok(response)) => response,
-            Ok(Err(error)) => return Err(Failure::of(0, &host, &error)),
-            Err(_) => return Err(Failure::new(0, Problem::Late)),
-        };
+        Ok(Begun {
+            response: response.map_err(|error| Failure::of(0, &host, &error))?,
+            host,
+            redirected,
+            _slots,
+        })
+    }
+
+    async fn exchange(
+        &self,
+        namespace: &Namespace,
+        request: Request,
+        until: Instant,
+    ) -> Result<Response, Failure> {
+        let mut begun = self
+            .begin(namespace, request, Mode::Buffered, until)
+            .await?;
+        let Begun { response, host, .. } = &mut begun;
         let status = response.status().as_u16();
         let mut body = Vec::new();
         loop {
@@ -196,7 +277,7 @@ impl Outbound {
                 }
                 Ok(Ok(Some(piece))) => body.extend_from_slice(&piece),
                 Ok(Ok(None)) => break,
-                Ok(Err(error)) => return Err(Failure::of(status, &host, &error)),
+                Ok(Err(error)) => return Err(Failure::of(status, host, &error)),
                 Err(_) => return Err(Failure::new(status, Problem::Late)),
             }
         }
@@ -207,10 +288,11 @@ impl Outbound {
         })
     }
 
-    async fn make_client(&self) -> Result<Client, Failure> {
+    async fn make_client(&self, mode: Mode) -> Result<Client, Failure> {
         let (egress, lookup) = (Arc::clone(&self.egress), self.lookup);
         let members = Arc::clone(&self.members);
-        let made = tokio::task::spawn_blocking(move || build(&egress, &members, lookup)).await;
+        let made =
+            tokio::task::spawn_blocking(move || build(&egress, &members, lookup, mode)).await;
         match made {
             Ok(Ok(client)) => Ok(client),
             Ok(Err(error)) => {
@@ -226,18 +308,30 @@ fn build(
     egress: &Arc<Egress>,
     members: &Members,
     lookup: Lookup,
+    mode: Mode,
 ) -> Result<Client, reqwest::Error> {
     // Fails only when a provider is installed already, which is as good.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let builder = || {
         let (judge, egress) = (Arc::clone(egress), Arc::clone(egress));
         let members = Arc::clone(members);
-        Client::builder()
+        let builder = match mode {
+            Mode::Buffered => Client::builder(),
+            _ => Client::builder().http1_only(),
+        };
+        builder
             .user_agent(concat!("orama/", env!("CARGO_PKG_VERSION")))
             // What the node's environment names is for the node's operator.
             .no_proxy()
             .dns_resolver(Resolver { egress, lookup })
             .redirect(redirect::Policy::custom(move |next| {
+                let is_followed = REDIRECTS.try_with(|redirects| {
+                    redirects.happened.set(redirects.are_followed);
+                    redirects.are_followed
+                });
+                if !is_followed.unwrap_or(false) {
+                    return next.stop();
+                }
                 if next.previous().len() > FETCH_REDIRECTS_MAX {
                     return next.error(Problem::Redirects);
                 }

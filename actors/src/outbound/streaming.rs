@@ -1,0 +1,188 @@
+//! `fetch_start`: a request as an operation, whose response arrives as a head and then chunks.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use orama_proto::Namespace;
+use orama_proto::limits::FETCH_BODY_MAX_BYTES;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+use wasmtime::Caller;
+
+use super::host::{NOT_IN_CALL, TEXT_MAX_BYTES, json, lists, trace};
+use super::metrics::Running;
+use super::{Begun, Failure, Mode, Outbound, Request};
+use crate::hostfn::bytes::{bytes, text};
+use crate::runtime::guest::Guest;
+use crate::runtime::operations::{self, Failed, Frames, Held};
+use crate::telemetry::Span;
+
+/// The kinds of frames.
+pub(super) const HEAD: u8 = 1;
+const CHUNK: u8 = 2;
+
+/// The JSON of a request.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RequestHead {
+    #[serde(default)]
+    method: String,
+    url: String,
+    #[serde(default)]
+    headers: Vec<(String, String)>,
+    #[serde(default)]
+    redirect: Redirect,
+}
+
+#[derive(Deserialize, Default, Clone, Copy, PartialEq, Eq)]
+#[serde(rename_all = "lowercase")]
+enum Redirect {
+    #[default]
+    Follow,
+    Manual,
+    Error,
+}
+
+/// The JSON of the first frame.
+#[derive(Serialize)]
+struct ResponseHead<'a> {
+    status: u16,
+    status_text: &'a str,
+    url: &'a str,
+    redirected: bool,
+    headers: BTreeMap<String, Vec<Cow<'a, str>>>,
+}
+
+/// A guest's request that has not been sent.
+pub(super) struct Pending {
+    pub(super) request: Request,
+    redirect: Redirect,
+    namespace: Namespace,
+    span: Span,
+    _memory: Held,
+}
+
+impl From<Failure> for Failed {
+    fn from(failure: Failure) -> Self {
+        Self(failure.to_string())
+    }
+}
+
+impl Pending {
+    /// Reads a request from the guest's memory.
+    pub(super) fn read(
+        caller: &mut Caller<'_, Guest>,
+        head: (u32, u32),
+        (body, body_len): (u32, u32),
+    ) -> Result<Self, Failed> {
+        if !caller.data().in_call {
+            return Err(Failed(NOT_IN_CALL.into()));
+        }
+        if body_len as usize > FETCH_BODY_MAX_BYTES {
+            return Err(Failed(format!(
+                "the body has {body_len} bytes, the limit is {FETCH_BODY_MAX_BYTES}"
+            )));
+        }
+        let head = text(caller, "the JSON of the request", head, 2 * TEXT_MAX_BYTES)?;
+        let size = head.len() + body_len as usize;
+        // The parser's message may quote a credential.
+        let head: RequestHead = serde_json::from_str(&head).map_err(|error| {
+            let at = error.column();
+            format!("the request must be JSON such as {{\"url\":\"…\",\"headers\":[[\"a\",\"b\"]]}}: see column {at}")
+        })?;
+        let size = size + head.headers.capacity() * size_of::<(String, String)>();
+        let _memory = operations::hold(caller.data_mut(), size)?;
+        let mut request = Request {
+            method: head.method,
+            url: head.url,
+            headers: head.headers,
+            body: bytes(caller, body, body_len, FETCH_BODY_MAX_BYTES)?,
+        };
+        Ok(Self {
+            span: trace(caller.data(), &mut request),
+            namespace: caller.data().function.namespace.clone(),
+            redirect: head.redirect,
+            request,
+            _memory,
+        })
+    }
+
+    /// Sends the request and waits for the response's head. Only this takes one of the invocation's slots, so
+    /// responses that are read late or never do not hold up other requests.
+    pub(super) async fn send<'a>(
+        self,
+        outbound: &'a Outbound,
+        frames: &Frames,
+        mode: Mode,
+    ) -> Result<(Begun<'a>, Running<'a>), Failure> {
+        let _slot = frames.slot().await;
+        let mut running = outbound.metrics.begin();
+        let until = Instant::now() + outbound.within;
+        let begun = outbound
+            .begin(&self.namespace, self.request, mode, until)
+            .await;
+        running.note(&begun);
+        let status = begun.as_ref().map(|begun| begun.response.status().as_u16());
+        self.span
+            .end_fetch(status.map_err(|failure| failure.problem.error_type()));
+        Ok((begun?, running))
+    }
+}
+
+pub(super) async fn fetch_start(
+    mut caller: Caller<'_, Guest>,
+    outbound: Arc<Outbound>,
+    head: u32,
+    head_len: u32,
+    body: u32,
+    body_len: u32,
+) -> Result<u32, wasmtime::Error> {
+    let pending = Pending::read(&mut caller, (head, head_len), (body, body_len));
+    let guest = caller.data_mut();
+    Ok(match pending {
+        Ok(pending) => operations::start(guest, |frames| fetch(outbound, pending, frames)),
+        Err(failed) => operations::fail(guest, failed),
+    })
+}
+
+async fn fetch(outbound: Arc<Outbound>, pending: Pending, frames: Frames) -> Result<(), Failed> {
+    let redirect = pending.redirect;
+    let only_head = pending.request.method.eq_ignore_ascii_case("HEAD");
+    let mode = Mode::Stream {
+        follows_redirects: redirect == Redirect::Follow,
+    };
+    let (mut begun, mut running) = pending.send(&outbound, &frames, mode).await?;
+    let status = begun.response.status().as_u16();
+    if redirect == Redirect::Error && matches!(status, 301..=303 | 307 | 308) {
+        return Err(Failed(format!(
+            "the response is a redirect ({status}), and `redirect` is \"error\""
+        )));
+    }
+    frames.send(HEAD, head(&begun)).await?;
+    // These may name an encoding, although there is nothing to decode.
+    if only_head || matches!(status, 204 | 304) {
+        return Ok(());
+    }
+    loop {
+        let chunk = begun.response.chunk().await;
+        let chunk = chunk.map_err(|error| Failure::of(status, &begun.host, &error));
+        running.note(&chunk);
+        match chunk? {
+            Some(chunk) if chunk.is_empty() => {}
+            Some(chunk) => frames.send(CHUNK, chunk).await?,
+            None => return Ok(()),
+        }
+    }
+}
+
+pub(super) fn head(begun: &Begun<'_>) -> Vec<u8> {
+    let status = begun.response.status();
+    json(&ResponseHead {
+        status: status.as_u16(),
+        status_text: status.canonical_reason().unwrap_or_default(),
+        url: begun.response.url().as_str(),
+        redirected: begun.redirected,
+        headers: lists(begun.response.headers()),
+    })
+}

@@ -1,0 +1,180 @@
+//! `websocket_start` and `websocket_send`: a WebSocket client as an operation.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::{Sink, SinkExt, Stream, StreamExt};
+use orama_proto::limits::{KIB, MIB};
+use reqwest::StatusCode;
+use reqwest::header::{SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_VERSION};
+use tokio::sync::mpsc;
+use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::handshake::client::generate_key;
+use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
+use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
+use tokio_tungstenite::tungstenite::{Error, Message};
+use wasmtime::Caller;
+
+use super::streaming::{HEAD, Pending, head};
+use super::{Mode, Outbound};
+use crate::hostfn::bytes::{bytes, warn};
+use crate::runtime::guest::Guest;
+use crate::runtime::operations::{self, Failed, Frames, Held};
+
+/// The kinds of frames after the head, in both directions.
+const TEXT: u8 = 2;
+const BINARY: u8 = 3;
+/// Its data is that of the protocol's Close frame: nothing, or a big-endian code and a reason.
+const CLOSE: u8 = 4;
+
+const MESSAGE_MAX_BYTES: usize = MIB;
+/// The memory of a queued message besides its data.
+const MESSAGE_OVERHEAD: usize = 128;
+const CLOSE_MAX_BYTES: usize = 125;
+/// How long the closing handshake may take.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The memory of queued messages is counted, which bounds the channel.
+type Outgoing = (Message, Held);
+
+/// The WebSockets of an invocation, by descriptor.
+#[derive(Default)]
+struct Senders(HashMap<u32, mpsc::UnboundedSender<Outgoing>>);
+
+pub(super) async fn websocket_start(
+    mut caller: Caller<'_, Guest>,
+    outbound: Arc<Outbound>,
+    head: u32,
+    head_len: u32,
+) -> Result<u32, wasmtime::Error> {
+    let pending = Pending::read(&mut caller, (head, head_len), (0, 0));
+    let guest = caller.data_mut();
+    let pending = match pending {
+        Ok(pending) => pending,
+        Err(failed) => return Ok(operations::fail(guest, failed)),
+    };
+    let (sender, outgoing) = mpsc::unbounded_channel();
+    let descriptor = operations::start(guest, |frames| run(outbound, pending, outgoing, frames));
+    let Senders(senders) = guest.notes.of();
+    senders.retain(|_, sender| !sender.is_closed());
+    senders.insert(descriptor, sender);
+    Ok(descriptor)
+}
+
+/// Queues a message. Returns 0 when the guest's log says why not. After the connection has ended, messages are
+/// discarded, as in a browser.
+pub(super) fn websocket_send(
+    caller: &mut Caller<'_, Guest>,
+    descriptor: u32,
+    kind: u32,
+    data: u32,
+    data_len: u32,
+) -> u32 {
+    let mut queue = || {
+        let data = bytes(caller, data, data_len, MESSAGE_MAX_BYTES)?;
+        let held = operations::hold(caller.data_mut(), data.len() + MESSAGE_OVERHEAD)?;
+        let message = message(kind, data).ok_or("the message is not valid".to_owned())?;
+        let Senders(senders) = caller.data_mut().notes.of();
+        if let Some(sender) = senders.get(&descriptor) {
+            let _ = sender.send((message, held));
+        }
+        Ok::<_, Failed>(())
+    };
+    let queued = queue();
+    if let Err(failed) = &queued {
+        warn(caller, &format!("websocket_send: {failed}"));
+    }
+    u32::from(queued.is_ok())
+}
+
+fn message(kind: u32, data: Bytes) -> Option<Message> {
+    Some(match u8::try_from(kind).ok()? {
+        TEXT => Message::Text(data.try_into().ok()?),
+        BINARY => Message::Binary(data),
+        CLOSE if data.is_empty() => Message::Close(None),
+        CLOSE if data.len() <= CLOSE_MAX_BYTES => Message::Close(Some(CloseFrame {
+            code: u16::from_be_bytes(*data.first_chunk()?).into(),
+            reason: data.slice(2..).try_into().ok()?,
+        })),
+        _ => return None,
+    })
+}
+
+async fn run(
+    outbound: Arc<Outbound>,
+    mut pending: Pending,
+    outgoing: mpsc::UnboundedReceiver<Outgoing>,
+    frames: Frames,
+) -> Result<(), Failed> {
+    let key = generate_key();
+    pending.request.headers.extend([
+        (SEC_WEBSOCKET_KEY.to_string(), key.clone()),
+        (SEC_WEBSOCKET_VERSION.to_string(), "13".to_owned()),
+    ]);
+    // `begun` keeps the concurrency slots until the connection ends.
+    let (begun, _running) = pending.send(&outbound, &frames, Mode::WebSocket).await?;
+    let (status, host) = (begun.response.status(), &begun.host);
+    let accept = begun.response.headers().get(SEC_WEBSOCKET_ACCEPT);
+    let is_accepted = accept.is_some_and(|accept| *accept == derive_accept_key(key.as_bytes()));
+    if status != StatusCode::SWITCHING_PROTOCOLS || !is_accepted {
+        return Err(Failed(format!(
+            "{host} did not accept the WebSocket: it responded with {status}"
+        )));
+    }
+    let _incoming_message = frames.hold(MESSAGE_MAX_BYTES)?;
+    frames.send(HEAD, head(&begun)).await?;
+    let connection = begun.response.upgrade().await;
+    let connection = connection.map_err(|_| format!("the connection to {host} was lost"))?;
+    let config = WebSocketConfig::default()
+        .read_buffer_size(16 * KIB)
+        .max_message_size(Some(MESSAGE_MAX_BYTES))
+        .max_frame_size(Some(MESSAGE_MAX_BYTES));
+    let socket = WebSocketStream::from_raw_socket(connection, Role::Client, Some(config)).await;
+    let (mut sink, mut stream) = socket.split();
+    let close = tokio::select! {
+        close = receive(&mut stream, &frames) => close?,
+        failed = send(&mut sink, outgoing) => return Err(failed),
+    };
+    // Sends the reply to the server's Close frame.
+    let _ = tokio::time::timeout(CLOSE_TIMEOUT, sink.flush()).await;
+    let data = close.map(|CloseFrame { code, reason }| {
+        [&u16::from(code).to_be_bytes(), reason.as_bytes()].concat()
+    });
+    frames.send(CLOSE, data.unwrap_or_default()).await
+}
+
+/// Passes messages to the guest, and returns the content of the server's Close frame.
+async fn receive(
+    stream: &mut (impl Stream<Item = Result<Message, Error>> + Unpin),
+    frames: &Frames,
+) -> Result<Option<CloseFrame>, Failed> {
+    loop {
+        let message = stream.next().await.unwrap_or(Err(Error::ConnectionClosed));
+        match message.map_err(|error| error.to_string())? {
+            Message::Text(text) => frames.send(TEXT, text).await?,
+            Message::Binary(data) => frames.send(BINARY, data).await?,
+            Message::Close(close) => return Ok(close),
+            // tungstenite replies to pings.
+            _ => {}
+        }
+    }
+}
+
+/// Sends the guest's messages. Returns only if the server does not close the connection when it should.
+async fn send(
+    sink: &mut (impl Sink<Message> + Unpin),
+    mut outgoing: mpsc::UnboundedReceiver<Outgoing>,
+) -> Failed {
+    while let Some((message, _held)) = outgoing.recv().await {
+        let is_last = message.is_close();
+        // The receiving side reports a broken connection, after the messages that arrived before.
+        if sink.send(message).await.is_err() || is_last {
+            break;
+        }
+    }
+    drop(outgoing);
+    tokio::time::sleep(CLOSE_TIMEOUT).await;
+    Failed("the server did not complete the closing handshake".into())
+}
