@@ -1,10 +1,11 @@
 //! Uses what the package orama_fn offers of the namespace: its database and secrets, and who calls.
 
+use std::io::{BufRead, BufReader, Read};
 use std::time::Duration;
 
 use orama_fn::{
-    args, cache_add_for, cache_set_if_absent, caller, db, env, log_error, object, request_id,
-    secret, Json,
+    args, cache_add_for, cache_set_if_absent, caller, db, env, fetch_stream, log_error, object,
+    request_id, secret, Json, Request,
 };
 
 fn main() {
@@ -57,6 +58,32 @@ fn used(input: Json) -> Result<Json, Box<dyn std::error::Error>> {
         "env": env("PLACE"),
         "counted": counted.to_vec(),
         "set": set,
+        "streamed": streamed(input["upstream"].as_str().ok_or("which upstream?")?)?,
         "request": request_id(),
+    })
+}
+
+/// Uses `tests/tests/functions/streaming_server.rs`, which sends a token only after a request for it.
+fn streamed(upstream: &str) -> Result<Json, Box<dyn std::error::Error>> {
+    let get = |path: &str| {
+        fetch_stream(Request {
+            url: &format!("{upstream}{path}"),
+            ..Default::default()
+        })
+    };
+    let mut response = BufReader::new(get("/tokens")?);
+    let mut tokens = String::new();
+    while response.read_line(&mut tokens)? > 0 {
+        if tokens.ends_with("\n\n") {
+            get("/next")?;
+        }
+    }
+    drop(get("/stalled?dropped")?);
+    get("/closed/dropped")?;
+    let cut = get("/cut")?.read_to_end(&mut Vec::new()).unwrap_err();
+    Ok(object! {
+        "type": response.get_ref().header("content-type"),
+        "tokens": tokens,
+        "cut": cut.to_string().contains("was cut off"),
     })
 }

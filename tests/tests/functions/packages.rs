@@ -10,6 +10,8 @@ use orama_tests::sql::Database;
 use orama_tests::{Node, Orama, Reply, Socket, Tenant, await_record, guests};
 use serde_json::{Value, json};
 
+use crate::streaming_server::{StreamingServer, TOKENS};
+
 fn go(dir: &Path, target: &[(&str, &str)], args: &[&str]) -> String {
     let output = Command::new(guests::go_toolchain())
         .args(args)
@@ -93,7 +95,8 @@ async fn logged(tenant: &Tenant, reply: &Reply, words: &str) {
 
 /// What the database, the secrets and the caller are to a function.
 async fn platform(language: Language, code: &str, input: &str) -> (Value, String) {
-    let node = Node::start().await;
+    let node = Node::builder().env("ORAMA_EGRESS_ALLOW", "127.0.0.1/32");
+    let node = node.start().await;
     let tenant = node.tenant("platform").await;
     tenant.set_secret("KEY", "sésame").await;
     deploy(&tenant, &author(&tenant), language, code).await;
@@ -125,10 +128,13 @@ async fn a_go_function_reaches_the_platform() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rust_function_reaches_the_platform() {
     let code = include_str!("../../guests/packages/platform.rs");
-    let (answer, request) = platform(RUST, code, r#"{"secret":"KEY"}"#).await;
+    let server = StreamingServer::start().await;
+    let input = json!({"secret": "KEY", "upstream": server.url});
+    let (answer, request) = platform(RUST, code, &input.to_string()).await;
     assert_eq!(
         answer,
         json!({
+            "streamed": {"type": "text/event-stream", "tokens": TOKENS.concat(), "cut": true},
             "first": 1, "count": 2,
             "people": [
                 {"name": "Ada", "photo": 2, "boss": null},

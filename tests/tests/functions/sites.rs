@@ -6,6 +6,8 @@ use orama_tests::{Deploy, Node, Orama, Tenant, guests, orama_binary};
 use reqwest::header::HeaderMap;
 use reqwest::{Client, Method};
 
+use crate::streaming_server::{StreamingServer, TOKENS};
+
 const PAGE: &str = include_str!("../../../docs/guides/web-apps.md");
 
 /// One more route for the Go program. `/form` redirects to it.
@@ -69,6 +71,20 @@ async fn transcripts_hold(tenant: &Tenant, orama: &Orama) {
     }
 }
 
+/// Runs `tests/guests/packages/http_client.go`, which is a part of the Go program.
+async fn the_default_client_works(tenant: &Tenant) {
+    let server = StreamingServer::start().await;
+    let path = format!("/v1/invoke/shop/page/client?{}", server.url);
+    let reply = tenant.get(&path).await.expect(200);
+    let expected = serde_json::json!({
+        "tokens": TOKENS, "parallel": "okokokokok", "redirected": "201 Created /echo [a=1 b=2] PUT k ball",
+        "cancelled": true, "timeout": true, "cut": true, "https": true,
+    });
+    assert_eq!(reply.json(), expected);
+    let function = tenant.get("/v1/functions/page").await.json();
+    assert_eq!(function["start"]["snapshot"], true, "{function}");
+}
+
 async fn deploy(orama: &Orama, name: &str, language: &str, file: &str, yaml: &str) {
     let init = ["function", "init", name, "--language", language];
     orama.ok(&init).await;
@@ -83,6 +99,8 @@ async fn deploy(orama: &Orama, name: &str, language: &str, file: &str, yaml: &st
     }
     if language == "go" {
         std::fs::write(dir.join("form.go"), FORM).unwrap();
+        let client = include_str!("../../guests/packages/http_client.go");
+        std::fs::write(dir.join("client.go"), client).unwrap();
     }
     let yaml = format!("name: {name}\npublic: true\n{yaml}");
     std::fs::write(dir.join("function.yaml"), yaml).unwrap();
@@ -114,7 +132,7 @@ async fn ask(tenant: &Tenant, method: Method, host: &str, path: &str) -> Answer 
 async fn a_program_for_net_http_is_a_site() {
     guests::prepare_go_for_http();
     let node = Node::builder().args(vec!["--base-domain".into(), "example.com".into()]);
-    let node = node.start().await;
+    let node = node.env("ORAMA_EGRESS_ALLOW", "127.0.0.1/32").start().await;
     let tenant = node.tenant("shop").await;
     let own = "ns-shop.example.com";
     let none = ask(&tenant, Method::GET, own, "/").await;
@@ -123,6 +141,7 @@ async fn a_program_for_net_http_is_a_site() {
     let settings = "site: true\nstream: true\nown_cors: true\n";
     deploy(&orama, "page", "go", "function.go", settings).await;
     transcripts_hold(&tenant, &orama).await;
+    the_default_client_works(&tenant).await;
 
     for (host, above) in [(own, ""), ("other", "/v1/invoke/shop/page")] {
         let ask = async |method: Method, path: &str| {

@@ -1,5 +1,5 @@
 use crate::host::{self, call, done, taken};
-use crate::{base64, Error, Json, Result};
+use crate::{Error, Json, Result, base64};
 
 /// An outbound HTTP request for [`fetch`]. `Request { url: "https://…", ..Default::default() }` is a GET.
 #[derive(Debug, Clone, Copy, Default)]
@@ -114,6 +114,18 @@ fn response_lists(headers: &[(&str, &str)]) -> String {
     lists(&headers)
 }
 
+pub(crate) fn status_and_headers(answer: &Json) -> (u16, Vec<(String, String)>) {
+    let headers = answer["headers"]
+        .fields()
+        .iter()
+        .flat_map(|(name, values)| {
+            let texts = values.items().iter().filter_map(Json::as_str);
+            texts.map(move |value| (name.clone(), value.to_owned()))
+        });
+    let status = answer["status"].as_i64().unwrap_or_default();
+    (status.try_into().unwrap_or_default(), headers.collect())
+}
+
 /// Decodes the result of `http_fetch`.
 fn answered(answer: &[u8]) -> Result<Response> {
     let wrong = |problem: String| Error::new("fetch", problem);
@@ -125,20 +137,11 @@ fn answered(answer: &[u8]) -> Result<Response> {
     if let Some(problem) = answer["error"].as_str() {
         return Err(wrong(problem.to_owned()));
     }
-    let headers = answer["headers"]
-        .fields()
-        .iter()
-        .flat_map(|(name, values)| {
-            let texts = values.items().iter().filter_map(Json::as_str);
-            texts.map(move |value| (name.clone(), value.to_owned()))
-        });
+    let (status, headers) = status_and_headers(&answer);
     let body = answer["body"].as_str().unwrap_or_default();
     Ok(Response {
-        status: answer["status"]
-            .as_i64()
-            .and_then(|status| status.try_into().ok())
-            .unwrap_or_default(),
-        headers: headers.collect(),
+        status,
+        headers,
         // The body, if it is binary.
         body: match answer["body_base64"].as_str() {
             Some(bytes) => base64::decode(bytes)

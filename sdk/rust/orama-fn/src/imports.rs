@@ -16,6 +16,7 @@ host_functions! {
     fn ephemeral_state_list(topic: *const u8, topic_len: usize) -> u64;
     fn ephemeral_state_set(topic: *const u8, topic_len: usize, key: *const u8, key_len: usize, payload: *const u8, payload_len: usize, ttl_ms: i64) -> u32;
     fn exec_and_publish(ops: *const u8, ops_len: usize, topic: *const u8, topic_len: usize, data: *const u8, data_len: usize) -> u64;
+    fn fetch_start(request: *const u8, request_len: usize, body: *const u8, body_len: usize) -> u32;
     fn function_invoke(name: *const u8, name_len: usize, input: *const u8, input_len: usize) -> u64;
     fn function_invoke_async(name: *const u8, name_len: usize, input: *const u8, input_len: usize) -> u32;
     fn function_invoke_last_error() -> u64;

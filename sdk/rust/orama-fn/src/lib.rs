@@ -36,6 +36,7 @@ mod node;
 mod request;
 mod sockets;
 mod storage;
+mod streaming;
 #[cfg(feature = "serde")]
 pub mod typed;
 
@@ -52,6 +53,7 @@ pub use messages::*;
 pub use request::*;
 pub use sockets::*;
 pub use storage::*;
+pub use streaming::*;
 
 /// Passes the input to `handler` and sends its result to the caller, both as raw bytes.
 ///

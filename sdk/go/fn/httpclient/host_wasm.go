@@ -1,0 +1,35 @@
+package httpclient
+
+import (
+	"crypto/tls"
+	"errors"
+	"io"
+	"net/http"
+	"os"
+	"unsafe"
+)
+
+// The default transport keeps its type, because libraries assert that it is an *http.Transport.
+func init() {
+	if standard, ok := http.DefaultTransport.(*http.Transport); ok {
+		// HTTP/2 would register itself for https too.
+		standard.TLSNextProto = map[string]func(string, *tls.Conn) http.RoundTripper{}
+		standard.RegisterProtocol("http", Transport{})
+		standard.RegisterProtocol("https", Transport{})
+	}
+}
+
+//go:wasmimport env fetch_start
+func fetchStart(request unsafe.Pointer, requestLen uint32, body unsafe.Pointer, bodyLen uint32) uint32
+
+func start(head, body []byte) (io.ReadCloser, error) {
+	descriptor := fetchStart(
+		unsafe.Pointer(unsafe.SliceData(head)), uint32(len(head)),
+		unsafe.Pointer(unsafe.SliceData(body)), uint32(len(body)),
+	)
+	if descriptor == 0 {
+		return nil, errors.New("too many open requests: an invocation can have 1000; close each response's body")
+	}
+	// The descriptor is non-blocking, so a read parks only its goroutine, and the scheduler polls for it.
+	return os.NewFile(uintptr(descriptor), "response"), nil
+}

@@ -1,0 +1,184 @@
+// Package httpclient makes the HTTP client of net/http work in an Orama function, which has no sockets. Importing it
+// is enough for http.Get, http.DefaultClient and every client that uses http.DefaultTransport:
+//
+//	import _ "orama/fn/httpclient"
+//
+// Response bodies stream, other goroutines run while a request waits, and its context cancels it. In native tests,
+// requests use the network as usual. The package requires the standard Go compiler.
+package httpclient
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"runtime"
+	"strconv"
+)
+
+// Transport sends requests through the platform. Use it where a library would create its own http.Transport.
+type Transport struct{}
+
+const (
+	// The kind of frame that holds the message of a failure.
+	failure = 0
+	// The platform's limit for the body of a request.
+	bodyMax = 8 << 20
+)
+
+// native is separate from http.DefaultTransport, which a program may set to Transport{}.
+var native = &http.Transport{}
+
+// RoundTrip implements http.RoundTripper.
+func (Transport) RoundTrip(request *http.Request) (*http.Response, error) {
+	if runtime.GOOS != "wasip1" {
+		return native.RoundTrip(request)
+	}
+	head, content, err := encode(request)
+	if err != nil {
+		return nil, err
+	}
+	ctx := request.Context()
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	frames, err := start(head, content)
+	if err != nil {
+		return nil, err
+	}
+	// Closing the descriptor cancels the request, and wakes the goroutine that reads it.
+	stream := &body{ctx: ctx, frames: frames, stop: context.AfterFunc(ctx, func() { frames.Close() })}
+	response, err := stream.response(request)
+	if err != nil || response.Body == http.NoBody {
+		stream.Close()
+	}
+	return response, err
+}
+
+// encode returns the arguments of the host function fetch_start.
+func encode(request *http.Request) (head, content []byte, err error) {
+	if request.Body != nil {
+		defer request.Body.Close()
+		if content, err = io.ReadAll(io.LimitReader(request.Body, bodyMax+1)); err != nil {
+			return nil, nil, err
+		}
+		if len(content) > bodyMax {
+			return nil, nil, fmt.Errorf("the request's body has more than %d bytes", bodyMax)
+		}
+	}
+	headers := [][2]string{}
+	for name, values := range request.Header {
+		for _, value := range values {
+			headers = append(headers, [2]string{name, value})
+		}
+	}
+	// http.Client follows redirects itself.
+	head, err = json.Marshal(map[string]any{
+		"method": request.Method, "url": request.URL.String(), "headers": headers, "redirect": "manual",
+	})
+	return head, content, err
+}
+
+// body reads the data of an operation's frames.
+type body struct {
+	ctx    context.Context
+	frames io.ReadCloser
+	stop   func() bool
+	// left is the unread length of the current frame.
+	left int
+	// err ends every further read.
+	err error
+}
+
+// response reads the first frame.
+func (b *body) response(request *http.Request) (*http.Response, error) {
+	var head struct {
+		Status  int         `json:"status"`
+		Text    string      `json:"status_text"`
+		Headers http.Header `json:"headers"`
+	}
+	if err := b.nextFrame(); err != nil {
+		return nil, b.fail(err)
+	}
+	text := make([]byte, b.left)
+	if _, err := io.ReadFull(b, text); err != nil {
+		return nil, err
+	}
+	if err := json.Unmarshal(text, &head); err != nil {
+		return nil, err
+	}
+	length, err := strconv.ParseInt(head.Headers.Get("Content-Length"), 10, 64)
+	if err != nil {
+		length = -1
+	}
+	head.Headers.Del("Transfer-Encoding")
+	var content io.ReadCloser = b
+	if length == 0 || request.Method == http.MethodHead || head.Status == 204 || head.Status == 304 {
+		content = http.NoBody
+	}
+	return &http.Response{
+		Status:        strconv.Itoa(head.Status) + " " + head.Text,
+		StatusCode:    head.Status,
+		Proto:         "HTTP/1.1",
+		ProtoMajor:    1,
+		ProtoMinor:    1,
+		Header:        head.Headers,
+		Body:          content,
+		ContentLength: length,
+		Request:       request,
+	}, nil
+}
+
+// nextFrame reads a frame's kind and length.
+func (b *body) nextFrame() error {
+	var header [5]byte
+	if _, err := io.ReadFull(b.frames, header[:]); err != nil {
+		return err
+	}
+	b.left = int(binary.LittleEndian.Uint32(header[1:]))
+	if header[0] != failure {
+		return nil
+	}
+	message := make([]byte, b.left)
+	if _, err := io.ReadFull(b.frames, message); err != nil {
+		return err
+	}
+	return errors.New(string(message))
+}
+
+func (b *body) Read(buffer []byte) (int, error) {
+	if b.err != nil || len(buffer) == 0 {
+		return 0, b.err
+	}
+	for b.left == 0 {
+		if err := b.nextFrame(); err != nil {
+			return 0, b.fail(err)
+		}
+	}
+	n, err := b.frames.Read(buffer[:min(len(buffer), b.left)])
+	b.left -= n
+	if err != nil {
+		err = b.fail(err)
+	}
+	return n, err
+}
+
+// fail ends the body, with io.EOF if it is complete.
+func (b *body) fail(err error) error {
+	if err != io.EOF && b.ctx.Err() != nil {
+		err = context.Cause(b.ctx)
+	}
+	b.err = err
+	b.Close()
+	return err
+}
+
+func (b *body) Close() error {
+	b.stop()
+	// It may be closed already.
+	b.frames.Close()
+	return nil
+}
