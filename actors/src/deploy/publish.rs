@@ -105,11 +105,12 @@ impl Deployer {
         let cid = tokio::task::spawn_blocking(move || ContentId::of(&hashed))
             .await
             .map_err(|_| errors::unexpected("hashing a module was interrupted"))?;
-        self.runtime
-            .prepare(cid, wasm.clone())
-            .await
-            .and_then(|module| spec.map_or(Ok(()), |spec| module.check(spec)))
+        let module = self.runtime.prepare(cid, wasm.clone()).await;
+        let module = module.map_err(errors::module_at_deploy)?;
+        spec.map_or(Ok(()), |spec| module.check(spec))
             .map_err(errors::module_at_deploy)?;
+        self.meta
+            .require_everywhere(self.runtime.release_needed(&module))?;
         match self.store_blob(wasm).await? == cid {
             true => Ok(cid),
             false => Err(errors::unexpected("a blob was stored under another name")),
@@ -164,6 +165,7 @@ impl Deployer {
             triggers,
             ..
         } = function;
+        self.check_top_level(namespace, &spec, &wasm_cid)?;
         let mut origin = self.origin(namespace, &name, principal, &triggers);
         let module = self.runtime.loaded(&wasm_cid);
         origin.engine = module.and_then(|module| module.engine_release().map(str::to_owned));

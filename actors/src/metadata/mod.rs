@@ -84,6 +84,16 @@ impl Metadata {
         }
     }
 
+    /// Like [`Self::require`], for something that workers need too.
+    pub(crate) fn require_everywhere(&self, release: Release) -> Result<(), ApiError> {
+        let topology = self.store.topology();
+        let mut nodes = topology.everyone();
+        match nodes.all(|node| Release::of(&node.version) >= release) {
+            true => Ok(()),
+            false => Err(errors::propose(ProposeError::TooEarly(release))),
+        }
+    }
+
     /// Proposes a command, and waits briefly until the other nodes have applied it.
     pub(crate) async fn propose_everywhere(
         &self,

@@ -3,6 +3,7 @@
 //! WASI belongs to the runtime. All other functions are in the [`ImportTable`] that the runtime is created
 //! with, so it knows none of them.
 
+use orama_proto::topology::Release;
 use wasmtime::Linker;
 
 use super::guest::Guest;
@@ -54,12 +55,22 @@ pub(crate) struct Signature {
     pub(crate) results: &'static [WasmType],
     /// Whether it returns bytes, for which the guest needs an allocator.
     pub(crate) returns_bytes: bool,
+    /// The release that every node needs before a module may import it.
+    pub(crate) since: Release,
 }
 
 /// A function that guests may import. `S` is what its family needs from the node.
 pub(crate) struct Import<S = ()> {
     pub(crate) signature: Signature,
     pub(crate) link: fn(&mut Linker<Guest>, &str, &S) -> Result<(), wasmtime::Error>,
+}
+
+impl<S> Import<S> {
+    /// Marks a function that older releases lack. A deploy that imports it gets 503 until all nodes have it.
+    pub(crate) const fn since(mut self, release: Release) -> Self {
+        self.signature.since = release;
+        self
+    }
 }
 
 /// Makes an [`Import`]; types and linking come from the same tokens, so they cannot disagree.
@@ -119,7 +130,7 @@ macro_rules! import {
         $crate::runtime::import::Import {
             signature: $crate::runtime::import::import!(@signature $bytes, $name($($ty),*) $(-> $result)?),
             link: |linker, module, $node| {
-                let $node = $node.clone();
+                let $node = Clone::clone($node);
                 linker
                     .func_wrap_async(
                         module,
@@ -128,7 +139,7 @@ macro_rules! import {
                             if $bytes && $crate::runtime::import::cannot_return_bytes(&mut caller, stringify!($name)) {
                                 return Box::new(async { Ok(Default::default()) });
                             }
-                            Box::new($function(caller, $node.clone(), $($arg),*))
+                            Box::new($function(caller, Clone::clone(&$node), $($arg),*))
                         },
                     )
                     .map(drop)
@@ -141,6 +152,7 @@ macro_rules! import {
             params: &[$(<$ty as $crate::runtime::import::WasmValue>::TYPE),*],
             results: &[$(<$result as $crate::runtime::import::WasmValue>::TYPE)?],
             returns_bytes: $bytes,
+            since: orama_proto::topology::Release::FIRST,
         }
     };
 }
@@ -168,6 +180,7 @@ type LinkFamily =
 pub struct ImportTable {
     signatures: Vec<&'static Signature>,
     families: Vec<LinkFamily>,
+    for_top_level: Vec<&'static [Import]>,
 }
 
 impl ImportTable {
@@ -185,6 +198,13 @@ impl ImportTable {
                 .try_for_each(|import| (import.link)(linker, module, &node))
         }));
         self
+    }
+
+    /// Adds a family that a script's top level may call too. It must not reveal anything of a function or a node,
+    /// because the resulting state is shared between namespaces.
+    pub(crate) fn with_for_top_level(mut self, family: &'static [Import]) -> Self {
+        self.for_top_level.push(family);
+        self.with(family, ())
     }
 
     fn link(&self, linker: &mut Linker<Guest>, module: &str) -> Result<(), wasmtime::Error> {
@@ -216,6 +236,23 @@ impl Imports {
         } else {
             HOST.contains(&module).then_some(&self.host.signatures)
         }
+    }
+
+    /// The imports that a script's top level may call.
+    pub(crate) fn for_top_level(&self) -> Self {
+        let families = self.host.for_top_level.iter();
+        Self::new(families.fold(ImportTable::default(), |table, family| {
+            table.with(family, ())
+        }))
+    }
+
+    /// The first release that has all host functions of a module.
+    pub(crate) fn release_needed(&self, module: &wasmtime::Module) -> Release {
+        let releases = module.imports().filter_map(|import| {
+            let mut functions = self.functions(import.module())?.iter();
+            Some(functions.find(|known| known.name == import.name())?.since)
+        });
+        releases.max().unwrap_or(Release::FIRST)
     }
 
     /// Links all functions.

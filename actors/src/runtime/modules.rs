@@ -51,7 +51,7 @@ enum Found {
 pub(crate) struct Modules {
     engine: Engine,
     compiler: Compiler,
-    imports: Imports,
+    pub(super) imports: Imports,
     linker: Linker<Guest>,
     engines: Engines,
     was_swept: AtomicBool,

@@ -191,10 +191,17 @@ async fn invocable_by_waits_for_older_workers_too() {
         cluster.start_node(upgraded).await;
         let new = cluster.node(upgraded).tenant_of(&shop);
         let inner = Deploy::new("inner", &guests::constant("7"));
-        let reply = new.try_deploy(behind_router(inner)).await;
-        match upgraded == worker {
-            true => drop(reply.expect(201)),
-            false => drop(reply.expect_error(ErrorCode::ServiceUnavailable, &["older"])),
+        // So does a module that imports a host function which the worker lacks.
+        let fetches = guests::wat(
+            r#"(module (import "env" "fetch_start" (func (param i32 i32 i32 i32) (result i32)))
+                 (memory (export "memory") 1) (func (export "_start")))"#,
+        );
+        for deploy in [behind_router(inner), Deploy::new("fetches", &fetches)] {
+            let reply = new.try_deploy(deploy).await;
+            match upgraded == worker {
+                true => drop(reply.expect(201)),
+                false => drop(reply.expect_error(ErrorCode::ServiceUnavailable, &["older"])),
+            }
         }
     }
 }

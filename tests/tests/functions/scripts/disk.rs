@@ -27,6 +27,21 @@ fn script(number: u32) -> Vec<u8> {
     guests::script(&format!("export default () => {number}"))
 }
 
+/// `script(1)` with the engine of release 0.2.9, which imports no newer host function.
+fn older_script() -> Vec<u8> {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("function.js"), "export default () => 1").unwrap();
+    fs::write(dir.path().join("function.yaml"), "name: whole").unwrap();
+    let built = std::process::Command::new(older_release("0.2.9"))
+        .args(["function", "build"])
+        .env("ORAMA_HOME", dir.path())
+        .current_dir(&dir)
+        .output()
+        .unwrap();
+    assert!(built.status.success(), "{built:?}");
+    fs::read(dir.path().join("function.wasm")).unwrap()
+}
+
 /// Makes a stopped node read the blobs of scripts again.
 fn remove_states(node: &Node) {
     for dir in entries(&node.data_dir().join("compiled")) {
@@ -96,7 +111,9 @@ async fn the_engine_is_shared_after_the_upgrade_and_fetched_when_it_is_lost() {
     };
     upgrade(&mut cluster, 0).await;
     let shop = cluster.node(0).tenant("shop").await;
-    shop.deploy(Deploy::new("whole", &script(1))).await;
+    let early = shop.try_deploy(Deploy::new("whole", &script(1))).await;
+    early.expect_error(ErrorCode::ServiceUnavailable, &["older"]);
+    shop.deploy(Deploy::new("whole", &older_script())).await;
     assert!(shared_parts(cluster.node(0)).is_empty());
 
     upgrade(&mut cluster, 1).await;
