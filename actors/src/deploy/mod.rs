@@ -4,6 +4,7 @@
 
 mod atomic;
 mod cleanup;
+mod handlers;
 mod prefetch;
 mod prepare;
 mod publish;

@@ -74,6 +74,8 @@ pub struct Published {
     /// The names of the nodes that have the new version ready.
     pub ready_nodes: Vec<String>,
     pub late_nodes: Vec<LateNode>,
+    /// Problems of a script, such as a trigger without a handler.
+    pub warnings: Vec<String>,
 }
 
 /// Versions that became the current ones at the same moment.
@@ -84,6 +86,8 @@ pub struct AtomicDeployment {
     /// The names of the nodes that have the new versions ready.
     pub ready_nodes: Vec<String>,
     pub late_nodes: Vec<LateNode>,
+    /// Problems of scripts, such as a trigger without a handler.
+    pub warnings: Vec<String>,
 }
 
 impl AtomicDeployment {
@@ -99,6 +103,7 @@ impl AtomicDeployment {
             replaces,
             ready_nodes: self.ready_nodes,
             late_nodes: self.late_nodes,
+            warnings: self.warnings,
         })
     }
 }
@@ -132,6 +137,14 @@ impl Deployer {
         for LateNode { name, reason } in &late_nodes {
             tracing::warn!(%request_id, node = name, reason, "published before a node was ready");
         }
+        let mut warnings = Vec::new();
+        for function in &functions {
+            warnings.extend(self.top_level_warning(function));
+            warnings.extend(
+                self.missing_handlers(&function.namespace, &function.name)
+                    .await,
+            );
+        }
         let replaced = |function: FunctionVersion| {
             let before = self.version_before(&function);
             (function, before)
@@ -140,6 +153,7 @@ impl Deployer {
             functions: functions.into_iter().map(replaced).collect(),
             ready_nodes,
             late_nodes,
+            warnings,
         })
     }
 

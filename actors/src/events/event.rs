@@ -120,6 +120,7 @@ impl Event {
             Trigger::Pubsub => self.message(namespace, seconds).into(),
             Trigger::Cron => json!({
                 "trigger": "cron", "namespace": namespace, "timestamp": seconds, "event_id": self.event,
+                "cron": String::from_utf8_lossy(&self.input),
             })
             .to_string()
             .into(),

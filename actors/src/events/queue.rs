@@ -260,7 +260,7 @@ pub(super) fn record_run(
 /// that passed without a run are counted as missed. A recorded time that is more than an hour later than this
 /// one ([`super::schedules::CLOCK_ERROR_MIN`]) was read from a wrong clock.
 pub(super) fn tick(
-    trigger: &str,
+    (trigger, expression): (&str, &str),
     function: &FunctionName,
     tick: Timestamp,
     event: &str,
@@ -273,7 +273,7 @@ pub(super) fn tick(
     let start = platform_op(
         "INSERT INTO _orama_events \
          (event, function, version, kind, source, topic, depth, calls, caller, at, due, attempts, input) \
-         SELECT ?3, ?4, 0, 'cron', ?1, '', 1, 0, '', ?2, ?2, 0, x'' \
+         SELECT ?3, ?4, 0, 'cron', ?1, '', 1, 0, '', ?2, ?2, 0, CAST(?5 AS BLOB) \
          WHERE (SELECT ticked_at FROM _orama_triggers WHERE id = ?1) NOT BETWEEN ?2 AND ?2 + 3600000000 \
          AND NOT EXISTS (SELECT 1 FROM _orama_events WHERE kind = 'cron' AND source = ?1)",
         vec![
@@ -281,6 +281,7 @@ pub(super) fn tick(
             integer(tick.0),
             text(event),
             text(function.as_str()),
+            text(expression),
         ],
     );
     let note = platform_op(

@@ -167,7 +167,7 @@ impl Inner {
             // A disabled function is not started, and this does not count as missed.
             true => queue::skip_run(&record.id, tick, if is_active { earlier + 1 } else { 0 }),
             false => queue::tick(
-                &record.id,
+                (&record.id, record.source.as_str()),
                 &record.function,
                 tick,
                 request_id.as_str(),

@@ -55,8 +55,9 @@ async fn request_id(mut caller: Caller<'_, Guest>) -> HostResult {
 
 /// The HTTP request that started the function, as JSON; nothing for a message, a schedule or another function.
 async fn http_request(mut caller: Caller<'_, Guest>) -> HostResult {
-    match caller.data().http_request.clone() {
-        Some(http) if caller.data().in_call => give(&mut caller, http.request.as_bytes()).await,
+    let http = caller.data().http_request.as_ref();
+    match http.and_then(|http| http.request.clone()) {
+        Some(request) if caller.data().in_call => give(&mut caller, request.as_bytes()).await,
         _ => Ok(0),
     }
 }

@@ -1,5 +1,6 @@
 //! Runs invocations: `worker/` on this node, and `router/` on a peer.
 
+pub(crate) mod lifetime;
 pub(crate) mod response;
 pub(crate) mod router;
 pub(crate) mod worker;

@@ -77,7 +77,7 @@ fn answer(
         return Err("the function is deployed without `raw_http_response: true`, and is not handling an HTTP request".into());
     }
     let http = caller.data().http_request.as_ref();
-    if http.is_some_and(|http| http.has_begun()) {
+    if caller.data().has_responded || http.is_some_and(|http| http.has_begun()) {
         return Err("the response has already started".into());
     }
     let status = u16::try_from(status)
@@ -141,6 +141,7 @@ async fn stream(
         (_, None) => Err("call set_http_response first, to set the status and headers".to_owned()),
         (http, Some(mut answer)) => {
             let added = match http {
+                _ if caller.data().has_responded => Err("the response is finished".to_owned()),
                 Some(http) => send(&mut caller, &http, &mut answer, data, data_len).await,
                 None => keep(&mut caller, &mut answer, data, data_len),
             };
@@ -189,9 +190,10 @@ async fn send(
                 ResponsePart::Body(Bytes::copy_from_slice(piece.map_err(|_| NOT_IN_MEMORY)?))
             }
         };
-        if !slices::wait(caller, http.send(part)).await {
+        if !slices::wait(caller, http.writable()).await {
             return Err(CALLER_LEFT.into());
         }
+        http.push(part);
     }
 }
 

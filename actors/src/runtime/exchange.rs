@@ -1,66 +1,269 @@
-//! The HTTP request that started a guest, and the channel for a streaming response.
+//! The HTTP request that started a guest, and the response on its way to the client while the guest runs.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use orama_proto::http::HttpHead;
-use tokio::sync::mpsc;
+use orama_proto::limits::KIB;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use tokio::sync::Notify;
 
-/// Parts that wait for the caller. A guest with more waits too, so a slow caller takes no memory.
-const WAITING_PARTS: usize = 2;
+/// A guest waits while the client has this much to read, so a slow client takes no more memory.
+const UNREAD_MAX_BYTES: usize = 64 * KIB;
 
-/// What a guest sends while it runs: the head once, then pieces of the body.
-#[derive(Debug)]
+/// What a guest sends while it runs: a whole response, or the head, pieces of the body and the end.
+///
+/// Nodes send these to each other, so only new variants may be added.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ResponsePart {
+    /// The response of a guest that continues with background work.
+    Whole {
+        /// Status and headers, if the guest chose them.
+        head: Option<HttpHead>,
+        #[serde(with = "as_bytes")]
+        body: Bytes,
+        duration_ms: u64,
+    },
     Head(HttpHead),
-    Body(Bytes),
+    Body(#[serde(with = "as_bytes")] Bytes),
+    End {
+        is_complete: bool,
+    },
 }
 
-/// All attempts of an invocation share it.
+mod as_bytes {
+    use bytes::Bytes;
+    use serde::{Deserialize, Deserializer, Serializer};
+
+    pub(super) fn serialize<S: Serializer>(bytes: &Bytes, to: S) -> Result<S::Ok, S::Error> {
+        to.serialize_bytes(bytes)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Bytes, D::Error> {
+        Ok(serde_bytes::ByteBuf::deserialize(from)?.into_vec().into())
+    }
+}
+
+#[derive(Default)]
+struct State {
+    /// The head or the whole response, until it is taken.
+    first: Option<ResponsePart>,
+    unread: Vec<u8>,
+    /// Whether the response is complete, once nothing more will be added.
+    end: Option<bool>,
+    has_begun: bool,
+    client_has_left: bool,
+    /// Set while a guest runs that is not stopped when its client leaves.
+    survives: bool,
+    peer: Option<Arc<str>>,
+}
+
+/// All attempts of an invocation share it. It allocates nothing until a guest sends a part.
 pub struct HttpExchange {
-    /// [`orama_proto::http::RequestHead`] as JSON.
-    pub(crate) request: Arc<str>,
-    /// Only for functions with `stream: true`, on the node that the caller reached.
-    parts: Option<mpsc::Sender<ResponsePart>>,
-    begun: AtomicBool,
+    /// [`orama_proto::http::RequestHead`] as JSON, if the function reads it.
+    pub(crate) request: Option<Arc<str>>,
+    streams: bool,
+    state: Mutex<State>,
+    readable: Notify,
+    writable: Notify,
+    left: Notify,
 }
 
 impl HttpExchange {
-    /// For a caller who gets the whole answer when the guest has ended.
+    /// For a client that gets the whole response when the guest has ended.
     pub fn new(request: Arc<str>) -> Arc<Self> {
-        Self::with(request, None)
+        Self::with(Some(request), false)
     }
 
-    /// For a caller who takes the answer in parts. They end when the invocation drops the exchange.
-    pub fn streaming(request: Arc<str>) -> (Arc<Self>, mpsc::Receiver<ResponsePart>) {
-        let (sender, parts) = mpsc::channel(WAITING_PARTS);
-        (Self::with(request, Some(sender)), parts)
+    /// For a client that takes the response in parts, if the guest sends any.
+    pub fn streaming(request: Option<Arc<str>>) -> Arc<Self> {
+        Self::with(request, true)
     }
 
-    fn with(request: Arc<str>, parts: Option<mpsc::Sender<ResponsePart>>) -> Arc<Self> {
+    fn with(request: Option<Arc<str>>, streams: bool) -> Arc<Self> {
         Arc::new(Self {
             request,
-            parts,
-            begun: AtomicBool::new(false),
+            streams,
+            state: Mutex::default(),
+            readable: Notify::new(),
+            writable: Notify::new(),
+            left: Notify::new(),
         })
     }
 
+    /// Waits until `check` returns a value. `changes` wakes it whenever that may have become so.
+    async fn when<T>(&self, changes: &Notify, check: impl Fn(&mut State) -> Option<T>) -> T {
+        loop {
+            let changed = changes.notified();
+            let found = check(&mut self.state.lock());
+            match found {
+                Some(found) => return found,
+                None => changed.await,
+            }
+        }
+    }
+
     pub(crate) fn streams(&self) -> bool {
-        self.parts.is_some()
+        self.streams
     }
 
-    /// Whether something was sent. Then no other answer can be given.
-    pub(crate) fn has_begun(&self) -> bool {
-        self.begun.load(Ordering::Relaxed)
+    /// Whether a part was sent. Then no other response can be given.
+    pub fn has_begun(&self) -> bool {
+        self.state.lock().has_begun
     }
 
-    /// Waits until the caller has room for a part. Returns whether the caller is still there.
-    pub(crate) async fn send(&self, part: ResponsePart) -> bool {
-        self.begun.store(true, Ordering::Relaxed);
-        match &self.parts {
-            Some(parts) => parts.send(part).await.is_ok(),
-            None => false,
+    /// Resolves when the first part is sent.
+    pub async fn begun(&self) {
+        let check = |state: &mut State| state.has_begun.then_some(());
+        self.when(&self.readable, check).await;
+    }
+
+    /// Whether the guest has sent all of its response.
+    pub(crate) fn is_complete(&self) -> bool {
+        self.state.lock().end == Some(true)
+    }
+
+    /// Adds a part without waiting for the client. Parts after the end are ignored.
+    pub(crate) fn push(&self, part: ResponsePart) {
+        let mut state = self.state.lock();
+        match part {
+            _ if state.end.is_some() => return,
+            ResponsePart::Body(piece) if state.unread.is_empty() => state.unread = piece.into(),
+            ResponsePart::Body(piece) => state.unread.extend_from_slice(&piece),
+            ResponsePart::End { is_complete } => state.end = Some(is_complete),
+            first => {
+                state.end = matches!(first, ResponsePart::Whole { .. }).then_some(true);
+                state.first = Some(first);
+                state.has_begun = true;
+            }
+        }
+        drop(state);
+        self.readable.notify_waiters();
+    }
+
+    /// Ends the response, unless it has ended.
+    pub fn end(&self, is_complete: bool) {
+        self.push(ResponsePart::End { is_complete });
+    }
+
+    /// Whether the client is there and has room for more of the body.
+    pub(crate) fn is_writable(&self) -> bool {
+        let state = self.state.lock();
+        !state.client_has_left && state.unread.len() < UNREAD_MAX_BYTES
+    }
+
+    /// Waits until the client has room for more of the body. Returns false if it has left.
+    pub(crate) async fn writable(&self) -> bool {
+        let check = |state: &mut State| match state.client_has_left {
+            true => Some(false),
+            false => (state.unread.len() < UNREAD_MAX_BYTES).then_some(true),
+        };
+        self.when(&self.writable, check).await
+    }
+
+    /// The next part for the client. A piece has all of the body that the guest has sent since the last one.
+    pub async fn next(&self) -> ResponsePart {
+        let take = |state: &mut State| match state.first.take() {
+            None if state.unread.is_empty() => {
+                let is_complete = state.end?;
+                Some(ResponsePart::End { is_complete })
+            }
+            None => Some(ResponsePart::Body(std::mem::take(&mut state.unread).into())),
+            first => first,
+        };
+        let part = self.when(&self.readable, take).await;
+        self.writable.notify_waiters();
+        part
+    }
+
+    /// Says that the client takes no more parts. After the end of the response, that is no disconnect.
+    pub fn leave(&self) {
+        let mut state = self.state.lock();
+        state.client_has_left |= state.end.is_none();
+        state.unread = Vec::new();
+        drop(state);
+        self.writable.notify_waiters();
+        self.left.notify_waiters();
+    }
+
+    /// Whether the client disconnected before the end of the response.
+    pub(crate) fn client_has_left(&self) -> bool {
+        self.state.lock().client_has_left
+    }
+
+    /// Resolves when the client disconnects before the end of the response.
+    pub(crate) async fn disconnected(&self) {
+        let check = |state: &mut State| state.client_has_left.then_some(());
+        self.when(&self.left, check).await;
+    }
+
+    pub(super) fn set_survives(&self, survives: bool) {
+        self.state.lock().survives = survives;
+    }
+
+    /// Whether a guest with `compatibility: workers` runs, which handles a disconnect itself.
+    pub fn survives(&self) -> bool {
+        self.state.lock().survives
+    }
+
+    /// Resolves when the invocation is to be dropped, because its client has left and no guest handles that.
+    pub async fn abandoned(&self) {
+        let check = |state: &mut State| (state.client_has_left && !state.survives).then_some(());
+        self.when(&self.left, check).await;
+    }
+
+    pub(crate) fn set_peer(&self, name: &Arc<str>) {
+        self.state.lock().peer = Some(Arc::clone(name));
+    }
+
+    /// The name of the node that sends the parts, if the invocation was forwarded.
+    pub fn peer(&self) -> Option<Arc<str>> {
+        self.state.lock().peer.clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[test]
+    fn a_slow_client_stops_the_guest_and_gets_every_byte_before_the_end() {
+        let http = HttpExchange::streaming(None);
+        let head = HttpHead {
+            status: 200,
+            headers: Vec::new(),
+        };
+        http.push(ResponsePart::Head(head.clone()));
+        for _ in 0..2 {
+            assert!(http.is_writable());
+            http.push(ResponsePart::Body(vec![7; UNREAD_MAX_BYTES / 2].into()));
+        }
+        let mut writable = Box::pin(http.writable());
+        assert_eq!(writable.as_mut().now_or_never(), None);
+        http.end(false);
+        http.end(true);
+        let next = || http.next().now_or_never().unwrap();
+        assert_eq!(next(), ResponsePart::Head(head));
+        assert_eq!(next(), ResponsePart::Body(vec![7; UNREAD_MAX_BYTES].into()));
+        assert_eq!(next(), ResponsePart::End { is_complete: false });
+        assert_eq!(writable.now_or_never(), Some(true));
+    }
+
+    #[test]
+    fn only_leaving_before_the_end_is_a_disconnect() {
+        for (has_ended, survives) in [(false, false), (false, true), (true, false)] {
+            let http = HttpExchange::streaming(None);
+            http.set_survives(survives);
+            if has_ended {
+                http.end(true);
+            }
+            http.leave();
+            assert_eq!(http.disconnected().now_or_never().is_some(), !has_ended);
+            let is_abandoned = http.abandoned().now_or_never().is_some();
+            assert_eq!(is_abandoned, !has_ended && !survives);
         }
     }
 }

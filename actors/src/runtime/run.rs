@@ -37,6 +37,9 @@ pub(super) async fn run(
     if let Some(resumed) = &module.resumed {
         guest.monotonic_start = resumed.clock();
     }
+    if let Some(http) = guest.http_request.as_ref().filter(|_| guest.is_workers()) {
+        http.set_survives(true);
+    }
     let limit = guest.deadline.after;
     let mut store = Store::new(module.pre.module().engine(), guest);
     store.limiter(|guest| &mut guest.account);
@@ -67,6 +70,9 @@ struct Running<'a> {
 
 impl Drop for Running<'_> {
     fn drop(&mut self) {
+        if let Some(http) = &self.store.data().http_request {
+            http.set_survives(false);
+        }
         if let Some(left) = self.left {
             *left.lock() = Some(finish(self.store.data_mut(), Ok(None)));
         }
@@ -210,10 +216,19 @@ pub(super) fn len32(len: usize) -> u32 {
 
 pub(super) fn finish(guest: &mut Guest, ended: Result<Option<Vec<u8>>, Failure>) -> Outcome {
     let duration = guest.started.elapsed();
+    guest.operations.close_all();
     guest.stderr.flush(&mut guest.log);
     let (returned, judged) = match ended {
         Ok(returned) => (returned, Ok(())),
         Err(failure) => (None, classify(failure, guest)),
+    };
+    let judged = match judged {
+        Err(error) if guest.has_responded => {
+            let line = format!("the background work failed after the response: {error}");
+            guest.log.push_bytes(LogLevel::Error, line.as_bytes());
+            Ok(())
+        }
+        judged => judged,
     };
     let (output, output_size) = match &mut guest.stdout {
         Stdout::Result(output) => (std::mem::take(&mut output.bytes), output.written),

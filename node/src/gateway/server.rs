@@ -8,13 +8,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix_http::{HttpService, KeepAlive};
-use actix_service::{IntoServiceFactory, Service, ServiceFactoryExt, fn_service, map_config};
+use actix_service::{
+    IntoServiceFactory, Service, ServiceFactoryExt, apply_fn_factory, fn_service, map_config,
+};
 use actix_web::dev::{AppConfig, Server};
 use actix_web::http::header::ACCEPT_ENCODING;
 use actix_web::{App, HttpRequest, web};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpStream;
 
+use super::background;
 use super::connection::{ActiveRequest, Connection};
 use super::console::Console;
 use super::pipeline::{Backend, Pipeline};
@@ -99,7 +102,7 @@ where
             })
             .on_connect_ext(Connection::attach)
             .h1(map_config(app, |()| AppConfig::default()));
-        fn_service(|socket: TcpStream| async move {
+        let connections = fn_service(|socket: TcpStream| async move {
             // A listener on `[::]` reports IPv4 clients as `::ffff:10.0.0.5`.
             let peer = socket.peer_addr().ok();
             let peer = peer.map(|peer| SocketAddr::new(peer.ip().to_canonical(), peer.port()));
@@ -112,7 +115,15 @@ where
             }
             Ok((Connection::new(socket), peer))
         })
-        .and_then(http)
+        .and_then(http);
+        apply_fn_factory(connections, |socket: TcpStream, connections| {
+            let connection = connections.call(socket);
+            async move {
+                let closed = connection.await;
+                background::keep_thread().await;
+                closed
+            }
+        })
     };
     let (public, reload) = (service.clone(), options.reload.clone());
     let mut server = server.listen("gateway", listener, move || public(reload.clone(), None));

@@ -82,6 +82,9 @@ pub struct AddTriggerResponse {
     /// The cron expression of the trigger.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cron_expression: Option<String>,
+    /// Problems that did not prevent the change, such as a trigger that the script has no handler for.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// The response to `GET /v1/functions/{name}/triggers`.

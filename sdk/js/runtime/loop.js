@@ -1,28 +1,56 @@
-// The event loop: timers, and running a handler to completion.
+// The event loop: runs microtasks, timers and host operations until a handler and its background work have finished.
 //
-// Host functions are synchronous, so the loop only ever waits for timers.
+// `reset` clears all state of an invocation.
 import { host, system } from "orama:native";
+import { bind } from "./async-context.js";
+import { forgetOperations, hasPending, isWaiting, poll } from "./operations.js";
+import { forgetStatements } from "./sql-queue.js";
+import { TimerQueue } from "./timer-queue.js";
 
 // The engine can only inspect native promises, and a script may replace the global `Promise`.
 // biome-ignore lint/suspicious/noShadowRestrictedNames: keeps the native constructor.
 const { Promise } = globalThis;
 const DELAY_MAX = 2 ** 31 - 1;
+/** While timers are due, operations are polled once in this many milliseconds, and not before each timer. */
+const POLL_INTERVAL = 1;
 const PENDING = Symbol();
+/** The result of `get_compatibility` for `compatibility: workers`. */
+const WORKERS = 1;
+const STUCK = "the function waits for a promise that nothing is left to settle";
 
-/** Pending timers, in the order in which they fire. */
-const timers = [];
+let atTopLevel = true;
+/** @type {{ log: (what: string, error: unknown) => void, beforeWait: () => void }} */
+let hooks;
+let lastId = 0;
+
+const timers = new TimerQueue();
 /** Unhandled rejections: each promise with its reason. */
 const unhandled = new Map();
-let lastId = 0;
 /** When the current turn set its first timer. Timers of one turn fire in order of delay, however long it runs. */
 let turnBegan;
-/** How many promises of `waitUntil` have not settled. */
-let awaited = 0;
-let atTopLevel = true;
+let nextPoll = 0;
+/** The promises of `waitUntil` and `finishBeforeEnd` that have not settled. */
+const awaited = new Set();
+/** @type {{ reason: unknown } | undefined} The first rejection of a promise of `waitUntil` that was only logged. */
+let backgroundFailure;
+/** @type {{ reason: unknown } | undefined} Set by `interrupt`. */
+let interruption;
+/** The promise that `runUntil` waits for. Its rejection is thrown there, so it is not unhandled. */
+let expected;
+/** @type {boolean | undefined} */
+let workers;
 
-export function leaveTopLevel() {
+/**
+ * `log` reports an error that does not fail the invocation. `beforeWait` runs whenever the loop is about to wait.
+ * @param {typeof hooks} given
+ */
+export function leaveTopLevel(given) {
   atTopLevel = false;
+  hooks = given;
 }
+
+/** Whether the function has `compatibility: workers`. False at the top level, which all functions share. */
+export const isWorkers = () => !atTopLevel && (workers ??= host.get_compatibility() === WORKERS);
 
 export function rejected(promise, reason, isHandled) {
   if (isHandled) unhandled.delete(promise);
@@ -33,89 +61,170 @@ function schedule(timer) {
   const now = system.now();
   timer.due = now + timer.delay;
   timer.order = (turnBegan ??= now) + timer.delay;
-  timers.splice(timers.findLastIndex((other) => other.order <= timer.order) + 1, 0, timer);
+  timers.add(timer);
   return timer.id;
 }
 
-function add(callback, delay, more) {
+function add(callback, delay, args, kind) {
   if (atTopLevel)
     throw new Error("timers cannot be set at the top level, which runs once for all calls: set them in a handler");
   if (typeof callback !== "function") throw new TypeError("a timer needs a function");
-  delay = Number(delay);
-  return schedule({ id: ++lastId, callback, delay: delay >= 1 && delay <= DELAY_MAX ? Math.trunc(delay) : 1, ...more });
+  return schedule({ id: ++lastId, callback: bind(callback), delay, args, kind });
 }
 
-export const setTimeout = (callback, delay, ...args) => add(callback, delay, { args });
-export const setInterval = (callback, delay, ...args) => add(callback, delay, { args, repeats: true });
+function delayOf(value) {
+  const delay = Number(value);
+  return delay >= 1 && delay <= DELAY_MAX ? Math.trunc(delay) : 1;
+}
+
+export const setTimeout = (callback, delay, ...args) => add(callback, delayOf(delay), args);
+export const setInterval = (callback, delay, ...args) => add(callback, delayOf(delay), args, "interval");
+export const setImmediate = (callback, ...args) => add(callback, 0, args);
 /** A timer that is dropped without a log message if the invocation ends first. */
-export const setQuietTimeout = (callback, delay) => add(callback, delay, { isQuiet: true });
-
-export function clearTimeout(id) {
-  const at = timers.findIndex((timer) => id && timer.id === id);
-  if (at >= 0) timers.splice(at, 1);
-}
+export const setQuietTimeout = (callback, delay) => add(callback, delayOf(delay), [], "quiet");
+/** Runs the callback in a later turn. The top level has no turns, so there it is a microtask. */
+export const queueTask = (callback) => (atTopLevel ? Promise.resolve().then(callback) : add(callback, 0, [], "quiet"));
+export const clearTimeout = (id) => timers.remove(id);
 
 /** Resolves after the timers that became due during a host call have fired. */
 export function afterDueTimers() {
   turnBegan = undefined;
-  if (!(timers[0]?.due <= system.now())) return;
-  return new Promise((resolve) => schedule({ callback: resolve, delay: 0 }));
-}
-
-function runNextTimer() {
-  const timer = timers.shift();
-  if (!timer) throw new Error("the function waits for a promise that nothing is left to settle");
-  const rest = timer.due - system.now();
-  if (rest > 0) system.sleep(rest);
-  turnBegan = undefined;
-  if (timer.repeats) schedule(timer);
-  Reflect.apply(timer.callback, undefined, timer.args ?? []);
+  if (timers.first?.due <= system.now()) return new Promise((resolve) => setImmediate(resolve));
 }
 
 /** Keeps the invocation running until the promise settles. */
 export function waitUntil(promise) {
-  awaited++;
-  Promise.resolve(promise).finally(() => awaited--);
+  const settled = Promise.resolve(promise).finally(() => awaited.delete(settled));
+  awaited.add(settled);
+  if (!isWorkers()) return;
+  settled.catch((reason) => {
+    backgroundFailure ??= { reason };
+    hooks.log("a promise passed to waitUntil was rejected", reason);
+  });
 }
 
-/** Runs the microtasks, and throws the reason of the first unhandled rejection. */
+/** Like `waitUntil`, for the runtime's own work. It handles the promise's rejection, so give the script another. */
+export function finishBeforeEnd(promise) {
+  const done = () => awaited.delete(promise);
+  awaited.add(promise);
+  promise.then(done, done);
+}
+
+/** Fails the invocation for an exception that nothing catches, or with `compatibility: workers` only logs it. */
+function uncaught(what, error) {
+  if (!isWorkers()) throw error;
+  hooks.log(what, error);
+}
+
 function runJobs() {
-  system.runJobs();
-  if (unhandled.size > 0) throw unhandled.values().next().value;
+  for (;;) {
+    try {
+      system.runJobs();
+    } catch (error) {
+      uncaught("a microtask failed", error);
+      continue;
+    }
+    if (unhandled.size === 0) return;
+    if (isWorkers()) unhandled.delete(expected);
+    const reasons = [...unhandled.values()];
+    unhandled.clear();
+    for (const reason of reasons) uncaught("unhandled rejection", reason);
+  }
 }
 
-/** Runs microtasks and timers until `value` resolves, and returns the result. Other work may still be pending. */
+/** Waits for operations and the next timer, and runs that if it is due. Returns false if there is neither. */
+function turn() {
+  if (!timers.first && !hasPending()) return false;
+  hooks?.beforeWait();
+  const now = system.now();
+  const rest = Math.max((timers.first?.due ?? Infinity) - now, 0);
+  turnBegan = undefined;
+  if (!isWaiting()) {
+    if (rest > 0) system.sleep(rest);
+  } else if (rest > 0 || now >= nextPoll) {
+    nextPoll = now + POLL_INTERVAL;
+    if (poll(rest)) {
+      // A timer that is due still runs in this turn, so that a fast stream does not starve it.
+      runJobs();
+      turnBegan = undefined;
+      if (!(timers.first?.due <= system.now())) return true;
+    }
+  }
+  const timer = timers.first;
+  if (!timer) return true;
+  timers.remove(timer.id);
+  if (timer.kind === "interval") schedule(timer);
+  try {
+    Reflect.apply(timer.callback, undefined, timer.args);
+  } catch (error) {
+    uncaught("a timer failed", error);
+  }
+  return true;
+}
+
+/** Makes `runUntil` throw the reason instead of waiting any longer. */
+export function interrupt(reason) {
+  interruption = { reason };
+}
+
+/** Runs the loop until `value` resolves, and returns the result. Other work may still be pending. */
 export function runUntil(value) {
   if (typeof value?.then !== "function") return value;
-  const promise = Promise.resolve(value);
+  const promise = (expected = Promise.resolve(value));
   for (;;) {
     runJobs();
     const result = system.resultOf(promise, PENDING);
     if (result !== PENDING) return result;
-    runNextTimer();
+    if (interruption) throw interruption.reason;
+    if (!turn()) throw new Error(STUCK);
   }
 }
 
-/** Like `runUntil`, but then waits for the promises passed to `waitUntil` and drops the remaining timers. */
+/** Whether there is background work that the response does not wait for. */
+export function outlivesResponse() {
+  runJobs();
+  return awaited.size > 0 && isWorkers();
+}
+
+/** Like `runUntil`, but then waits for the background work, and drops the remaining timers and operations. */
 export function settle(value) {
   value = runUntil(value);
-  for (runJobs(); awaited > 0; runJobs()) runNextTimer();
-  if (timers.length > 0) dropTimers();
+  for (runJobs(); awaited.size > 0; runJobs()) {
+    if (turn()) continue;
+    if (!isWorkers()) throw new Error(STUCK);
+    backgroundFailure ??= { reason: new Error(STUCK) };
+    host.log_error("a promise passed to waitUntil can never settle, so the invocation ends without it");
+    awaited.clear();
+  }
+  if (timers.first) dropTimers();
+  forgetOperations();
+  forgetStatements();
   turnBegan = undefined;
   return value;
 }
 
+/** Like `settle`, but a failure of the background work is thrown in either mode. */
+export function settleAll(value) {
+  value = settle(value);
+  if (backgroundFailure) throw backgroundFailure.reason;
+  return value;
+}
+
 function dropTimers() {
-  const missed = timers.splice(0).filter((timer) => !timer.isQuiet).length;
-  if (missed > 0)
+  const missed = timers.takeAll().filter((timer) => timer.kind !== "quiet").length;
+  if (missed > 0 && !interruption)
     host.log_info(
       `the handler has ended before ${missed} of its timers, which are dropped: await them, or use waitUntil`,
     );
 }
 
-/** Discards the pending work of a failed handler, so that the instance can be reused. */
+/** Discards the pending work of an invocation, so that the instance can be reused. */
 export function reset() {
-  timers.length = awaited = 0;
-  turnBegan = undefined;
+  timers.takeAll();
   unhandled.clear();
+  forgetOperations();
+  forgetStatements();
+  awaited.clear();
+  nextPoll = 0;
+  turnBegan = backgroundFailure = interruption = expected = workers = undefined;
 }

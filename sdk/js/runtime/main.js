@@ -1,15 +1,15 @@
 // Loads the script, and calls its handlers. ../engine/main.c calls this file's exports.
 import { host, system } from "orama:native";
 import "./globals.js";
-import { consume, eachChunk, isUnfinished, takeContent } from "./body.js";
-import { decode, encode } from "./bytes.js";
+import { decode } from "./bytes.js";
 import { openLog } from "./console.js";
-import { inspect } from "./inspect.js";
-import { leaveTopLevel, reset, runUntil, settle, waitUntil } from "./loop.js";
-import { env, secret } from "./orama.js";
+import { deferFailure } from "./environment.js";
+import { handlersOf } from "./handlers.js";
+import { isWorkers, leaveTopLevel, outlivesResponse, reset, settle, settleAll } from "./loop.js";
 import { Failure, jsonOrBytes } from "./platform.js";
-import { incomingRequest } from "./request.js";
-import { Response, headersAsJson } from "./response.js";
+import { report } from "./report.js";
+import { Response } from "./response.js";
+import { finish, isDisconnect, rehearse, serve, watchClient } from "./serve.js";
 import { Socket, socketClient, textOrBytes } from "./sockets.js";
 
 export { rejected } from "./loop.js";
@@ -19,96 +19,75 @@ const [STDOUT, STDERR] = [1, 2];
 const [WEBSOCKET, TOPIC, SCHEDULE] = [1, 2, 3];
 /** Flags in the return value of `load`. */
 const [READS_REQUEST, SERVES_SOCKETS] = [1, 2];
+const [LACKS_MESSAGE_HANDLER, LACKS_SCHEDULE_HANDLER] = [256, 512];
 /** Return values of `open` and `frame`: keep or close the WebSocket. */
 const [GO_ON, END] = [0, 1];
-const HANDLERS = ["fetch", "message", "open", "frame", "close"];
-/** A failed invocation reports only the last 2 KiB of stderr, so errors are truncated to fit. */
-const [LINE_MAX, LINES_MAX, ERROR_MAX] = [600, 24, 1800];
+/** The exit code of a scheduled invocation that failed after `noRetry()`. */
+const NO_RETRY = 1000;
 
-/** The script's default export, and the handlers found on it. */
-let script;
-const handlers = {};
+/** @type {ReturnType<typeof handlersOf>} */
+let handlers;
 /** The connection, if this instance serves a persistent WebSocket. */
 let socket;
+let isRetryable = true;
 
-// The `env` and `ctx` arguments of a handler, as in Cloudflare Workers.
-const environment = new Proxy(
-  {},
-  { get: (_, name) => (typeof name === "string" ? (env(name) ?? secret(name)) : undefined) },
-);
-const context = Object.freeze({ waitUntil, passThroughOnException() {} });
-
-function report(error) {
-  // QuickJS throws null when it cannot allocate an error.
-  if (error === null) return "out of memory, or null was thrown";
-  const lines = (error instanceof Error ? inspect(error) : `Uncaught ${inspect(error)}`).split("\n");
-  // Cuts a long message in the middle, to keep the stack trace.
-  if (lines.length > LINES_MAX) lines.splice(LINES_MAX / 2, lines.length - LINES_MAX, "...");
-  return lines
-    .map((line) => line.slice(0, LINE_MAX))
-    .join("\n")
-    .slice(0, ERROR_MAX);
-}
+const log = (what, error) => host.log_error(`${what}: ${report(error)}`);
 
 function fail(error) {
   // For an expected failure, the exit code is the HTTP status and the last line of stderr is the message.
   const isExpected = error instanceof Failure;
   system.write(STDERR, isExpected ? error.message.replaceAll("\n", " ") : report(error));
-  system.exit(isExpected ? error.status | 0 : 1);
-}
-
-/** QuickJS creates built-in functions on first use. This warm-up request puts the common ones into the snapshot. */
-async function rehearse() {
-  const head = {
-    method: "POST",
-    host: "host",
-    path: "/path",
-    query: "a=b",
-    headers: { "Content-Type": ["text/plain"] },
-  };
-  const request = incomingRequest(encode(JSON.stringify(head)), encode("{}"));
-  const response = Response.json([
-    await request.json(),
-    new URL(request.url).searchParams.get("a"),
-    request.headers.get("content-type"),
-  ]);
-  const headers = headersAsJson(response, request);
-  return [response instanceof Response, isUnfinished(response), headers, await response.text()];
+  if (isWorkers() && outlivesResponse()) {
+    host.finish_response(0);
+    settle();
+  }
+  system.exit(!isRetryable ? NO_RETRY : isExpected ? error.status | 0 : 1);
 }
 
 export function load() {
+  let script;
   try {
-    settle(rehearse());
-    script = settle(import("script")).default;
-    // A router may be a Proxy that returns a function for any name, so check with `in`.
-    for (const name of HANDLERS)
-      if (name in Object(script) && typeof script[name] === "function") handlers[name] = script[name];
-    if (typeof script !== "function" && !handlers.fetch && !handlers.message && !handlers.frame) {
-      throw new TypeError(
-        "the default export must be a function, or an object with a handler `fetch`, `message` or `frame`",
-      );
-    }
+    // An instance runs this again if the top level reads one of its variables or secrets.
+    if (system.atTopLevel()) settle(rehearse());
+    else openLog();
+    script = settle(import("script"));
+    handlers = handlersOf(script.default);
   } catch (error) {
+    if (!script && deferFailure(report(error))) return READS_REQUEST | SERVES_SOCKETS;
     fail(error);
   }
-  leaveTopLevel();
+  leaveTopLevel({ log, beforeWait: watchClient });
   openLog();
-  return (handlers.fetch ? READS_REQUEST : 0) | (handlers.frame ? SERVES_SOCKETS : 0);
+  const takesMessages = handlers.message ?? handlers.json;
+  return (
+    (handlers.fetch ? READS_REQUEST : 0) |
+    (handlers.frame ? SERVES_SOCKETS : 0) |
+    (takesMessages ? 0 : LACKS_MESSAGE_HANDLER) |
+    (takesMessages || handlers.scheduled ? 0 : LACKS_SCHEDULE_HANDLER)
+  );
 }
 
 export function call(input) {
   try {
     const trigger = host.get_trigger();
-    const isEvent = trigger === TOPIC || trigger === SCHEDULE;
-    if (isEvent && handlers.message) output(handlers.message.call(script, eventOf(input), environment, context));
+    // The background work of an event is part of it, so that a failure is retried.
+    if (trigger === TOPIC || trigger === SCHEDULE) output(settleAll(handleEvent(trigger, input)));
     else if (trigger === WEBSOCKET && handlers.frame)
-      output(handlers.frame.call(script, new Socket(socketClient()), textOrBytes(input)));
-    else if (!isEvent && handlers.fetch) serve(input);
-    else if (typeof script === "function") output(script(jsonOf(input), environment, context));
-    else throw new TypeError(`the script has no handler \`${isEvent ? "message" : "fetch"}\``);
+      finish(handlers.frame(new Socket(socketClient()), textOrBytes(input)), output);
+    else if (handlers.fetch) serve(input, handlers.fetch);
+    else if (handlers.json) finish(handlers.json(jsonOf(input)), output);
+    else throw new TypeError("the script has no handler `fetch`");
   } catch (error) {
-    fail(error);
+    if (isDisconnect(error)) settle();
+    else fail(error);
   }
+}
+
+function handleEvent(trigger, input) {
+  if (trigger === SCHEDULE && handlers.scheduled) return handlers.scheduled(controllerOf(input));
+  if (handlers.message) return handlers.message(eventOf(input));
+  if (handlers.json) return handlers.json(jsonOf(input));
+  throw new TypeError(`the script has no handler \`message\`${trigger === SCHEDULE ? " or `scheduled`" : ""}`);
 }
 
 function jsonOf(input) {
@@ -132,8 +111,18 @@ function eventOf(input) {
   };
 }
 
-function output(answer) {
-  const value = settle(answer);
+function controllerOf(input) {
+  const { cron = "", timestamp } = jsonOf(input);
+  return {
+    cron,
+    scheduledTime: timestamp * 1000,
+    noRetry() {
+      isRetryable = false;
+    },
+  };
+}
+
+function output(value) {
   if (value instanceof Response)
     throw new TypeError(
       "only the handler `fetch` can answer a Response: write `export default { fetch(request) { … } }`",
@@ -141,49 +130,15 @@ function output(answer) {
   system.write(STDOUT, jsonOrBytes(value));
 }
 
-function accepted(answer) {
-  if (!answer) throw new Error("the Response cannot be sent; the log has the reason");
-}
-
-const respond = (request, response, body) =>
-  accepted(host.set_http_response(response.status, headersAsJson(response, request), body));
-
-/** Streams a response: sends the status and headers immediately, then each chunk as it is written. */
-function stream(request, response) {
-  const send = (chunk) => accepted(host.stream_http_response(chunk));
-  respond(request, response, "");
-  send("");
-  return eachChunk(takeContent(response), send);
-}
-
-function serve(input) {
-  const head = host.get_http_request();
-  const request = incomingRequest(head, input);
-  const response = runUntil(handlers.fetch.call(script, request, environment, context));
-  if (!(response instanceof Response))
-    throw new TypeError(`the handler \`fetch\` must answer a Response, not ${inspect(response)}`);
-  // Timers are dropped only after this, because they may still write to the body.
-  const body = settle(head && isUnfinished(response) ? stream(request, response) : consume(response));
-  if (head) {
-    if (body !== undefined) respond(request, response, body);
-  } else if (response.status >= 400) {
-    // Invoked by another function or asynchronously: there is no HTTP response, only output or failure.
-    throw new Error(
-      `the handler has answered the status ${response.status}: ${typeof body === "string" ? body : decode(body)}`,
-    );
-  } else {
-    system.write(STDOUT, body);
-  }
-}
-
 /** Calls a WebSocket handler. Returns whether it succeeded. */
 function tell(name, ...args) {
   try {
-    const value = settle(handlers[name]?.call(script, socket, ...args));
+    const value = settle(handlers[name]?.(socket, ...args));
     if (name === "frame" && value !== undefined) settle(socket.send(value));
     return true;
   } catch (error) {
     host.log_error(report(error));
+    if (isWorkers()) settle();
     reset();
     return false;
   }

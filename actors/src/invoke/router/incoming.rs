@@ -13,12 +13,13 @@ use orama_cluster::mesh::BoxFuture;
 use orama_cluster::{Declined, Handler, Incoming};
 use orama_proto::forward::{FORWARD_HOPS_MAX, ForwardResponse, ForwardedInvoke, NotStarted};
 use orama_proto::load::LoadReport;
-use orama_proto::{ApiError, ContentId, RequestId};
+use orama_proto::{ApiError, ContentId, NodeId, RequestId};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::Shared;
 use super::metrics::ReceivedResult;
+use super::relay::Token;
 use crate::cpu::Meter;
 use crate::invoke::worker::{BodyMemoryFull, InFlight, Invoker, Request, Slot};
 use crate::invoke::{Completed, Share};
@@ -68,7 +69,10 @@ impl Handler for Invocations {
         let Some(shared) = self.0.upgrade() else {
             return Box::pin(std::future::ready(Err(ending())));
         };
-        let taken = shared.take(&incoming.body);
+        if let Some(received) = shared.receive_part(incoming.from, &incoming.body) {
+            return received;
+        }
+        let taken = shared.take(incoming.from, &incoming.body);
         Box::pin(async move {
             let (reply, output, _request) = match taken? {
                 StartResult::Not(why) => (ForwardResponse::NotStarted(why), Bytes::new(), None),
@@ -116,12 +120,13 @@ impl Handler for Invocations {
 
 impl Shared {
     /// Starts the function, or says why not.
-    fn take(self: &Arc<Self>, body: &Bytes) -> Result<StartResult, Declined> {
+    fn take(self: &Arc<Self>, from: NodeId, body: &Bytes) -> Result<StartResult, Declined> {
         let declined = |how, why: String| {
             self.metrics.taken(how);
             Err(Declined(why))
         };
-        let (head, input) = match ForwardedInvoke::decode(body) {
+        let (token, body) = Token::of_invocation(body);
+        let (head, input) = match ForwardedInvoke::decode(&body) {
             Ok((head, at)) => (head, body.slice(at..)),
             Err(error) => {
                 return declined(
@@ -191,26 +196,31 @@ impl Shared {
             principal: Arc::new(head.principal),
             trigger: head.trigger,
             lineage: head.lineage,
-            http_request: head.http_request.map(HttpExchange::new),
+            http_request: match token {
+                Some(_) => Some(HttpExchange::streaming(head.http_request)),
+                None => head.http_request.map(HttpExchange::new),
+            },
             input_size: input.len() as u64,
             in_callers_slot: false,
             memory,
         };
         let id = request.id.clone();
-        match self.run(invoker, request, (input, share), place, in_flight) {
+        let origin = token.map(|token| (from, token));
+        match self.run(invoker, request, (input, share), (place, in_flight), origin) {
             Some(ended) => Ok(StartResult::Running(ended, id)),
             None => not(ReceivedResult::Draining, NotStarted::Draining),
         }
     }
 
-    /// Runs the function on one of the threads, with its retries and records.
+    /// Runs the function on one of the threads, with its retries and records. `origin` takes the parts of its
+    /// response.
     fn run(
         self: &Arc<Self>,
         invoker: Arc<Invoker>,
         request: Request,
         (input, share): (Bytes, Option<Share>),
-        place: Slot,
-        in_flight: InFlight,
+        (place, in_flight): (Slot, InFlight),
+        origin: Option<(NodeId, Token)>,
     ) -> Option<oneshot::Receiver<GuestResult>> {
         let (mut answer, ended) = oneshot::channel();
         let shared = Arc::clone(self);
@@ -223,18 +233,23 @@ impl Shared {
                 let _held = (busy, share, counted);
                 drop(on_its_way);
                 let run = invoker.run_here(&request, &cost, input, Some(place), None);
-                let result = tokio::select! {
-                    // Checked first, so that a function does not start when its caller has already gone.
-                    biased;
-                    () = answer.closed() => {
-                        // Dropping the future stops the function, which leaves a record.
-                        shared.metrics.taken(ReceivedResult::Cancelled);
-                        return;
+                let result = match origin.zip(request.streaming_client()) {
+                    Some((origin, http)) => {
+                        let relayed =
+                            shared.run_relayed(origin, (&request, &**http), answer.closed(), run);
+                        Some(Box::pin(relayed).await)
                     }
-                    result = run => result,
+                    None => tokio::select! {
+                        // Checked first, so that a function does not start when its caller has already gone.
+                        biased;
+                        // Dropping the future stops the function, which leaves a record.
+                        () = answer.closed() => None,
+                        result = run => Some(result),
+                    },
                 };
-                // The caller may have gone at this moment.
-                let _ = answer.send((result, in_flight));
+                if result.is_none_or(|result| answer.send((result, in_flight)).is_err()) {
+                    shared.metrics.taken(ReceivedResult::Cancelled);
+                }
             });
         };
         self.threads.get()?.run(job).then_some(ended)

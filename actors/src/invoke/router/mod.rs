@@ -8,9 +8,11 @@ mod gossip;
 mod incoming;
 mod metrics;
 mod offer;
+mod parallel;
 mod peer_load;
 mod peers;
 mod rebalance;
+mod relay;
 #[cfg(test)]
 mod tests;
 mod threads;
@@ -35,6 +37,7 @@ use metrics::Metrics;
 use peer_load::PeerLoadTable;
 use peers::{Members, Peers};
 use rebalance::Rebalancer;
+use relay::Relays;
 use threads::Threads;
 
 pub(crate) use offer::{Offer, OfferResult, Reason};
@@ -62,6 +65,7 @@ struct Shared {
     invoker: OnceLock<Weak<Invoker>>,
     threads: OnceLock<Threads>,
     loading: LoadingSet,
+    relays: Relays,
     /// Whether this member may take forwarded invocations, as the topology says.
     active: AtomicBool,
     /// Whether the node was asked to stop. It takes no more work from others then.
@@ -101,6 +105,7 @@ impl Router {
                 invoker: OnceLock::new(),
                 threads: OnceLock::new(),
                 loading: LoadingSet::default(),
+                relays: Relays::default(),
                 active: AtomicBool::new(true),
                 leaving: AtomicBool::new(false),
                 rounds: AtomicU64::new(0),
@@ -166,7 +171,8 @@ impl Router {
         let invoker = self.0.shared.invoker();
         let invoker = invoker.ok_or_else(|| errors::unexpected("a guest runs without a node"))?;
         // A task of its own, which does not stand on the caller's stack.
-        let called = actix::spawn(async move { invoker.invoke_for_guest(&parent, invoke).await });
+        let called =
+            actix::spawn(async move { invoker.invoke_for_guest(&parent, invoke, None).await });
         let mut called = StopOnDrop(called);
         match (&mut called.0).await {
             Ok(result) => result,

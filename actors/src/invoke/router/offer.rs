@@ -14,6 +14,7 @@ use super::by_load::Job;
 use super::choose::{random_below, two_choices};
 use super::metrics::{Kept, SentResult};
 use super::peer_load::PeerLoad;
+use super::relay::Token;
 use super::{Router, Shared};
 use crate::errors;
 use crate::invoke::worker::Request;
@@ -99,6 +100,8 @@ impl Router {
         let bodies = offer.bodies.of(&offer.request.function.namespace);
         let mut asked: Vec<NodeId> = Vec::new();
         let mut body: Option<(Bytes, Option<Share>)> = None;
+        let client = offer.request.streaming_client();
+        let token = client.map(|_| Token::random());
         let most = match offer.reason {
             Reason::Cpu(_) | Reason::Slots => PEERS_ASKED,
             Reason::Module => usize::MAX,
@@ -119,7 +122,7 @@ impl Router {
                     let Ok(share) = bodies.try_take(offer.input.len()) else {
                         return OfferResult::Here;
                     };
-                    match encode(shared, offer, &span) {
+                    match encode(shared, offer, &span, token) {
                         Ok(encoded) => Bytes::clone(&body.insert((encoded, share)).0),
                         Err(error) => return OfferResult::Failed(error),
                     }
@@ -130,7 +133,10 @@ impl Router {
             }
             asked.push(peer.id);
             let (started_at, clock) = (Timestamp::now(), Instant::now());
+            let relay = token.zip(client);
+            let relay = relay.map(|(token, http)| shared.relays.open(peer.id, token, http));
             let response = shared.ask(&peer, offer, body).await;
+            drop(relay);
             match &response {
                 PeerResponse::Ran { .. } => span.end(None),
                 PeerResponse::Failed(error) => span.end(Some(error.code.as_str())),
@@ -154,13 +160,14 @@ impl Router {
                 PeerResponse::NotStarted => {}
                 PeerResponse::Lost(why) => {
                     let error = errors::lost(&peer.name, id, &function.name);
+                    let again = offer.repeatable && !offer.request.response_started();
                     tracing::warn!(
                         request_id = %id, node = %peer.name, namespace = %function.namespace,
-                        function = %function.name, again = offer.repeatable, why,
+                        function = %function.name, again, why,
                         "a node stopped responding while it ran a forwarded invocation"
                     );
                     on_lost(started_at, clock.elapsed(), &error);
-                    if !offer.repeatable {
+                    if !again {
                         return OfferResult::Failed(error);
                     }
                     shared.metrics.repeats.inc();
@@ -241,7 +248,12 @@ impl Shared {
     }
 }
 
-fn encode(shared: &Shared, offer: &Offer<'_>, span: &Span) -> Result<Bytes, ApiError> {
+fn encode(
+    shared: &Shared,
+    offer: &Offer<'_>,
+    span: &Span,
+    token: Option<Token>,
+) -> Result<Bytes, ApiError> {
     let Request {
         id,
         function,
@@ -268,9 +280,15 @@ fn encode(shared: &Shared, offer: &Offer<'_>, span: &Span) -> Result<Bytes, ApiE
         trigger: *trigger,
         hops: NEXT_HOP,
         lineage: *lineage,
-        http_request: http_request.as_ref().map(|http| http.request.clone()),
+        http_request: http_request.as_ref().and_then(|http| http.request.clone()),
     };
-    head.encode(offer.input)
+    let encoded = match token {
+        Some(token) => head
+            .encode(&[])
+            .map(|head| token.invocation(&head, offer.input)),
+        None => head.encode(offer.input),
+    };
+    encoded
         .map(Bytes::from)
         .map_err(|error| errors::unexpected(&format!("failed to encode an invocation: {error}")))
 }

@@ -24,6 +24,7 @@ use crate::telemetry::Span;
 
 /// Longest error in a record.
 const ERROR_MAX_BYTES: usize = 8 * 1024;
+const DISCONNECTED: &str = "the caller disconnected before the response";
 
 /// The parts of an invocation that are the same for all its attempts.
 pub(crate) struct Request {
@@ -42,15 +43,23 @@ pub(crate) struct Request {
 }
 
 impl Request {
-    /// Whether the response may be streamed. Its parts do not travel between nodes.
+    /// The exchange with a client that takes the response in parts.
+    pub(crate) fn streaming_client(&self) -> Option<&Arc<HttpExchange>> {
+        self.http_request.as_ref().filter(|http| http.streams())
+    }
+
+    /// Whether it has `stream: true`, and so runs on the node that the client reached.
     pub(crate) fn streams(&self) -> bool {
-        self.http_request
-            .as_ref()
-            .is_some_and(|http| http.streams())
+        self.function.spec.options.stream && self.streaming_client().is_some()
+    }
+
+    fn client_has_left(&self) -> bool {
+        let client = self.streaming_client();
+        client.is_some_and(|http| http.client_has_left())
     }
 
     /// Whether a part of the answer was sent. Then there can be neither another attempt nor another answer.
-    pub(super) fn response_started(&self) -> bool {
+    pub(crate) fn response_started(&self) -> bool {
         self.http_request
             .as_ref()
             .is_some_and(|http| http.has_begun())
@@ -194,7 +203,8 @@ impl Attempts<'_> {
                     }
                 }
             };
-            if number == last || !retry::is_retryable(&error) || self.request.response_started() {
+            let is_too_late = self.request.response_started() || self.request.client_has_left();
+            if number == last || !retry::is_retryable(&error) || is_too_late {
                 return Err(Failure::Guest(error));
             }
             let pause = retry::pause(&function.spec, number - first, retry::random());
@@ -254,6 +264,11 @@ impl<'a, 'b> OpenAttempt<'a, 'b> {
 
     fn ended(mut self, outcome: Outcome) -> Result<Bytes, GuestError> {
         let (status, error) = match &outcome.result {
+            // With `compatibility: workers`, the guest ends by itself after a disconnect.
+            Ok(_) if self.attempts.request.client_has_left() => {
+                self.attempts.metrics.cancelled.inc();
+                (InvocationStatus::Error, DISCONNECTED.to_owned())
+            }
             Ok(_) => (InvocationStatus::Success, String::new()),
             Err(error @ GuestError::Timeout { .. }) => {
                 (InvocationStatus::Timeout, error.to_string())
@@ -325,8 +340,12 @@ impl Drop for OpenAttempt<'_, '_> {
     fn drop(&mut self) {
         if !self.done {
             self.attempts.metrics.cancelled.inc();
+            let client = self.attempts.request.streaming_client();
             let why = match self.attempts.admission.is_closed() {
-                false => "the caller disconnected before the response",
+                _ if client.is_some_and(|http| http.is_complete()) => {
+                    "the background work was stopped, because the node stopped or the namespace was suspended"
+                }
+                false => DISCONNECTED,
                 // At the end of a drain the node drops what still runs.
                 true => "the node stopped, or the caller disconnected, before the response",
             };

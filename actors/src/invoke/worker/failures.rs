@@ -9,7 +9,11 @@ use orama_proto::invocation::{Principal, Trigger};
 use orama_proto::{ApiError, ErrorCode, Scope};
 
 use super::attempt::Request;
+use crate::errors;
 use crate::runtime::{GuestError, Outcome};
+
+/// The exit code with which a scheduled invocation fails without being retried.
+const EXIT_NO_RETRY: i32 = 1000;
 
 /// The error of an expected failure for a client that waits for it. For events and for other functions it is a failure
 /// like any other.
@@ -24,6 +28,17 @@ pub(super) fn expected(error: &GuestError, request: &Request) -> Option<(u16, Ap
         message => message.to_owned(),
     };
     Some((status, ApiError::new(ErrorCode::of_status(status), message)))
+}
+
+/// The error of any other failure.
+pub(super) fn unexpected(error: &GuestError, request: &Request) -> ApiError {
+    let mut failure = errors::guest(error, &request.id, &request.function.name);
+    let is_final = matches!(error, GuestError::Exit { code, .. } if *code == EXIT_NO_RETRY);
+    if is_final && request.trigger == Trigger::Cron {
+        // With this code, the event queue of every release makes it a dead letter at once.
+        failure.code = ErrorCode::ValidationFailed;
+    }
+    failure
 }
 
 /// Turns an expected failure into the response that the function chose. So it can have any status, travels between

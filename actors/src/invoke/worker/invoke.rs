@@ -56,6 +56,11 @@ impl Invoker {
         self.router.sheds_connection()
     }
 
+    /// The name of this node.
+    pub fn node_name(&self) -> Arc<str> {
+        Arc::clone(self.router.name())
+    }
+
     /// The memory that functions, compilers and bodies share.
     pub fn memory(&self) -> &MemoryBudget {
         self.admission.memory()
@@ -198,12 +203,13 @@ impl Invoker {
         run.await.map_err(for_caller)
     }
 
-    /// Runs a function that a guest of its namespace calls, for the same caller. It runs in the guest's slot,
-    /// because a guest that waited for a second slot while holding the first could wait for ever.
+    /// Runs a function that a guest of its namespace calls, for the same caller. Without a `slot` it runs in
+    /// the guest's, because a guest that waited for a second slot while holding the first could wait for ever.
     pub(crate) async fn invoke_for_guest(
         &self,
         parent: &FunctionName,
         invoke: Invoke,
+        slot: Option<Slot>,
     ) -> Result<Completed, ApiError> {
         let Invoke {
             namespace,
@@ -222,7 +228,7 @@ impl Invoker {
             lineage: invoke.lineage,
             http_request: None,
             input_size: invoke.input.len() as u64,
-            in_callers_slot: true,
+            in_callers_slot: slot.is_none(),
         };
         let (input, repeatable) = (&invoke.input, invoke.repeatable);
         let cost = self.cpu.costs.of(&request.function);
@@ -237,7 +243,7 @@ impl Invoker {
         match elsewhere.ended() {
             Some(result) => result,
             None => {
-                self.run_here(&request, &cost, invoke.input, None, None)
+                self.run_here(&request, &cost, invoke.input, slot, None)
                     .await
             }
         }
@@ -279,7 +285,7 @@ impl Invoker {
                 http_request: request
                     .http_request
                     .clone()
-                    .filter(|_| module.reads_request || function.spec.options.stream),
+                    .filter(|http| module.reads_request || http.streams()),
                 input: input.clone(),
                 memory,
                 slow_lane: Arc::clone(&worker.slow_lane),
@@ -326,7 +332,7 @@ impl Invoker {
         match failure {
             Failure::Guest(error) => match failures::expected(&error, request) {
                 Some((_, expected)) => expected,
-                None => errors::guest(&error, &request.id, &function.name),
+                None => failures::unexpected(&error, request),
             },
             Failure::Refused(refusal) => {
                 refusal.error(&function.namespace, self.admission.limits())

@@ -93,6 +93,7 @@ pub fn report_rollout(app: &mut App, made: &DeployResponse) -> Result<(), CliErr
         app.out.line(format!("  It replaces version {replaced}."))?;
     }
     warn_of_late_nodes(app, &made.late_nodes);
+    made.warnings.iter().for_each(|text| app.out.warn(text));
     Ok(())
 }
 

@@ -72,6 +72,7 @@ pub async fn run(
             "unchanged": made.unchanged,
             "ready_nodes": made.ready_nodes,
             "late_nodes": made.late_nodes,
+            "warnings": made.warnings,
         }));
     }
     for NewVersion { function, replaces } in &made.published {
@@ -88,6 +89,7 @@ pub async fn run(
             .line(format!("Unchanged: {name} version {version}"))?;
     }
     warn_of_late_nodes(app, &made.late_nodes);
+    made.warnings.iter().for_each(|text| app.out.warn(text));
     Ok(())
 }
 

@@ -119,10 +119,10 @@ const GO: Template = Template {
     ],
     sdk: sdk_files!("go/fn":
         "cache.go" "context.go" "database.go" "errors.go" "fn.go" "go.mod" "host_node.go" "host_other.go"
-        "host_wasm.go" "http.go" "invoke.go" "memory.go" "memory_go.go" "memory_tinygo.go"
+        "host_wasm.go" "http.go" "httpclient/host_other.go" "httpclient/host_wasm.go" "httpclient/httpclient.go"
+        "invoke.go" "memory.go" "memory_go.go" "memory_tinygo.go"
         "messages.go" "payload.go" "people.go" "prepare.go" "push.go" "request.go" "rows.go" "sockets.go"
-        "sockets_wasm.go" "storage.go" "values.go" "web/web.go"
-        "httpclient/host_other.go" "httpclient/host_wasm.go" "httpclient/httpclient.go"),
+        "sockets_wasm.go" "storage.go" "values.go" "web/web.go"),
     shown: &[
         ("function.go", "the handler"),
         (YAML.0, "its settings"),
@@ -314,7 +314,12 @@ mod tests {
                 |file: &str| fs::read_to_string(dir.path().join("my-function").join(file)).unwrap();
             let manifest = Manifest::parse(&read("function.yaml")).unwrap();
             assert_eq!(manifest.name.as_str(), "my-function");
-            assert_eq!(manifest.spec, FunctionSpec::default());
+            let mut spec = FunctionSpec::default();
+            if handler.ends_with(".js") || handler.ends_with(".ts") {
+                let workers = Manifest::parse("name: f\ncompatibility: workers").unwrap();
+                spec.options = workers.spec.options;
+            }
+            assert_eq!(manifest.spec, spec);
             assert!(read(handler).contains("logs my-function"));
             for (file, _) in template.shown {
                 assert!(files.iter().any(|written| written.starts_with(file)));

@@ -42,6 +42,7 @@ pub async fn run(app: &mut App, command: TriggersCommand) -> Result<(), CliError
                 return app.out.raw(&answer.body);
             }
             let added: AddTriggerResponse = answer.parse()?;
+            added.warnings.iter().for_each(|text| app.out.warn(text));
             let id = &added.trigger_id;
             let what = source(added.topic.as_deref(), added.cron_expression.as_deref());
             app.out

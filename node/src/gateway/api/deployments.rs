@@ -92,6 +92,7 @@ impl Api {
             unchanged: unchanged.iter().map(FunctionInfo::from).collect(),
             ready_nodes: made.ready_nodes,
             late_nodes: made.late_nodes,
+            warnings: made.warnings,
         })
     }
 }

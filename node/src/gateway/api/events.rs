@@ -142,7 +142,9 @@ impl Api {
             true => StatusCode::CREATED,
             false => StatusCode::OK,
         };
+        let deployer = self.platform.deployer();
         let answer = AddTriggerResponse {
+            warnings: deployer.missing_handlers(&namespace, &function).await,
             trigger_id,
             function: function.into(),
             topic,

@@ -43,6 +43,7 @@ fn published(message: String, published: Published) -> DeployResponse {
         replaces: published.replaces,
         ready_nodes: published.ready_nodes,
         late_nodes: published.late_nodes,
+        warnings: published.warnings,
     }
 }
 

@@ -17,7 +17,7 @@ use orama_actors::rate_limit::ClientRequest;
 use orama_actors::runtime::HttpExchange;
 use orama_proto::api::InvokeText;
 use orama_proto::api::events::InvocationAccepted;
-use orama_proto::function::FunctionVersion;
+use orama_proto::function::{Compatibility, FunctionVersion};
 use orama_proto::http::HttpHead;
 use orama_proto::invocation::{Lineage, Principal, Trigger};
 use orama_proto::{ApiError, Namespace, RequestId};
@@ -128,7 +128,7 @@ impl Api {
         let request = match streams
             || known.is_none_or(|known| self.platform.invoker().reads_request(known))
         {
-            true => request_head::of(&call.request, call.endpoint, call.client),
+            true => self.request_head(call, known),
             false => None,
         };
         let mut invoke = Invoke {
@@ -152,20 +152,17 @@ impl Api {
             return respond::json(StatusCode::ACCEPTED, &accepted);
         }
         let is_head = call.request.method() == Method::HEAD;
-        match request {
-            Some(request) if streams => {
-                Box::pin(self.invoke_streaming(invoke, request, share, is_head)).await
-            }
-            request => {
-                invoke.http_request = request.map(HttpExchange::new);
-                let ended = self.platform.invoker().invoke(invoke).await?;
-                // The response to a longer call gains little, and would wait for others that are as long.
-                if ended.duration_ms == 0 {
-                    yield_to_ready_tasks().await;
-                }
-                completed(ended, &call.request_id, is_head)
-            }
+        let compatibility = known.map(|known| known.spec.options.compatibility);
+        if streams || compatibility == Some(Compatibility::Workers) {
+            return self.invoke_streaming(invoke, request, share, is_head).await;
         }
+        invoke.http_request = request.map(HttpExchange::new);
+        let ended = self.platform.invoker().invoke(invoke).await?;
+        // The response to a longer call gains little, and would wait for others that are as long.
+        if ended.duration_ms == 0 {
+            yield_to_ready_tasks().await;
+        }
+        completed(ended, &call.request_id, is_head)
     }
 
     /// Checks that the caller may invoke a function, and counts the request against its rate limit.
@@ -193,21 +190,11 @@ impl Api {
         charged.map(|()| function)
     }
 
-    /// Whether a function handles `OPTIONS` itself; without a name, the namespace's site. Browsers send no credential
-    /// with it, so only a public function can.
-    pub(super) fn has_own_cors(
-        &self,
-        namespace: &Namespace,
-        function: Option<FunctionRef>,
-    ) -> bool {
-        let meta = self.platform.meta();
-        let found = match function {
-            Some(FunctionRef { name, version }) => meta.resolve(namespace, &name, version),
-            None => meta
-                .site(namespace)
-                .and_then(|name| meta.resolve(namespace, &name, None)),
-        };
-        found.is_some_and(|found| found.spec.options.own_cors && found.spec.is_public)
+    fn request_head(&self, call: &Call, function: Option<&FunctionVersion>) -> Option<Arc<str>> {
+        let own_auth = function
+            .is_some_and(|function| function.spec.options.own_auth && function.spec.is_public);
+        let is_shown = |value: &str| own_auth && !self.platform.auth().is_in_header(value);
+        request_head::of(&call.request, call.endpoint, call.client, &is_shown)
     }
 
     fn called(&self, call: &Call) -> Result<(Namespace, FunctionRef), ApiError> {
@@ -275,11 +262,16 @@ pub(super) fn completed(
     response
         .headers_mut()
         .insert(X_DURATION_MS, HeaderValue::from(completed.duration_ms));
+    name_node(&mut response, &completed.node);
+    Ok(response)
+}
+
+/// Says which node ran the function.
+pub(super) fn name_node(response: &mut HttpResponse, node: &str) {
     // A name that is no header value is left out: the response matters more.
-    if let Ok(node) = HeaderValue::from_bytes(completed.node.as_bytes()) {
+    if let Ok(node) = HeaderValue::from_bytes(node.as_bytes()) {
         response.headers_mut().insert(X_ORAMA_NODE, node);
     }
-    Ok(response)
 }
 
 /// The response that the function chose. It cannot change the platform's own headers.

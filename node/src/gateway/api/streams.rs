@@ -1,91 +1,174 @@
-//! Streaming responses, which start before the function has finished.
+//! Responses that go out before the function has finished: streams, and responses that precede background work.
+//!
+//! The invocation runs in its request's task like any other, and only gets a task of its own when it outlives that.
 
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use actix_web::HttpResponse;
 use actix_web::body::BodyStream;
 use actix_web::http::header::HeaderName;
-use actix_web::rt::task::JoinHandle;
 use bytes::Bytes;
-use futures::stream;
+use futures::future::LocalBoxFuture;
+use futures::{FutureExt, stream};
+use orama_actors::Platform;
 use orama_actors::invoke::{Completed, Invoke, Share};
 use orama_actors::runtime::{HttpExchange, ResponsePart};
 use orama_proto::invocation::Principal;
-use orama_proto::{ApiError, ErrorCode};
-use tokio::sync::mpsc;
+use orama_proto::{ApiError, ErrorCode, Namespace};
 
 use super::Api;
-use super::invoke::{chosen, completed};
+use super::invoke::{chosen, completed, name_node};
+use crate::gateway::background;
+use crate::gateway::batching::yield_to_ready_tasks;
 use crate::gateway::download::set;
 
 /// Tells nginx to pass each piece on at once.
 const X_ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 
-/// An invocation in a task of its own, because nobody polls a response while its client does not read, and the guest
-/// must run out of its time also then. It ends when this is dropped, as the client has left.
-struct Running {
-    task: JoinHandle<Result<Completed, ApiError>>,
-    parts: mpsc::Receiver<ResponsePart>,
+type Invocation = LocalBoxFuture<'static, Result<Completed, ApiError>>;
+
+/// The client's side of an invocation. It is dropped when the response has been sent, or the client has left.
+struct Client {
+    http: Arc<HttpExchange>,
+    /// Until it has ended or has its own task.
+    invocation: Option<Invocation>,
+    /// The namespace whose suspension stops that task.
+    tenant: Option<(Platform, Namespace)>,
 }
 
-impl Drop for Running {
+impl Drop for Client {
     fn drop(&mut self) {
-        self.task.abort();
+        self.http.leave();
+        if self.http.survives() {
+            self.detach();
+        }
     }
 }
 
-impl Running {
-    async fn ended(mut self) -> Result<Completed, ApiError> {
-        // The panic hook has logged why a task has no result.
-        let lost = |_| {
-            ApiError::new(
-                ErrorCode::Internal,
-                "an internal error; the node's log has the cause",
-            )
+impl Client {
+    /// Runs the invocation until it sends a part. Returns its result if it ends without one.
+    async fn run(&mut self) -> Option<Result<Completed, ApiError>> {
+        let (http, invocation) = (&self.http, self.invocation.as_mut()?);
+        let ended = tokio::select! {
+            biased;
+            ended = invocation => Some(ended),
+            () = http.begun() => None,
         };
-        (&mut self.task).await.map_err(lost)?
+        let Some(ended) = ended else {
+            self.detach();
+            return None;
+        };
+        self.invocation = None;
+        self.http.end(ended.is_ok());
+        (!self.http.has_begun()).then_some(ended)
+    }
+
+    /// Gives the invocation its own task. Nobody polls a response while its client does not read, and the guest must
+    /// reach its timeout also then.
+    fn detach(&mut self) {
+        let Some(invocation) = self.invocation.take() else {
+            return;
+        };
+        let (http, tenant) = (Arc::clone(&self.http), self.tenant.take());
+        background::spawn(async move {
+            let suspended = async {
+                match &tenant {
+                    Some((platform, name)) => {
+                        platform.quotas().until_suspended(name.as_str()).await
+                    }
+                    None => std::future::pending().await,
+                }
+            };
+            let is_complete = tokio::select! {
+                biased;
+                () = http.abandoned() => false,
+                // The panic hook logs the cause.
+                ended = AssertUnwindSafe(invocation).catch_unwind() => matches!(ended, Ok(Ok(_))),
+                _ = suspended => false,
+            };
+            http.end(is_complete);
+        });
     }
 
     /// The next piece of the body. An error breaks the connection, so that no client takes a part for the whole.
-    async fn next(mut self) -> Result<Option<(Bytes, Self)>, ApiError> {
-        match self.parts.recv().await {
-            Some(ResponsePart::Body(piece)) => Ok(Some((piece, self))),
-            Some(ResponsePart::Head(_)) | None => self.ended().await.map(|_| None),
+    async fn next(self) -> Result<Option<(Bytes, Self)>, ApiError> {
+        let part = self.http.next().await;
+        match part {
+            ResponsePart::Body(piece) => Ok(Some((piece, self))),
+            ResponsePart::End { is_complete: true } => Ok(None),
+            _ => {
+                // Meanwhile actix writes the earlier pieces, which it would discard with the connection.
+                yield_to_ready_tasks().await;
+                Err(broken())
+            }
         }
     }
 }
 
+fn broken() -> ApiError {
+    let text = "the function failed during its response; its log has the reason";
+    ApiError::new(ErrorCode::FunctionExecutionFailed, text)
+}
+
 impl Api {
-    /// Invokes a function with `stream: true`. Until it sends something, it may respond or fail like any other.
+    /// Invokes a function with `stream: true` or `compatibility: workers`. Until it sends something, it may respond or
+    /// fail like any other.
     pub(super) async fn invoke_streaming(
         &self,
         mut invoke: Invoke,
-        request: Arc<str>,
+        request: Option<Arc<str>>,
         share: Option<Share>,
         is_head: bool,
     ) -> Result<HttpResponse, ApiError> {
-        let (exchange, parts) = HttpExchange::streaming(request);
-        invoke.http_request = Some(exchange);
+        let http = HttpExchange::streaming(request);
+        invoke.http_request = Some(Arc::clone(&http));
         let (platform, request_id) = (self.platform.clone(), invoke.request_id.clone());
-        let task = actix_web::rt::spawn(async move {
-            let _share = share;
-            let namespace = invoke.namespace.clone();
-            let is_tenants = *invoke.principal != Principal::Admin;
-            tokio::select! {
-                ended = platform.invoker().invoke(invoke) => ended,
-                error = platform.quotas().until_suspended(namespace.as_str()), if is_tenants => Err(error),
-            }
-        });
-        let mut running = Running { task, parts };
-        let Some(ResponsePart::Head(head)) = running.parts.recv().await else {
-            return completed(running.ended().await?, &request_id, is_head);
+        let is_tenants = *invoke.principal != Principal::Admin;
+        let mut client = Client {
+            http,
+            tenant: is_tenants.then(|| (platform.clone(), invoke.namespace.clone())),
+            invocation: Some(Box::pin(async move {
+                let _share = share;
+                platform.invoker().invoke(invoke).await
+            })),
         };
-        let mut response = chosen(head, Bytes::new(), is_head);
-        set(&mut response, X_ACCEL_BUFFERING, "no");
-        if is_head {
-            return Ok(response);
+        if let Some(ended) = client.run().await {
+            let ended = ended?;
+            // See `Api::run`.
+            if ended.duration_ms == 0 {
+                yield_to_ready_tasks().await;
+            }
+            return completed(ended, &request_id, is_head);
         }
-        let body = BodyStream::new(stream::try_unfold(running, Running::next));
-        Ok(response.set_body(body).map_into_boxed_body())
+        let node = client.http.peer();
+        let node = node.unwrap_or_else(|| self.platform.invoker().node_name());
+        let part = client.http.next().await;
+        match part {
+            ResponsePart::Whole {
+                head,
+                body,
+                duration_ms,
+            } => {
+                let whole = Completed {
+                    output: body,
+                    http: head,
+                    duration_ms,
+                    node,
+                };
+                completed(whole, &request_id, is_head)
+            }
+            ResponsePart::Head(head) => {
+                let mut response = chosen(head, Bytes::new(), is_head);
+                set(&mut response, X_ACCEL_BUFFERING, "no");
+                name_node(&mut response, &node);
+                if is_head {
+                    return Ok(response);
+                }
+                let body = BodyStream::new(stream::try_unfold(client, Client::next));
+                Ok(response.set_body(body).map_into_boxed_body())
+            }
+            ResponsePart::Body(_) | ResponsePart::End { .. } => Err(broken()),
+        }
     }
 }

@@ -1,0 +1,85 @@
+//! Host functions for `compatibility: workers`, with which a guest outlives its response and its client.
+
+use std::sync::Arc;
+
+use orama_proto::topology::Release;
+use wasmtime::Caller;
+
+use crate::runtime::guest::{Guest, Stdout};
+use crate::runtime::import::{Import, import};
+use crate::runtime::{HttpExchange, ResponsePart, operations};
+
+pub(crate) const FAMILY: &[Import] = &[
+    import!(get_compatibility() -> u32 = compatibility).since(Release::ASYNC_IO),
+    import!(finish_response(is_complete: u32) = finish).since(Release::ASYNC_IO),
+    import!(http_disconnect_start() -> u32 = disconnect).since(Release::ASYNC_IO),
+    import!(http_writable_start() -> u32 = writable).since(Release::ASYNC_IO),
+];
+
+fn compatibility(caller: &mut Caller<'_, Guest>) -> u32 {
+    u32::from(caller.data().is_workers())
+}
+
+/// The exchange with a client that takes the response while the guest runs.
+fn client(guest: &Guest) -> Option<Arc<HttpExchange>> {
+    let http = guest.http_request.as_ref()?;
+    (http.streams() && guest.is_workers()).then(|| Arc::clone(http))
+}
+
+/// Makes the response final and sends it, so that nothing that the guest does afterwards can fail it. With 0, aborts
+/// a streaming response instead.
+fn finish(caller: &mut Caller<'_, Guest>, is_complete: u32) {
+    let guest = caller.data_mut();
+    let (client, is_complete) = (client(guest), is_complete != 0);
+    let applies = guest.is_workers() && !guest.has_responded;
+    // The result of a reactor is only known when it returns.
+    let (true, Stdout::Result(output)) = (applies, &mut guest.stdout) else {
+        return;
+    };
+    guest.has_responded = is_complete;
+    match client {
+        Some(client) if client.has_begun() => client.end(is_complete),
+        Some(client) if is_complete => {
+            let (head, body) = match &mut guest.http {
+                Some(response) => {
+                    response.sent += response.body.len() as u64;
+                    (Some(response.head.clone()), &mut response.body)
+                }
+                None => (None, &mut output.bytes),
+            };
+            client.push(ResponsePart::Whole {
+                head,
+                body: guest.account.hand_over(std::mem::take(body)),
+                duration_ms: u64::try_from(guest.started.elapsed().as_millis()).unwrap_or(u64::MAX),
+            });
+        }
+        _ => {}
+    }
+}
+
+/// An operation without frames that ends when the client disconnects. Returns 0 if there is no such client.
+fn disconnect(caller: &mut Caller<'_, Guest>) -> u32 {
+    let guest = caller.data_mut();
+    let Some(client) = client(guest).filter(|_| !guest.has_responded) else {
+        return 0;
+    };
+    operations::start(guest, |_| async move {
+        client.disconnected().await;
+        Ok(())
+    })
+}
+
+/// An operation without frames that ends when the client has room for more of the body. Returns 0 if it has now.
+fn writable(caller: &mut Caller<'_, Guest>) -> u32 {
+    let guest = caller.data_mut();
+    let Some(client) = client(guest).filter(|client| !client.is_writable()) else {
+        return 0;
+    };
+    operations::start(guest, |_| async move {
+        if !client.writable().await {
+            // The guest learns of that from its other operation.
+            std::future::pending::<()>().await;
+        }
+        Ok(())
+    })
+}

@@ -1,0 +1,1 @@
+compatibility: workers   # concurrent I/O, streaming, and waitUntil after the response

@@ -1,0 +1,19 @@
+// The module `cloudflare:workers`.
+export { importedEnvironment as env } from "../environment.js";
+export { WorkerEntrypoint } from "../handlers.js";
+export { waitUntil } from "../loop.js";
+
+/** A class that can be imported and extended, since libraries do that for optional features, but not instantiated. */
+const absent = (name, instead) =>
+  class {
+    constructor() {
+      throw new Error(`${name} of cloudflare:workers is not available on Orama: ${instead}`);
+    }
+  };
+
+export const DurableObject = absent("DurableObject", "use the database, or a function with `ws_persistent: true`");
+export const WorkflowEntrypoint = absent("WorkflowEntrypoint", "use invokeAsync or a message trigger");
+export const RpcStub = absent("RpcStub", "call other functions with invoke");
+
+/** Libraries extend it for objects that also work locally. */
+export class RpcTarget {}

@@ -1,0 +1,45 @@
+// Finds the handlers of a script's default export, and builds their arguments.
+import { environment } from "./environment.js";
+import { waitUntil } from "./loop.js";
+
+const NAMES = ["fetch", "message", "scheduled", "open", "frame", "close"];
+
+/** The `ctx` argument of a handler, as in Cloudflare Workers. */
+const context = Object.freeze({ waitUntil, passThroughOnException() {}, props: Object.freeze({}) });
+
+/** The base class of a default export that is instantiated for each invocation. */
+export class WorkerEntrypoint {
+  constructor(ctx, env) {
+    this.ctx = ctx;
+    this.env = env;
+  }
+}
+
+/**
+ * Returns the handlers by name, and a default export that is a function as `json`. Those of WebSockets take the
+ * socket and the data, and the others take their first argument only.
+ * @returns {Record<string, ((...args: any[]) => any) | undefined>}
+ */
+export function handlersOf(script) {
+  const isClass = typeof script === "function" && script.prototype instanceof WorkerEntrypoint;
+  const holder = isClass ? script.prototype : script;
+  let instance;
+  const self = isClass ? () => (instance ??= new script(context, environment)) : () => script;
+  /** @type {ReturnType<typeof handlersOf>} */
+  const handlers = {};
+  for (const name of NAMES) {
+    // A router may be a Proxy that returns a function for any name, so check with `in`.
+    const handler = name in Object(holder) ? holder[name] : undefined;
+    if (typeof handler !== "function") continue;
+    handlers[name] = ["open", "frame", "close"].includes(name)
+      ? (...args) => handler.apply(self(), args)
+      : (first) => handler.call(self(), first, environment, context);
+  }
+  if (typeof script === "function" && !isClass) handlers.json = (input) => script(input, environment, context);
+  if (!handlers.json && !handlers.fetch && !handlers.message && !handlers.scheduled && !handlers.frame) {
+    throw new TypeError(
+      "the default export must be a function, or an object with a handler `fetch`, `message`, `scheduled` or `frame`",
+    );
+  }
+  return handlers;
+}

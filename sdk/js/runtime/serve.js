@@ -1,0 +1,122 @@
+// The HTTP side of an invocation: passes the request to `fetch`, sends the response, and notices a disconnect.
+import { host, system } from "orama:native";
+import { consume, eachChunk, isUnfinished, takeContent } from "./body.js";
+import { bytesOf, decode, encode, isBinary } from "./bytes.js";
+import { abort } from "./events.js";
+import { inspect } from "./inspect.js";
+import { interrupt, isWorkers, outlivesResponse, runUntil, settle, waitUntil } from "./loop.js";
+import { Operation } from "./operations.js";
+import { incomingRequest } from "./request.js";
+import { Response, headersAsJson } from "./response.js";
+
+const STDOUT = 1;
+/** `stream_http_response` takes this much without blocking once `http_writable_start` has found room. */
+const PIECE_BYTES = 32 * 1024;
+
+/** The state of the invocation: its request, the reader of a streaming response, and what is known of the client. */
+let request, reader, isWatching, disconnect;
+
+/** Whether the error only says that the client has disconnected. */
+export const isDisconnect = (error) => disconnect !== undefined && error === disconnect;
+
+/** Starts listening for a disconnect. It is called only before a wait, so that other invocations do not pay for it. */
+export function watchClient() {
+  if (isWatching || !isWorkers()) return;
+  const descriptor = host.http_disconnect_start();
+  isWatching = true;
+  if (!descriptor) return;
+  const operation = new Operation(descriptor);
+  operation.keepsAlive = false;
+  operation.next().then(() => {
+    disconnect = new DOMException("The client has disconnected", "AbortError");
+    interrupt(disconnect);
+    if (request) abort(request.signal, disconnect);
+    // A stream that the signal has errored rejects this with the same reason.
+    if (reader) waitUntil(reader.cancel(disconnect).catch((error) => isDisconnect(error) || Promise.reject(error)));
+  });
+}
+
+/** Passes the result to `deliver` and ends the invocation. With `compatibility: workers`, the response goes first. */
+export function finish(value, deliver) {
+  const result = runUntil(value);
+  if (!outlivesResponse()) return deliver(settle(result));
+  deliver(result);
+  host.finish_response(1);
+  settle();
+}
+
+function accepted(answer) {
+  if (!answer) throw new Error("the Response cannot be sent; the log has the reason");
+}
+
+const respond = (response, body) =>
+  accepted(host.set_http_response(response.status, headersAsJson(response, request), body));
+const send = (chunk) => accepted(host.stream_http_response(chunk));
+
+/** Streams a response: sends the status and headers immediately, then each chunk as it is written. */
+function stream(response) {
+  respond(response, "");
+  if (isWorkers()) return streamWithoutBlocking(takeContent(response));
+  send("");
+  return eachChunk(takeContent(response), send);
+}
+
+/** Waits for a slow client in the event loop, so that timers and operations continue. */
+async function streamWithoutBlocking(content) {
+  reader = content.getReader();
+  if (disconnect) return waitUntil(reader.cancel(disconnect));
+  // The first, empty chunk sends the head.
+  for (let read = { done: false, value: new Uint8Array() }; !read.done; read = await reader.read()) {
+    if (!isBinary(read.value)) throw new TypeError("Received non-Uint8Array chunk");
+    const chunk = bytesOf(read.value);
+    let at = 0;
+    do {
+      const descriptor = host.http_writable_start();
+      if (descriptor) await new Operation(descriptor).next();
+      send(chunk.subarray(at, (at += PIECE_BYTES)));
+    } while (at < chunk.length);
+    if (request.method === "HEAD") return waitUntil(reader.cancel("a response to HEAD has no body"));
+  }
+  reader = undefined;
+}
+
+/** @param {(request: any) => unknown} handler */
+export function serve(input, handler) {
+  const head = host.get_http_request();
+  request = incomingRequest(head, input);
+  const response = runUntil(handler(request));
+  if (!(response instanceof Response))
+    throw new TypeError(`the handler \`fetch\` must answer a Response, not ${inspect(response)}`);
+  // Timers are dropped only after this, because they may still write to the body.
+  finish(head && isUnfinished(response) ? stream(response) : consume(response), (body) => {
+    if (head) {
+      if (body !== undefined) respond(response, body);
+    } else if (response.status >= 400) {
+      // Invoked by another function or asynchronously: there is no HTTP response, only output or failure.
+      throw new Error(
+        `the handler has answered the status ${response.status}: ${typeof body === "string" ? body : decode(body)}`,
+      );
+    } else {
+      system.write(STDOUT, body);
+    }
+  });
+}
+
+/** QuickJS creates built-in functions on first use. This warm-up request puts the common ones into the snapshot. */
+export async function rehearse() {
+  const head = {
+    method: "POST",
+    host: "host",
+    path: "/path",
+    query: "a=b",
+    headers: { "Content-Type": ["text/plain"] },
+  };
+  const sample = incomingRequest(encode(JSON.stringify(head)), encode("{}"));
+  const response = Response.json([
+    await sample.json(),
+    new URL(sample.url).searchParams.get("a"),
+    sample.headers.get("content-type"),
+  ]);
+  const headers = headersAsJson(response, sample);
+  return [response instanceof Response, isUnfinished(response), headers, await response.text()];
+}

@@ -1,0 +1,55 @@
+// Pending timers, as a binary heap: adding and removing one takes logarithmic time.
+
+/** @typedef {{ id: number, order: number, sequence: number, index: number, [key: string]: any }} Timer */
+
+/** @type {(a: Timer, b: Timer) => boolean} */
+const isBefore = (a, b) => a.order < b.order || (a.order === b.order && a.sequence < b.sequence);
+
+export class TimerQueue {
+  /** @type {Timer[]} */
+  #heap = [];
+  /** @type {Map<number, Timer>} */
+  #byId = new Map();
+  #added = 0;
+
+  /** @returns {Timer | undefined} The timer with the lowest `order`, and of several the one that was added first. */
+  get first() {
+    return this.#heap[0];
+  }
+
+  add(timer) {
+    timer.sequence = this.#added++;
+    this.#byId.set(timer.id, timer);
+    this.#place(timer, this.#heap.length);
+  }
+
+  remove(id) {
+    const timer = this.#byId.get(id);
+    if (!timer) return;
+    this.#byId.delete(id);
+    const last = /** @type {Timer} */ (this.#heap.pop());
+    if (last !== timer) this.#place(last, timer.index);
+  }
+
+  /** Removes all timers and returns them. */
+  takeAll() {
+    this.#byId.clear();
+    return this.#heap.splice(0);
+  }
+
+  /** Moves the gap at `index` up or down to where the timer belongs, and fills it. */
+  #place(timer, index) {
+    const heap = this.#heap;
+    for (;;) {
+      let other = (index - 1) >> 1;
+      if (other < 0 || !isBefore(timer, heap[other])) {
+        other = 2 * index + 1;
+        if (other + 1 < heap.length && isBefore(heap[other + 1], heap[other])) other++;
+        if (other >= heap.length || !isBefore(heap[other], timer)) break;
+      }
+      (heap[index] = heap[other]).index = index;
+      index = other;
+    }
+    (heap[index] = timer).index = index;
+  }
+}

@@ -1,0 +1,411 @@
+//! The lifetime of an invocation with `compatibility: workers`, and the handlers of triggers.
+
+use std::time::{Duration, Instant};
+
+use orama_proto::invocation::{InvocationRecord, InvocationStatus};
+use orama_tests::cluster::{Cluster, Convergence, Options};
+use orama_tests::{Deploy, Node, Orama, Tenant, await_record, guests};
+use reqwest::{Method, Response};
+use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+
+const SOURCE: &str = include_str!("../../../guests/scripts/lifetime.js");
+const EGRESS: (&str, &str) = ("ORAMA_EGRESS_ALLOW", "127.0.0.1/32");
+const LIMIT: Duration = Duration::from_secs(60);
+const RAN_ON: &str = "x-orama-node";
+
+/// A request of the script to the gate, which has no response yet.
+struct Held(TcpStream, String);
+
+impl Held {
+    async fn write(&mut self, text: &str) {
+        self.0.write_all(text.as_bytes()).await.unwrap();
+    }
+
+    async fn release(mut self) {
+        self.write("HTTP/1.1 204 OK\r\nconnection: close\r\n\r\n")
+            .await;
+    }
+}
+
+/// The function `app`, and the server that it calls.
+struct App {
+    tenant: Tenant,
+    gate: TcpListener,
+}
+
+impl App {
+    async fn deploy(tenant: Tenant) -> Self {
+        let gate = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let app = Self { tenant, gate };
+        app.tenant.deploy(app.function("app", SOURCE, 120)).await;
+        app
+    }
+
+    fn function(&self, name: &str, source: &str, timeout: u32) -> Deploy {
+        Deploy::new(name, &guests::script(source))
+            .env(
+                "GATE",
+                &format!("http://{}", self.gate.local_addr().unwrap()),
+            )
+            .metadata("compatibility", json!("workers"))
+            .field("retry_count", 2)
+            .timeout(timeout)
+    }
+
+    async fn get(&self, route: &str) -> Response {
+        let path = format!("/v1/invoke/shop/app/{route}");
+        let request = self.tenant.request(Method::GET, &path);
+        request.send().await.unwrap()
+    }
+
+    async fn held(&self, path: &str) -> Held {
+        let accepted = tokio::time::timeout(LIMIT, self.gate.accept()).await;
+        let (mut socket, _) = accepted.expect(path).unwrap();
+        let mut head = Vec::new();
+        while !head.ends_with(b"\r\n\r\n") {
+            assert_ne!(socket.read_buf(&mut head).await.unwrap(), 0);
+        }
+        let head = String::from_utf8(head).unwrap();
+        let asked = head.split(' ').nth(1).unwrap();
+        let rest = asked.strip_prefix(path).expect(asked);
+        Held(socket, rest.to_owned())
+    }
+
+    /// Expects one record of a request, with this status and these words in its log.
+    async fn logged(&self, id: &str, status: InvocationStatus, words: &[&str]) {
+        let record = await_record(&self.tenant, "app", id).await;
+        assert_eq!(record.status, status, "{record:?}");
+        for word in words {
+            assert!(log(&record).contains(word), "{word}: {record:?}");
+        }
+    }
+
+    /// Starts a proxied stream, and reads its first token while the upstream response is still open.
+    async fn proxy(&self) -> (Response, Held) {
+        let upstream = async {
+            let mut upstream = self.held("/upstream").await;
+            let head = "HTTP/1.1 200 OK\r\nconnection: close\r\ntransfer-encoding: chunked\r\n\r\n";
+            upstream.write(head).await;
+            upstream
+        };
+        let (mut response, mut upstream) = tokio::join!(self.get("proxy"), upstream);
+        upstream.write("1\r\na\r\n").await;
+        assert_eq!(response.chunk().await.unwrap().unwrap(), "a");
+        (response, upstream)
+    }
+}
+
+fn log(record: &InvocationRecord) -> String {
+    let lines = record.wasm_logs.iter().map(|line| line.message.as_str());
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+fn header(response: &Response, name: &str) -> String {
+    response.headers()[name].to_str().unwrap().to_owned()
+}
+
+fn id_of(response: &Response) -> String {
+    header(response, "x-request-id")
+}
+
+async fn until<T>(what: &str, check: impl AsyncFn() -> Option<T>) -> T {
+    let began = Instant::now();
+    loop {
+        if let Some(found) = check().await {
+            return found;
+        }
+        assert!(began.elapsed() < LIMIT, "{what}");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+/// Each of the following returns the name of the node that ran the function.
+async fn the_response_goes_first(app: &App, then: &str, logged: &str) -> String {
+    let response = app.get(&format!("background?{then}")).await;
+    let (id, node) = (id_of(&response), header(&response, RAN_ON));
+    assert_eq!(response.status(), 201);
+    assert_eq!(header(&response, "x-own"), "1");
+    assert_eq!(response.content_length(), Some(5));
+    assert_eq!(response.text().await.unwrap(), "early");
+    app.held("/background").await.release().await;
+    app.logged(&id, InvocationStatus::Success, &[logged]).await;
+    node
+}
+
+async fn tokens_stream(app: &App) -> String {
+    let (response, mut upstream) = app.proxy().await;
+    let (id, node) = (id_of(&response), header(&response, RAN_ON));
+    upstream.write("1\r\nb\r\n0\r\n\r\n").await;
+    assert_eq!(response.text().await.unwrap(), "b");
+    app.logged(&id, InvocationStatus::Success, &[]).await;
+    let record = await_record(&app.tenant, "app", &id).await;
+    assert_eq!((log(&record).as_str(), record.output_size), ("", 2));
+    node
+}
+
+async fn a_broken_stream_aborts_the_connection(app: &App) -> String {
+    let (response, upstream) = app.proxy().await;
+    let (id, node) = (id_of(&response), header(&response, RAN_ON));
+    drop(upstream);
+    assert!(response.text().await.is_err());
+    app.logged(&id, InvocationStatus::Error, &[]).await;
+    node
+}
+
+async fn leaving_a_stream_cancels_it(app: &App) -> String {
+    let (response, _upstream) = app.proxy().await;
+    let (id, node) = (id_of(&response), header(&response, RAN_ON));
+    drop(response);
+    app.held("/background").await.release().await;
+    let words = ["aborted AbortError", "background done"];
+    app.logged(&id, InvocationStatus::Error, &words).await;
+    node
+}
+
+async fn leaving_before_the_response_aborts_the_signal(app: &App) {
+    let request = app
+        .tenant
+        .request(Method::GET, "/v1/invoke/shop/app/waiting");
+    let _upstream = tokio::select! {
+        response = request.send() => panic!("{response:?}"),
+        upstream = app.held("/upstream") => upstream,
+    };
+    app.held("/background").await.release().await;
+    let record = until("its record", async || {
+        let mut records = app.tenant.logs("app").await.invocations.into_iter();
+        records.find(|record| log(record).contains("left early"))
+    })
+    .await;
+    assert!(record.error_message.contains("disconnected"), "{record:?}");
+}
+
+async fn a_slow_client_stops_the_stream_but_no_timer(app: &App) -> String {
+    let response = app.get("flood").await;
+    let (id, node) = (id_of(&response), header(&response, RAN_ON));
+    let stalled = app.held("/stalled/").await;
+    let chunks: usize = stalled.1.parse().unwrap();
+    let body = response.bytes().await.unwrap();
+    assert_eq!(body.len(), chunks * 100_000);
+    for (number, chunk) in body.chunks(100_000).enumerate() {
+        assert!(chunk == [b'0' + (number % 10) as u8; 100_000], "{number}");
+    }
+    stalled.release().await;
+    app.logged(&id, InvocationStatus::Success, &[]).await;
+    node
+}
+
+async fn stray_failures_are_logged(app: &App) {
+    for (route, status, body, words) in [
+        ("plain", 200, "plain", &[][..]),
+        ("timers", 200, "[2001,0,true]", &[]),
+        ("never", 200, "early", &["can never settle"]),
+        (
+            "stray",
+            200,
+            "survived",
+            &["unhandled rejection: Error: stray error", "a timer failed"],
+        ),
+        ("expected", 418, "teapot", &["background done"]),
+    ] {
+        let response = app.get(route).await;
+        let id = id_of(&response);
+        assert_eq!(response.status(), status, "{route}");
+        assert!(response.content_length().is_some(), "{route}");
+        let text = response.text().await.unwrap();
+        assert!(text.contains(body), "{route}: {text}");
+        app.logged(&id, InvocationStatus::Success, words).await;
+    }
+
+    let tenant = &app.tenant;
+    tenant.deploy(app.function("short", SOURCE, 2)).await;
+    let reply = tenant
+        .get("/v1/invoke/shop/short/endless")
+        .await
+        .expect(200);
+    let record = await_record(tenant, "short", &reply.request_id()).await;
+    assert_eq!(record.status, InvocationStatus::Success);
+    assert!(
+        record.duration_ms >= 2000 && log(&record).contains("timeout"),
+        "{record:?}"
+    );
+}
+
+async fn a_nested_call_waits_for_background_work(app: &App) {
+    let source = "export default (_, env, ctx) => {
+        ctx.waitUntil(fetch(env.GATE + '/background').then(() => { throw new Error('background error'); }));
+        return { ok: true };
+    }";
+    let tenant = &app.tenant;
+    tenant.deploy(app.function("callee", source, 120)).await;
+    // Over HTTP, the result of a JSON handler goes first too.
+    assert_eq!(
+        tenant.invoke("callee", "").await.output(),
+        br#"{"ok":true}"#
+    );
+    app.held("/background").await.release().await;
+    let release = async { app.held("/background").await.release().await };
+    let (response, ()) = tokio::join!(app.get("nested"), release);
+    let record = await_record(tenant, "callee", &id_of(&response)).await;
+    assert!(log(&record).contains("background error"), "{record:?}");
+    assert_eq!(response.text().await.unwrap(), r#"{"ok":true}"#);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn background_work_outlives_the_response_the_client_and_a_drain() {
+    let mut node = Node::builder().env(EGRESS.0, EGRESS.1).start().await;
+    let app = App::deploy(node.tenant("shop").await).await;
+    the_response_goes_first(&app, "", "background done").await;
+    the_response_goes_first(&app, "reject", "was rejected: Error: background error").await;
+    the_response_goes_first(&app, "memory", "out of memory").await;
+    tokens_stream(&app).await;
+    a_broken_stream_aborts_the_connection(&app).await;
+    leaving_a_stream_cancels_it(&app).await;
+    leaving_before_the_response_aborts_the_signal(&app).await;
+    a_slow_client_stops_the_stream_but_no_timer(&app).await;
+    stray_failures_are_logged(&app).await;
+    a_nested_call_waits_for_background_work(&app).await;
+
+    // No connection is left that would keep the HTTP threads running.
+    let request = app
+        .tenant
+        .request(Method::GET, "/v1/invoke/shop/app/background");
+    let response = request.header("connection", "close").send().await.unwrap();
+    let id = id_of(&response);
+    assert_eq!(response.text().await.unwrap(), "early");
+    let mut held = app.held("/background").await;
+    node.terminate();
+    until("the listener closes", async || {
+        TcpStream::connect(node.addr()).await.err()
+    })
+    .await;
+    // An idle thread stops within a second, and would close this connection.
+    let closed = tokio::time::timeout(Duration::from_millis(1500), held.0.read_u8()).await;
+    assert!(closed.is_err(), "{closed:?}");
+    held.release().await;
+    assert!(node.wait(LIMIT).await.success());
+    node.start_again().await;
+    let tenant = node.tenant_of(&app.tenant);
+    let record = await_record(&tenant, "app", &id).await;
+    assert_eq!(log(&record), "background done", "{record:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn forwarded_invocations_stream_and_outlive_their_response() {
+    let options = Options {
+        args: vec!["--max-running".into(), "1".into()],
+        env: vec![(EGRESS.0.into(), EGRESS.1.into())],
+        ..Options::default()
+    };
+    let mut cluster = Cluster::start(3, options).await;
+    let (members, voters) = (3, 3);
+    cluster
+        .converged(Convergence { members, voters }, LIMIT)
+        .await;
+    let app = App::deploy(cluster.node(0).tenant("shop").await).await;
+    let origin = cluster.name(0);
+    let peers_are_free = async || {
+        let eligible = async || cluster.node(0).metric("orama_forward_eligible_peers").await;
+        until("two free peers", async || {
+            (eligible().await == 2.0).then_some(())
+        })
+        .await;
+    };
+
+    // Its background work keeps the origin's only slot, so all other invocations are forwarded.
+    assert_eq!(header(&app.get("background").await, RAN_ON), origin);
+    let _occupant = app.held("/background").await;
+    peers_are_free().await;
+    let plain = app.get("plain").await;
+    assert_ne!(header(&plain, RAN_ON), origin);
+    assert_eq!(plain.text().await.unwrap(), "plain");
+    peers_are_free().await;
+    assert_ne!(
+        the_response_goes_first(&app, "", "background done").await,
+        origin
+    );
+    peers_are_free().await;
+    assert_ne!(tokens_stream(&app).await, origin);
+    peers_are_free().await;
+    assert_ne!(a_broken_stream_aborts_the_connection(&app).await, origin);
+    peers_are_free().await;
+    assert_ne!(leaving_a_stream_cancels_it(&app).await, origin);
+    peers_are_free().await;
+    leaving_before_the_response_aborts_the_signal(&app).await;
+    peers_are_free().await;
+    assert_ne!(
+        a_slow_client_stops_the_stream_but_no_timer(&app).await,
+        origin
+    );
+    peers_are_free().await;
+
+    let (response, _upstream) = app.proxy().await;
+    let peer = cluster.index(&header(&response, RAN_ON));
+    cluster.kill(peer);
+    assert!(
+        response.text().await.is_err(),
+        "a stream ends with its node"
+    );
+}
+
+pub async fn triggers_reach_their_handlers_or_are_reported(tenant: &Tenant) {
+    let orama = Orama::of(tenant);
+    orama
+        .ok(&["function", "init", "job", "--language", "js"])
+        .await;
+    let dir = orama.home().join("job");
+    let settings = std::fs::read_to_string(dir.join("function.yaml")).unwrap();
+    assert!(settings.contains("\ncompatibility: workers"), "{settings}");
+    let settings = settings.replace("count: 0", "count: 5") + "triggers:\n  - topic: orders\n";
+    std::fs::write(dir.join("function.yaml"), settings).unwrap();
+    let said = orama.run_in(&dir, &["function", "deploy"]).await;
+    let warning = "warning: function job is triggered by the topic \"orders\" but exports no handler `message`";
+    assert!(said.code == 0 && said.stderr.contains(warning), "{said:?}");
+    let add = [
+        "function",
+        "triggers",
+        "add",
+        "job",
+        "--schedule",
+        "0 0 1 1 *",
+    ];
+    let said = orama.run_in(&dir, &add).await;
+    assert!(
+        said.code == 0 && said.stderr.contains("no handler `scheduled`"),
+        "{said:?}"
+    );
+
+    let source = "export default {
+        message() {},
+        scheduled({ cron, scheduledTime, noRetry }, env, ctx) {
+            noRetry();
+            const isRecent = scheduledTime <= Date.now() && scheduledTime > Date.now() - 600000;
+            ctx.waitUntil(Promise.reject(new Error(`${cron} ${isRecent}`)));
+        },
+    }";
+    std::fs::write(dir.join("function.js"), source).unwrap();
+    let said = orama.run_in(&dir, &["function", "deploy"]).await;
+    assert!(
+        said.code == 0 && !said.stderr.contains("warning"),
+        "{said:?}"
+    );
+    let trigger = json!({"cron_expression": "* * * * * *"});
+    let added = tenant
+        .json(Method::POST, "/v1/functions/job/triggers", &trigger)
+        .await;
+    assert_eq!(added.expect(201).json()["warnings"], Value::Null);
+    let letter = until("a dead letter", async || {
+        let list = tenant.get("/v1/functions/job/dead-letters").await;
+        list.expect(200).json()["dead_letters"].get(0).cloned()
+    })
+    .await;
+    assert_eq!(letter["attempts"], 1, "{letter}");
+    assert!(
+        letter["error"]
+            .as_str()
+            .unwrap()
+            .contains("Error: * * * * * * true"),
+        "{letter}"
+    );
+}
