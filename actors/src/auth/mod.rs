@@ -82,6 +82,11 @@ impl Auth {
             .await
     }
 
+    /// Whether a header's value has a credential of the platform in it, valid or not, which no function may see.
+    pub fn is_in_header(&self, value: &str) -> bool {
+        self.credentials.now().is_in_header(value)
+    }
+
     /// Signs a JWT for an end user of the namespace.
     pub fn issue_token(
         &self,

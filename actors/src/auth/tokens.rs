@@ -11,6 +11,7 @@ use zeroize::Zeroizing;
 
 use super::EndUsers;
 use super::credentials::Credentials;
+use super::host::SlowHash;
 use super::identity::{Passwords, TokenBinding};
 use crate::errors;
 
@@ -48,6 +49,14 @@ impl EndUsers for NodeEndUsers {
         hash: String,
     ) -> BoxFuture<'a, Result<bool, String>> {
         Box::pin(self.passwords.check(namespace, password, hash))
+    }
+
+    fn derive<'a>(
+        &'a self,
+        namespace: &'a Namespace,
+        work: SlowHash,
+    ) -> BoxFuture<'a, Result<Vec<u8>, String>> {
+        Box::pin(async move { self.passwords.compute(namespace, work).await? })
     }
 }
 

@@ -11,5 +11,6 @@ pub(crate) mod not_offered;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod trigger;
+pub(crate) mod web;
 
 pub use caller_context::CallerContext;

@@ -1,1 +1,34 @@
-//! The algorithms behind the Web APIs of JavaScript functions. They have no I/O, clock or tenant.
+//! The algorithms behind the Web APIs of JavaScript functions. They have no I/O and know no tenant. See OVERVIEW.md.
+
+mod call;
+pub mod crypto;
+mod intl;
+mod compression;
+mod encoding;
+mod url;
+
+pub use call::{Error, Request};
+
+/// The state that one invocation keeps between its calls.
+#[derive(Default)]
+pub struct Session {
+    compression: compression::Streams,
+}
+
+impl Session {
+    /// Runs an operation such as `url.parse`.
+    ///
+    /// # Errors
+    /// The exception that the script gets.
+    pub fn call(&mut self, operation: &str, request: &Request<'_>) -> Result<Vec<u8>, Error> {
+        match operation.split_once('.') {
+            // One arm for each module: Some(("url", name)) => url::call(name, request),
+            Some(("url", name)) => url::call(name, request),
+            Some(("encoding", name)) => encoding::call(name, request),
+            Some(("compression", name)) => self.compression.call(name, request),
+            Some(("crypto", name)) => crypto::call(name, request),
+            Some(("intl", name)) => intl::call(name, request),
+            _ => Err(Error::unknown(operation)),
+        }
+    }
+}

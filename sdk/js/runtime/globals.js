@@ -2,41 +2,48 @@
 import { system } from "orama:native";
 import { Blob, File } from "./blob.js";
 import { structuredClone } from "./clone.js";
+import { CompressionStream, DecompressionStream } from "./compression.js";
 import { console } from "./console.js";
-import { Crypto, SubtleCrypto, crypto } from "./crypto.js";
-import * as encoding from "./encoding.js";
-import * as events from "./events.js";
+import { Crypto, QuotaExceededError, crypto } from "./crypto/crypto.js";
+import { CryptoKey } from "./crypto/keys.js";
+import { SubtleCrypto } from "./crypto/subtle.js";
+import { TextDecoder, TextDecoderStream, TextEncoder, TextEncoderStream } from "./encoding.js";
+import {
+  AbortController,
+  AbortSignal,
+  CloseEvent,
+  CustomEvent,
+  ErrorEvent,
+  Event,
+  EventTarget,
+  MessageEvent,
+} from "./events.js";
 import { fetch } from "./fetch.js";
 import { FormData } from "./form-data.js";
+import * as scope from "./global-scope.js";
 import { Headers } from "./headers.js";
-import { CryptoKey } from "./keys.js";
-import { clearTimeout, setInterval, setTimeout } from "./loop.js";
-import { ReadableStream, ReadableStreamDefaultController, ReadableStreamDefaultReader } from "./readable-stream.js";
+import { intl } from "./intl/intl.js";
+import { clearTimeout, setImmediate, setInterval, setTimeout } from "./loop.js";
+import { MessageChannel, MessagePort } from "./message-channel.js";
+import { Performance, performance } from "./performance.js";
 import { Request } from "./request.js";
 import { Response } from "./response.js";
+import * as streams from "./streams/globals.js";
 import { URLSearchParams } from "./search-params.js";
 import { URL } from "./url.js";
-import * as writable from "./writable-stream.js";
-
-/** The initial value of an instance's monotonic clock, in milliseconds. */
-const CLOCK_START = 1000;
-
-const performance = {
-  now: () => Math.max(system.now() - CLOCK_START, 0),
-  get timeOrigin() {
-    return Date.now() - performance.now();
-  },
-};
+import { WebSocket } from "./websocket.js";
+import { URLPattern } from "./url-pattern.js";
 
 const globals = {
-  ...encoding,
-  ...events,
-  ...writable,
-  ...{ Blob, File, FormData, Headers, Request, Response, URL, URLSearchParams, fetch },
-  ...{ ReadableStream, ReadableStreamDefaultController, ReadableStreamDefaultReader },
-  ...{ Crypto, CryptoKey, SubtleCrypto, crypto },
-  ...{ setTimeout, setInterval, clearTimeout, clearInterval: clearTimeout },
-  ...{ console, performance, structuredClone, self: globalThis, navigator: { userAgent: "Orama" } },
+  ...{ TextDecoder, TextDecoderStream, TextEncoder, TextEncoderStream, CompressionStream, DecompressionStream },
+  ...{ MessageChannel, MessagePort, URLPattern },
+  ...scope,
+  ...{ AbortController, AbortSignal, CloseEvent, CustomEvent, ErrorEvent, Event, EventTarget, MessageEvent },
+  ...streams,
+  ...{ Blob, File, FormData, Headers, Request, Response, URL, URLSearchParams, WebSocket, fetch },
+  ...{ Crypto, CryptoKey, QuotaExceededError, SubtleCrypto, crypto, Intl: intl },
+  ...{ setTimeout, setInterval, clearTimeout, clearInterval: clearTimeout, setImmediate, clearImmediate: clearTimeout },
+  ...{ console, Performance, performance, structuredClone, self: globalThis },
 };
 
 for (const [name, value] of Object.entries(globals)) {

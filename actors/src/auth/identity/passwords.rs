@@ -87,7 +87,8 @@ impl Passwords {
         self.compute(namespace, check).await
     }
 
-    async fn compute<T: Send + 'static>(
+    /// Runs the work when it is the namespace's turn, and bills its CPU time.
+    pub(crate) async fn compute<T: Send + 'static>(
         &self,
         namespace: &Namespace,
         work: impl FnOnce() -> T + Send + 'static,

@@ -23,7 +23,8 @@ impl Modules {
     ) -> Result<Arc<PreparedModule>, ModuleError> {
         let engine = self.engine_of(&bundle).await?;
         blocking(move || {
-            let state = script::state_after_top_level(&engine.module, &bundle, &self.memory);
+            let state =
+                script::state_after_top_level(&engine.module, &bundle, &self.imports, &self.memory);
             let state = Handle::current().block_on(state)?;
             self.keep(&cid, &state.into(), Facts::default(), now)
         })

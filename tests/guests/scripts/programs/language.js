@@ -1,6 +1,8 @@
 // The language itself, and the order in which things happen.
 import { NUMBERS, TEXTS, VALUES, outcome, twenty } from "./inputs.js";
 
+export * from "./intl.js";
+
 export const echo = { inputs: VALUES, run: (value) => [value, JSON.stringify(value, null, 2)] };
 
 export const numbers = {

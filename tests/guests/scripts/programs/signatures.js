@@ -1,6 +1,8 @@
 // `crypto`. Keys and signatures in the inputs are Node's.
 import { TEXTS, hex, outcome, twenty } from "./inputs.js";
 
+export * from "./encryption.js";
+
 const { subtle } = crypto;
 const HASHES = ["SHA-1", "SHA-256", "SHA-384", "SHA-512"];
 const encode = (text) => new TextEncoder().encode(text);
@@ -9,7 +11,7 @@ const list = (buffer) => [...new Uint8Array(buffer)];
 export const digests = {
   inputs: TEXTS,
   run: (text) =>
-    Promise.all([...HASHES, "MD5"].map((hash) => outcome(async () => hex(await subtle.digest(hash, encode(text)))))),
+    Promise.all([...HASHES, "MD4"].map((hash) => outcome(async () => hex(await subtle.digest(hash, encode(text)))))),
 };
 
 export const hmacs = {

@@ -1,5 +1,5 @@
 // The subset of ASN.1 DER that key formats need.
-import { concat } from "./bytes.js";
+import { concat } from "../bytes.js";
 
 export const [INTEGER, BITS, OCTETS, NULL, OID, SEQUENCE] = [2, 3, 4, 5, 6, 0x30];
 

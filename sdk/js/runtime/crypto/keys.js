@@ -1,12 +1,14 @@
 // `CryptoKey`, and the key formats: raw, JWK, SPKI and PKCS #8.
 //
 // Key material is held as the members of the key's JWK, decoded to bytes.
-import { host } from "orama:native";
-import { concat, tag } from "./bytes.js";
+import { concat, tag } from "../bytes.js";
+import { webCall } from "../web-call.js";
 import { BITS, INTEGER, NULL, OCTETS, OID, SEQUENCE } from "./der.js";
 import { bits, content, element, elements, integer, invalidKey, sequence, unsigned } from "./der.js";
 
 export let materialOf;
+
+export const typeOf = (material) => (material.k ? "secret" : material.d ? "private" : "public");
 
 export class CryptoKey {
   #material;
@@ -16,16 +18,12 @@ export class CryptoKey {
   }
 
   constructor(algorithm, material, extractable, usages) {
+    if (!material) throw new TypeError("Illegal constructor");
     this.#material = material;
-    const type = material.k ? "secret" : material.d ? "private" : "public";
-    const allowed = { secret: ["sign", "verify"], private: ["sign"], public: ["verify"] }[type];
-    if (usages.some((usage) => !allowed.includes(usage)) || (usages.length === 0 && type !== "public")) {
-      throw new DOMException(`Unsupported key usage for a ${type} ${algorithm.name} key`, "SyntaxError");
-    }
-    this.type = type;
+    this.type = typeOf(material);
     this.extractable = Boolean(extractable);
     this.algorithm = algorithm;
-    this.usages = [...new Set(usages)];
+    this.usages = usages;
     Object.freeze(this);
   }
 }
@@ -45,48 +43,54 @@ const RSA_PRIVATE = ["n", "e", "d", "p", "q", "dp", "dq", "qi"];
 const integers = (names, found) =>
   Object.fromEntries(names.map((name, at) => [name, unsigned(content(found[at], INTEGER))]));
 
-function curve(crv, hex, size) {
-  const readPublic = (point) => {
-    if (sized(point, 1 + 2 * size)[0] !== 4) throw invalidKey();
-    return { x: point.slice(1, 1 + size), y: point.slice(1 + size) };
-  };
+function nistCurve(crv, hex, size) {
+  const coordinates = (point) => ({ x: point.slice(1, 1 + size), y: point.slice(1 + size) });
   const writePublic = ({ x, y }) => concat([[4], x, y]);
+  const readPublic = (point) => coordinates(webCall("crypto.checkPoint", crv, point));
+  const pairOf = (d) => ({ ...coordinates(webCall("crypto.publicKey", crv, d)), d });
   return {
     jwk: { kty: "EC", crv },
     members: [["x", "y"], ["d"]],
+    size,
     readMember: (bytes) => sized(bytes, size),
     identifier: concat([oid("2a8648ce3d0201"), oid(hex)]),
+    pairOf,
     readPublic,
     writePublic,
     readPrivate(bytes) {
       const [, secret, ...rest] = sequence(bytes);
+      const d = sized(content(secret, OCTETS), size);
       const point = rest.find(({ tag }) => tag === 0xa1);
-      if (!point) throw unsupported("A private key without its public one");
-      return {
-        ...readPublic(content(elements(point.content)[0], BITS).subarray(1)),
-        d: sized(content(secret, OCTETS), size),
-      };
+      return point ? { ...readPublic(content(elements(point.content)[0], BITS).subarray(1)), d } : pairOf(d);
     },
     writePrivate: (key) =>
       element(SEQUENCE, integer([1]), element(OCTETS, key.d), element(0xa1, bits(writePublic(key)))),
   };
 }
 
+function curve25519(crv, hex) {
+  const pairOf = (d) => ({ x: webCall("crypto.publicKey", crv, d), d });
+  return {
+    jwk: { kty: "OKP", crv },
+    members: [["x"], ["d"]],
+    size: 32,
+    readMember: (bytes) => sized(bytes, 32),
+    identifier: oid(hex),
+    pairOf,
+    readPublic: (bytes) => ({ x: sized(bytes, 32) }),
+    writePublic: ({ x }) => x,
+    readPrivate: (bytes) => pairOf(sized(content(elements(bytes)[0], OCTETS), 32)),
+    writePrivate: ({ d }) => element(OCTETS, d),
+  };
+}
+
 /** For each kind of key pair: its JWK members, its DER algorithm identifier, and how to read and write both keys. */
 export const KINDS = {
   __proto__: null,
-  "P-256": curve("P-256", "2a8648ce3d030107", 32),
-  "P-384": curve("P-384", "2b81040022", 48),
-  Ed25519: {
-    jwk: { kty: "OKP", crv: "Ed25519" },
-    members: [["x"], ["d"]],
-    readMember: (bytes) => sized(bytes, 32),
-    identifier: oid("2b6570"),
-    readPublic: (bytes) => ({ x: sized(bytes, 32) }),
-    writePublic: ({ x }) => x,
-    readPrivate: (bytes) => ed25519Pair(sized(content(elements(bytes)[0], OCTETS), 32)),
-    writePrivate: ({ d }) => element(OCTETS, d),
-  },
+  "P-256": nistCurve("P-256", "2a8648ce3d030107", 32),
+  "P-384": nistCurve("P-384", "2b81040022", 48),
+  Ed25519: curve25519("Ed25519", "2b6570"),
+  X25519: curve25519("X25519", "2b656e"),
   RSA: {
     jwk: { kty: "RSA" },
     members: [RSA_PRIVATE.slice(0, 2), RSA_PRIVATE.slice(2)],
@@ -99,13 +103,10 @@ export const KINDS = {
   },
 };
 
-/** The public key is derived lazily, because top-level code may import a private key but cannot call the host. */
-export const ed25519Pair = (d) => ({
-  d,
-  get x() {
-    return host.crypto_ed25519_public_key(d);
-  },
-});
+/** The material of the public key that belongs to a private key. */
+export const publicPart = (kind, material) => Object.fromEntries(kind.members[0].map((name) => [name, material[name]]));
+
+export const modulusLength = ({ n }) => n.length * 8 + 24 - Math.clz32(n[0]);
 
 export const SECRET = { jwk: { kty: "oct" }, members: [["k"], []], readMember: (bytes) => bytes };
 
@@ -118,15 +119,21 @@ function readJwk(kind, jwk) {
   if (Object.entries(kind.jwk).some(([name, value]) => jwk?.[name] !== value)) throw invalidKey();
   const read = (name) => {
     if (!/^[\w-]+={0,2}$/.test(jwk[name] ?? "")) throw invalidKey();
-    return [name, kind.readMember(Uint8Array.fromBase64(jwk[name], { alphabet: "base64url" }))];
+    try {
+      return [name, kind.readMember(Uint8Array.fromBase64(jwk[name], { alphabet: "base64url" }))];
+    } catch {
+      throw invalidKey();
+    }
   };
-  return Object.fromEntries((jwk.d === undefined ? kind.members[0] : kind.members.flat()).map(read));
+  const material = Object.fromEntries((jwk.d === undefined ? kind.members[0] : kind.members.flat()).map(read));
+  if (material.y) kind.readPublic(kind.writePublic(material));
+  return material;
 }
 
 /** Parses key material. `data` is a JWK or bytes. */
 export function readKey(kind, format, data) {
   if (format === "jwk") return readJwk(kind, data);
-  if (format === "raw" && kind === SECRET) return { k: sized(data, data.length || 1) };
+  if (format === "raw" && kind === SECRET) return { k: data.slice() };
   if (format === "raw" && kind !== KINDS.RSA) return kind.readPublic(data);
   if (format === "spki" && kind !== SECRET) {
     const [identifier, key] = sequence(data);

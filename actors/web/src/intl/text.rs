@@ -1,0 +1,137 @@
+//! Collation, plural rules, relative times and lists.
+
+use icu_collator::Collator;
+use icu_collator::options::{AlternateHandling, CaseLevel, CollatorOptions, Strength};
+use icu_experimental::relativetime::options::Numeric;
+use icu_experimental::relativetime::{RelativeTimeFormatter, RelativeTimeFormatterOptions};
+use icu_list::ListFormatter;
+use icu_list::options::{ListFormatterOptions, ListLength};
+use icu_plurals::{PluralCategory, PluralRules};
+use serde::Deserialize;
+
+use super::cache::cached;
+use super::digits::{self, Digits};
+use super::parts::parts;
+use super::{locale, unsupported};
+use crate::call::{Error, Request, json};
+
+/// The options of all formatters in this file, with the names of `resolvedOptions()`.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Options {
+    locale: String,
+    r#type: String,
+    style: String,
+    sensitivity: String,
+    ignore_punctuation: Option<bool>,
+    numeric: String,
+    unit: String,
+    digits: Digits,
+}
+
+/// A text that sorts by code points as the text in `first` sorts in the locale.
+pub(super) fn sort_key(request: &Request<'_>) -> Result<Vec<u8>, Error> {
+    let collator = cached(request, |given: Options| {
+        let mut options = CollatorOptions::default();
+        options.strength = Some(match given.sensitivity.as_str() {
+            "base" | "case" => Strength::Primary,
+            "accent" => Strength::Secondary,
+            _ => Strength::Tertiary,
+        });
+        options.case_level = (given.sensitivity == "case").then_some(CaseLevel::On);
+        options.alternate_handling = given.ignore_punctuation.map(|ignores| match ignores {
+            true => AlternateHandling::Shifted,
+            false => AlternateHandling::NonIgnorable,
+        });
+        Collator::try_new(locale::parse(&given.locale)?.into(), options).map_err(unsupported)
+    })?;
+    let mut key = Vec::<u8>::new();
+    let Ok(()) = collator.write_sort_key_utf8_to(request.first, &mut key);
+    Ok(key
+        .into_iter()
+        .map(char::from)
+        .collect::<String>()
+        .into_bytes())
+}
+
+fn category_name(category: PluralCategory) -> &'static str {
+    match category {
+        PluralCategory::Zero => "zero",
+        PluralCategory::One => "one",
+        PluralCategory::Two => "two",
+        PluralCategory::Few => "few",
+        PluralCategory::Many => "many",
+        PluralCategory::Other => "other",
+    }
+}
+
+/// The plural category of the number in `first`, and all categories of the locale.
+pub(super) fn plural(request: &Request<'_>) -> Result<Vec<u8>, Error> {
+    let formatter = cached(request, |options: Options| {
+        let preferences = locale::parse(&options.locale)?.into();
+        let rules = match options.r#type.as_str() {
+            "ordinal" => PluralRules::try_new_ordinal(preferences),
+            _ => PluralRules::try_new_cardinal(preferences),
+        };
+        Ok((rules.map_err(unsupported)?, options.digits))
+    })?;
+    let (rules, rounding) = &*formatter;
+    let number = rounding.round(digits::parse(request.first)?)?;
+    let all: Vec<&str> = rules.categories().map(category_name).collect();
+    json(&(category_name(rules.category_for(&number)), all))
+}
+
+/// The parts of "in 3 days" for the number in `first`.
+pub(super) fn relative_time(request: &Request<'_>) -> Result<Vec<u8>, Error> {
+    let formatter = cached(request, |given: Options| {
+        let preferences = locale::parse(&given.locale)?.into();
+        let mut options = RelativeTimeFormatterOptions::default();
+        options.numeric = (given.numeric == "auto").then_some(Numeric::Auto);
+        macro_rules! create {
+            ($($unit:literal: $long:ident $short:ident $narrow:ident,)*) => {
+                match (given.unit.as_str(), given.style.as_str()) {
+                    $(
+                        ($unit, "long") => RelativeTimeFormatter::$long(preferences, options),
+                        ($unit, "short") => RelativeTimeFormatter::$short(preferences, options),
+                        ($unit, "narrow") => RelativeTimeFormatter::$narrow(preferences, options),
+                    )*
+                    _ => return Err(Error::range_error("Invalid unit argument for format()")),
+                }
+            };
+        }
+        let formatter = create! {
+            "second": try_new_long_second try_new_short_second try_new_narrow_second,
+            "minute": try_new_long_minute try_new_short_minute try_new_narrow_minute,
+            "hour": try_new_long_hour try_new_short_hour try_new_narrow_hour,
+            "day": try_new_long_day try_new_short_day try_new_narrow_day,
+            "week": try_new_long_week try_new_short_week try_new_narrow_week,
+            "month": try_new_long_month try_new_short_month try_new_narrow_month,
+            "quarter": try_new_long_quarter try_new_short_quarter try_new_narrow_quarter,
+            "year": try_new_long_year try_new_short_year try_new_narrow_year,
+        };
+        formatter.map_err(unsupported)
+    })?;
+    let number = Digits::default().round(digits::parse(request.first)?)?;
+    json(&parts(&formatter.format(number))?)
+}
+
+/// The parts of "a, b, and c" for the JSON array in `first`.
+pub(super) fn list(request: &Request<'_>) -> Result<Vec<u8>, Error> {
+    let formatter = cached(request, |given: Options| {
+        let preferences = locale::parse(&given.locale)?.into();
+        let options = ListFormatterOptions::default().with_length(match given.style.as_str() {
+            "short" => ListLength::Short,
+            "narrow" => ListLength::Narrow,
+            _ => ListLength::Wide,
+        });
+        let formatter = match given.r#type.as_str() {
+            "disjunction" => ListFormatter::try_new_or(preferences, options),
+            "unit" => ListFormatter::try_new_unit(preferences, options),
+            _ => ListFormatter::try_new_and(preferences, options),
+        };
+        formatter.map_err(unsupported)
+    })?;
+    let items: Vec<String> = serde_json::from_slice(request.first)
+        .map_err(|_| Error::type_error("the list must contain only well-formed strings"))?;
+    json(&parts(&formatter.format(items.iter().map(String::as_str)))?)
+}

@@ -1,0 +1,196 @@
+// `crypto.subtle`. It checks parameters and converts keys; the node computes.
+import { bytesOf, decode, encode, tag } from "../bytes.js";
+import { isWorkers } from "../loop.js";
+import { webCall } from "../web-call.js";
+import { HASHES, checkUse, checkedUsages, count, hashBits, hashOf, isAes, isKdf, jwaName } from "./algorithms.js";
+import { keyAlgorithm, kindOf, known, makeKey, required, secretLength } from "./algorithms.js";
+import { CryptoKey, KINDS, SECRET, materialOf, publicPart, readKey, unsupported, writeKey } from "./keys.js";
+import { pbkdf2 } from "./password-hash.js";
+import { base64, digest, hkdf, isEqual, randomBytes, sign, verify } from "./primitives.js";
+
+const failed = (message) => new DOMException(message, "OperationError");
+
+/** The host's name for a signature algorithm. */
+function signatureName(given, key, usage) {
+  const name = checkUse(given, key, usage);
+  const { algorithm } = key;
+  if (name === "ECDSA" && `P-${hashBits(given)}` !== algorithm.namedCurve)
+    throw unsupported("A hash of another size than the curve");
+  if (name === "RSA-PSS" && given.saltLength * 8 !== hashBits(algorithm))
+    throw unsupported("A salt of another length than the hash");
+  if (algorithm.modulusLength < 2048) throw unsupported("An RSA key of less than 2048 bits");
+  if (algorithm.modulusLength && algorithm.hash.name === "SHA-1") throw unsupported("RSA with SHA-1");
+  return jwaName(algorithm);
+}
+
+function cipher(operation, usage, given, key, data) {
+  const name = checkUse(given, key, usage);
+  const options = { name };
+  if (name === "AES-CTR") {
+    options.iv = base64(required(given, "counter"));
+    options.counterLength = count(given, "length", 255);
+  } else if (name !== "AES-KW") options.iv = base64(required(given, "iv"));
+  if (name === "AES-GCM") {
+    options.tagLength = given.tagLength === undefined ? 128 : count(given, "tagLength", 255);
+    if (given.additionalData !== undefined) options.additionalData = base64(given.additionalData);
+  }
+  return webCall(operation, options, materialOf(key).k, bytesOf(data));
+}
+
+/** Clears the bits after the first `length`, and drops the bytes that have none of those. */
+function firstBits(bytes, length) {
+  const first = bytes.slice(0, Math.ceil(length / 8));
+  if (length % 8) first[first.length - 1] &= 0xff00 >> (length % 8);
+  return first;
+}
+
+function agree(name, given, key, length) {
+  const other = required(given, "public");
+  if (!(other instanceof CryptoKey)) throw new TypeError("the algorithm's public is not a CryptoKey");
+  const kind = kindOf(key.algorithm);
+  if (other.type !== "public" || other.algorithm.name !== name || kindOf(other.algorithm) !== kind)
+    throw new DOMException("The public key does not fit the private key", "InvalidAccessError");
+  const secret = webCall("crypto.agree", kind.jwk.crv, materialOf(key).d, kind.writePublic(materialOf(other)));
+  if (length > secret.length * 8) throw failed(`The shared secret has only ${secret.length * 8} bits`);
+  return firstBits(secret, length ?? secret.length * 8);
+}
+
+/** `length` is in bits, or null. */
+function derive(usage, given, key, length) {
+  const name = checkUse(given, key, usage);
+  if (!isKdf(name)) return agree(name, given, key, length);
+  const [hash, salt] = [hashOf(given), bytesOf(required(given, "salt"))];
+  if (length === null || length % 8) throw failed("The length must be a multiple of 8");
+  if (name === "HKDF") return hkdf(hash, materialOf(key).k, salt, required(given, "info"), length / 8);
+  return pbkdf2(materialOf(key).k, salt, { hash, iterations: count(given, "iterations"), length: length / 8 });
+}
+
+function checkJwk(jwk, key) {
+  const { name } = key.algorithm;
+  const isForSignatures = !isAes(name) && name !== "ECDH" && name !== "X25519";
+  const { use, ext = true, key_ops = key.usages, alg } = jwk;
+  const names = [undefined, jwaName(key.algorithm), name === "Ed25519" ? "EdDSA" : undefined];
+  const fits =
+    (names.includes(alg) || !(isForSignatures || isAes(name))) &&
+    (use === undefined || key.usages.length === 0 || use === (isForSignatures ? "sig" : "enc")) &&
+    (ext || !key.extractable) &&
+    key.usages.every((usage) => key_ops.includes(usage));
+  if (!fits) throw new DOMException("The JWK is not meant for this algorithm or these usages", "DataError");
+}
+
+function importKey(format, data, given, extractable, usages) {
+  const algorithm = keyAlgorithm(given);
+  if (algorithm.name === "HMAC" && given.length !== undefined) algorithm.length = count(given, "length");
+  if (isKdf(algorithm.name)) {
+    if (format !== "raw") throw unsupported(`The format ${format} for such a key`);
+    if (extractable) throw new DOMException(`${algorithm.name} keys are not extractable`, "SyntaxError");
+  }
+  const material = readKey(kindOf(algorithm), format, format === "jwk" ? data : bytesOf(data));
+  const key = makeKey(algorithm, material, extractable, usages);
+  if (format === "jwk") checkJwk(data, key);
+  return key;
+}
+
+function exportKey(format, key) {
+  if (!(key instanceof CryptoKey)) throw new TypeError("the key is not a CryptoKey");
+  if (!key.extractable) throw new DOMException("key is not extractable", "InvalidAccessError");
+  const { algorithm } = key;
+  const written = writeKey(kindOf(algorithm), format, materialOf(key));
+  if (format !== "jwk") return written.buffer;
+  const alg = algorithm.namedCurve || algorithm.name === "X25519" ? {} : { alg: jwaName(algorithm) };
+  return { key_ops: [...key.usages], ext: true, ...written, ...alg };
+}
+
+function parseJwk(bytes) {
+  try {
+    return JSON.parse(decode(bytes));
+  } catch {
+    // The engine's message would quote the key.
+    throw new DOMException("The unwrapped key is not JSON", "DataError");
+  }
+}
+
+export class SubtleCrypto {
+  async digest(algorithm, data) {
+    const name = known(algorithm, [...HASHES, "MD5"]);
+    if (name === "MD5" && !isWorkers()) throw unsupported("MD5");
+    return digest(name, bytesOf(data)).buffer;
+  }
+
+  async sign(algorithm, key, data) {
+    return sign(signatureName(algorithm, key, "sign"), kindOf(key.algorithm), materialOf(key), bytesOf(data)).buffer;
+  }
+
+  async verify(algorithm, key, signature, data) {
+    const name = signatureName(algorithm, key, "verify");
+    return verify(name, kindOf(key.algorithm), materialOf(key), bytesOf(data), signature);
+  }
+
+  async encrypt(algorithm, key, data) {
+    return cipher("crypto.encrypt", "encrypt", algorithm, key, data).buffer;
+  }
+
+  async decrypt(algorithm, key, data) {
+    return cipher("crypto.decrypt", "decrypt", algorithm, key, data).buffer;
+  }
+
+  /** @param {number | null} length */
+  async deriveBits(algorithm, key, length = null) {
+    return derive("deriveBits", algorithm, key, length === null ? null : length >>> 0).buffer;
+  }
+
+  async deriveKey(algorithm, key, derived, extractable, usages) {
+    const bytes = derive("deriveKey", algorithm, key, secretLength(known(derived), derived));
+    return importKey("raw", bytes, derived, extractable, usages);
+  }
+
+  async importKey(format, data, algorithm, extractable, usages) {
+    return importKey(format, data, algorithm, extractable, usages);
+  }
+
+  async exportKey(format, key) {
+    return exportKey(format, key);
+  }
+
+  async wrapKey(format, key, wrappingKey, algorithm) {
+    let data = exportKey(format, key);
+    if (format === "jwk") {
+      const json = JSON.stringify(data);
+      // AES-KW takes only multiples of 8 bytes, and JSON may end in spaces.
+      data = encode(known(algorithm) === "AES-KW" ? json.padEnd(Math.ceil(json.length / 8) * 8) : json);
+    }
+    return cipher("crypto.encrypt", "wrapKey", algorithm, wrappingKey, data).buffer;
+  }
+
+  async unwrapKey(format, wrapped, unwrappingKey, algorithm, unwrappedAlgorithm, extractable, usages) {
+    const data = cipher("crypto.decrypt", "unwrapKey", algorithm, unwrappingKey, wrapped);
+    return importKey(format, format === "jwk" ? parseJwk(data) : data, unwrappedAlgorithm, extractable, usages);
+  }
+
+  async generateKey(given, extractable, usages) {
+    const algorithm = keyAlgorithm(given);
+    const kind = kindOf(algorithm);
+    if (kind === KINDS.RSA || isKdf(algorithm.name)) throw unsupported(`Generating keys for ${algorithm.name}`);
+    const all = checkedUsages(algorithm.name, "pair", usages);
+    if (kind === SECRET) {
+      const length = secretLength(algorithm.name, given) ?? 0;
+      const k = firstBits(randomBytes(Math.ceil(length / 8)), length);
+      return makeKey({ ...algorithm, length }, { k }, extractable, all);
+    }
+    const pair = kind.pairOf(randomBytes(kind.size));
+    const usagesOf = (isPublic) => all.filter((usage) => (usage === "verify") === isPublic);
+    return {
+      publicKey: makeKey(algorithm, publicPart(kind, pair), true, usagesOf(true)),
+      privateKey: makeKey(algorithm, pair, extractable, usagesOf(false)),
+    };
+  }
+
+  /** Not in the standard, but in Cloudflare Workers. */
+  timingSafeEqual(left, right) {
+    if (bytesOf(left).length !== bytesOf(right).length)
+      throw new TypeError("Input buffers must have the same byte length");
+    return isEqual(bytesOf(left), bytesOf(right));
+  }
+}
+
+tag(SubtleCrypto);
