@@ -73,7 +73,8 @@ impl Deployer {
         self.runtime.loaded(&function.wasm_cid)?.script.as_ref()?;
         let (name, reason) = (&function.name, self.start_of(function).reason?);
         Some(format!(
-            "function {name} runs its top-level code in every invocation, because {reason}; reading it in a handler is faster"
+            "function {name} runs its top-level code in every invocation, because {reason}; \
+             reading it in a handler is faster"
         ))
     }
 

@@ -11,7 +11,8 @@ const REPLACEMENTS: &[(&str, &str)] = &[
     ),
     // An async function that overflows the stack must still be able to reject its promise.
     (
-        "if (js_poll_interrupts(caller_ctx))\n        return JS_EXCEPTION;\n    if (unlikely(JS_VALUE_GET_TAG(func_obj)",
+        "if (js_poll_interrupts(caller_ctx))\n        return JS_EXCEPTION;\n    \
+         if (unlikely(JS_VALUE_GET_TAG(func_obj)",
         "if (unlikely(js_get_stack_pointer() < stack_call_limit)
             && JS_GetClassID(func_obj) != JS_CLASS_PROMISE_RESOLVE_FUNCTION
             && JS_GetClassID(func_obj) != JS_CLASS_PROMISE_REJECT_FUNCTION)

@@ -29,7 +29,8 @@ impl EnvReads {
             false => self.names.join(", "),
         };
         Some(format!(
-            "the script does not start: {error}\nIts top level reads {names}. If it needs such a variable or secret, set that before the deploy."
+            "the script does not start: {error}\nIts top level reads {names}. \
+             If it needs such a variable or secret, set that before the deploy."
         ))
     }
 }
