@@ -14,7 +14,7 @@ export function openLog() {
 
 const info = (...values) => void (hasLog && host.log_info(withSourcePositions(format(values))));
 const error = (...values) => void (hasLog && host.log_error(withSourcePositions(format(values))));
-const timeLog = (label = "default") => info(`${label}: ${(system.now() - began.get(label)).toFixed(3)}ms`);
+const timeLog = (label = "default") => info(`${label}: ${(system.now() - began.get(`${label}`)).toFixed(3)}ms`);
 
 export const console = {
   log: info,
@@ -29,9 +29,14 @@ export const console = {
   error,
   trace: (...values) => error(Object.assign(new Error(format(values)), { name: "Trace" })),
   assert: (holds, ...values) => void (holds || error("Assertion failed", ...values)),
-  count: (label = "default") => info(`${label}: ${counts.set(label, (counts.get(label) ?? 0) + 1).get(label)}`),
-  countReset: (label = "default") => void counts.delete(label),
-  time: (label = "default") => void began.set(label, system.now()),
+  count(label = "default") {
+    label = `${label}`;
+    info(`${label}: ${counts.set(label, (counts.get(label) ?? 0) + 1).get(label)}`);
+  },
+  countReset: (label = "default") => void counts.delete(`${label}`),
+  time: (label = "default") => void began.set(`${label}`, system.now()),
   timeLog,
   timeEnd: timeLog,
 };
+
+Object.defineProperty(console, Symbol.toStringTag, { value: "console", configurable: true });
