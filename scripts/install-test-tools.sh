@@ -52,7 +52,8 @@ scripts/install-promtool.sh >/dev/null
 scripts/install-promtool.sh prometheus >/dev/null
 # Packages that functions in JavaScript must be able to use, and the bundler that brings them. axe-core checks
 # the console's accessibility.
-packages="axe-core@4.14.1 esbuild@0.28.2 hono@4.13.28 itty-router@5.0.24 jose@6.3.1 zod@4.6.7"
+packages="axe-core@4.14.1 bcryptjs@3.0.3 esbuild@0.28.2 hono@4.13.28 itty-router@5.0.24 jose@6.3.1"
+packages+=" readable-stream@4.8.0 unenv@2.0.0-rc.24 zod@4.6.7"
 if [ "$(cat .build/npm/installed 2>/dev/null)" != "$packages" ]; then
     mkdir -p .build/npm
     # shellcheck disable=SC2086

@@ -72,9 +72,15 @@ function nodeModules(unenv, aliases) {
     const name = aliases[`node:${path}`] ? `node:${path}` : path === "process/" ? "node:process" : path;
     const isInShim = namespace === "shim";
     if (isInShim && name.startsWith("unenv/")) return { path: unenvFile(name) };
+    // Within unenv, these shims would make a cycle, or require readable-stream without using it.
+    if (
+      importer.startsWith(unenv) &&
+      (UNAVAILABLE.test(name) || name === "node:stream" || name === "node:util/types")
+    ) {
+      return { path: unenvFile(aliases[name]) };
+    }
 
     if (UNAVAILABLE.test(name) || name === "cloudflare:sockets") {
-      if (importer.startsWith(unenv)) return { path: unenvFile(aliases[name]) };
       const original = aliases[name] ? `require("${aliases[name]}").default` : "{ connect() {} }";
       const names = JSON.stringify([name, ownerOf(importer)]);
       return generated(
@@ -82,8 +88,6 @@ function nodeModules(unenv, aliases) {
         `module.exports = require("unavailable:")(${original}, ...${names});`,
       );
     }
-    // unenv's classes for HTTP and sockets extend its own empty streams, which need no further package.
-    if (name === "node:stream" && importer.startsWith(unenv)) return { path: unenvFile(aliases[name]) };
 
     // A shim that imports its own name gets the module that it wraps.
     const shim = isInShim && importer === name ? undefined : (shims[name] ?? SHORT_SHIMS[name]);
@@ -93,6 +97,9 @@ function nodeModules(unenv, aliases) {
     }
 
     const isBuiltin = name === "orama" || builtins.includes(name);
+    if (!isBuiltin && !aliases[name] && kind === "import-statement" && /^(node|cloudflare):/.test(name)) {
+      return { errors: [{ text: `${ownerOf(importer)} imports ${name}, which Orama does not provide` }] };
+    }
     // Wrangler keeps the real `debug` too.
     if (!isBuiltin && (!aliases[name] || name === "debug")) return undefined;
     if (kind === "require-call") {

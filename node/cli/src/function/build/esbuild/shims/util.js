@@ -1,6 +1,5 @@
 // The runtime's `node:util`, and the rest from unenv.
 import own from "node:util";
-import { deepStrictEqual } from "unenv/node/assert";
 import original from "unenv/node/util";
 
 export * from "unenv/node/util";
@@ -8,13 +7,32 @@ export { callbackify, debuglog, deprecate, format, inherits, inspect, promisify 
 
 export const types = { ...original.types, ...own.types };
 
-export function isDeepStrictEqual(first, second) {
-  try {
-    deepStrictEqual(first, second);
-    return true;
-  } catch {
-    return false;
+const keysOf = (object) => Reflect.ownKeys(object).filter(Object.prototype.propertyIsEnumerable, object);
+
+/** `pending` has the pairs that are being compared, which ends cycles. */
+function equal(a, b, pending) {
+  if (Object.is(a, b) || pending.some((pair) => pair[0] === a && pair[1] === b)) return true;
+  if (typeof a !== "object" || typeof b !== "object" || !a || !b) return false;
+  if (Object.getPrototypeOf(a) !== Object.getPrototypeOf(b)) return false;
+  const same = (first, second) => equal(first, second, [...pending, [a, b]]);
+  if (Array.isArray(a) && a.length !== b.length) return false;
+  if ((types.isDate(a) || types.isBoxedPrimitive(a)) && !Object.is(a.valueOf(), b.valueOf())) return false;
+  if ([RegExp, Error, URL].some((kind) => a instanceof kind) && `${a}` !== `${b}`) return false;
+  if (types.isAnyArrayBuffer(a) && !same(new Uint8Array(a), new Uint8Array(b))) return false;
+  if (types.isMap(a) || types.isSet(a)) {
+    const unmatched = [...b];
+    for (const item of a) {
+      const at = unmatched.findIndex((other) => same(item, other));
+      if (at < 0) return false;
+      unmatched.splice(at, 1);
+    }
+    if (unmatched.length > 0) return false;
   }
+  const keys = keysOf(a);
+  return keys.length === keysOf(b).length && keys.every((key) => Object.hasOwn(b, key) && same(a[key], b[key]));
 }
+
+/** unenv's compares JSON, which depends on the order of keys and ignores the content of sets. */
+export const isDeepStrictEqual = (a, b) => equal(a, b, []);
 
 export default { ...original, ...own, types, isDeepStrictEqual };

@@ -1,0 +1,199 @@
+//! Bundling without configuration, and the corpus of popular packages in `tests/guests/npm/`.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use orama_tests::{Node, Orama, Tenant, orama_binary};
+use serde_json::{Value, json};
+
+fn repository(path: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path)
+}
+
+fn write(path: PathBuf, content: impl AsRef<[u8]>) {
+    fs::create_dir_all(path.parent().unwrap()).unwrap();
+    fs::write(path, content).unwrap();
+}
+
+/// Links packages that `scripts/install-test-tools.sh` has installed into a `node_modules`.
+fn install(node_modules: &Path, packages: &[&str]) {
+    for name in packages {
+        let package = repository(".build/npm/node_modules").join(name);
+        symlink(package.canonicalize().unwrap(), node_modules.join(name)).unwrap();
+    }
+}
+
+const WORKER: &str = r#"import legacy from "legacy";
+import data from "./data.bin";
+import { observe } from "./node-modules.mjs";
+import page from "./page.html";
+enum Task { Observe, Import, Read }
+export default async (task: Task) => {
+  if (task === Task.Observe) return observe();
+  if (task === Task.Import) return [legacy.summary, page, new Uint8Array(data)[0]];
+  legacy.read();
+};"#;
+
+/// A CommonJS package with a build for Workers.
+const LEGACY: &str = r#"const fs = require("fs"), Emitter = require("events"), { createHash } = require("crypto");
+exports.summary = [process.env.NODE_ENV, fs.existsSync("a"), typeof new Emitter().on, typeof createHash];
+exports.read = () => fs.readFileSync("a");"#;
+
+pub async fn a_worker_in_a_monorepo_is_bundled(tenant: &Tenant) {
+    let orama = Orama::of(tenant);
+    let (dir, modules) = (
+        orama.home().join("apps/f"),
+        orama.home().join("node_modules"),
+    );
+    let entry = |source: &str| write(dir.join("src/index.ts"), source);
+    let fails = async |orama: &Orama, words: &[&str]| {
+        let said = orama.run_in(&dir, &["function", "build"]).await;
+        let has_words = words.iter().all(|words| said.stderr.contains(words));
+        assert!(said.code != 0 && has_words, "{words:?}: {said:?}");
+    };
+    write(dir.join("function.yaml"), "name: f");
+    entry("import 'node:crypto'");
+    let words = ["`Buffer`", "npm install --save-dev esbuild unenv@2"];
+    fails(&orama, &words).await;
+    entry("\nimport 'legacy'");
+    let without_node = Orama::new().env("PATH", "/nowhere");
+    fails(&without_node, &["src/index.ts:2:", "needs Node.js"]).await;
+    // A feature test needs no tools.
+    let optional = "export default () => import('legacy').catch(() => Buffer.name)";
+    entry(optional);
+    without_node.ok_in(&dir, &["function", "build"]).await;
+
+    // As pnpm installs them, only Wrangler sees its dependencies. An unenv 1 of another package is passed over.
+    let store = modules.join(".pnpm/wrangler/node_modules");
+    write(store.join("wrangler/package.json"), "{}");
+    symlink(store.join("wrangler"), modules.join("wrangler")).unwrap();
+    install(&store, &["esbuild", "unenv"]);
+    write(
+        modules.join("unenv/package.json"),
+        r#"{"version":"1.10.0"}"#,
+    );
+    let exports = json!({"exports": {"workerd": "./worker.js", "default": "./missing.js"}});
+    write(modules.join("legacy/package.json"), exports.to_string());
+    write(modules.join("legacy/worker.js"), LEGACY);
+    for source in ["import('legacy')", "Buffer.from('')"] {
+        entry(source);
+        fails(&without_node, &["needs Node.js"]).await;
+    }
+    entry("import 'node:stream'");
+    fails(&orama, &["npm install --save-dev readable-stream@4`"]).await;
+    entry("import 'absent';\nimport './a.wasm';\nimport 'cloudflare:email'");
+    let words = [
+        "\"absent\"",
+        "src/index.ts:1:",
+        "imports WebAssembly",
+        "cloudflare:email, which Orama",
+    ];
+    fails(&orama, &words).await;
+
+    install(&modules, &["readable-stream", "bcryptjs"]);
+    entry(WORKER);
+    write(dir.join("src/data.bin"), [255]);
+    write(dir.join("src/page.html"), "<p>");
+    let program = include_str!("../../../guests/npm/node-modules.mjs");
+    write(dir.join("src/node-modules.mjs"), program);
+    orama.ok_in(&dir, &["function", "deploy"]).await;
+    assert_eq!(
+        fs::read_dir(&dir).unwrap().count(),
+        3,
+        "only the module is new"
+    );
+
+    let print = "import('./src/node-modules.mjs').then(async (m) => console.log(JSON.stringify(await m.observe())))";
+    let mut node = Command::new("node");
+    let output = node.args(["-e", print]).current_dir(&dir).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let expected: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(tenant.invoke("f", "0").await.expect(200).json(), expected);
+    assert_eq!(
+        tenant.invoke("f", "1").await.expect(200).json(),
+        json!([["production", false, "function", "function"], "<p>", 255])
+    );
+    let reply = tenant.invoke("f", "2").await.expect(500);
+    for words in [
+        "the package legacy called readFileSync of node:fs",
+        "legacy/worker.js:3:",
+        "src/index.ts:9:",
+    ] {
+        assert!(reply.text().contains(words), "{words}: {reply:?}");
+    }
+}
+
+/// The first comment of a case has its packages and its task. A second one says why it fails.
+#[test]
+fn the_guide_lists_the_corpus() {
+    let manifest = include_str!("../../../guests/npm/package.json");
+    let manifest: Value = serde_json::from_str(manifest).unwrap();
+    let row = |file: std::io::Result<fs::DirEntry>| {
+        let source = fs::read_to_string(file.unwrap().path()).unwrap();
+        let mut comments = source.lines().map_while(|line| line.strip_prefix("// "));
+        let (packages, task) = comments.next().unwrap().split_once(": ").unwrap();
+        let version = |name: &str| manifest["dependencies"][name].as_str().unwrap();
+        let packages = packages.split(", ");
+        let packages: Vec<_> = packages
+            .map(|name| format!("`{name}` {}", version(name)))
+            .collect();
+        let result = match comments.next().and_then(|line| line.split_once("\": ")) {
+            Some((_, reason)) => format!("**fails**: {reason}"),
+            None => "same".to_owned(),
+        };
+        format!("| {} | {task} | {result} |\n", packages.join(", "))
+    };
+    let cases = fs::read_dir(repository("tests/guests/npm/cases")).unwrap();
+    let mut rows: Vec<String> = cases.map(row).collect();
+    rows.sort();
+    let table = format!("---|\n{}\n", rows.concat());
+    let guide = fs::read_to_string(repository("docs/guides/npm-packages.md")).unwrap();
+    assert!(guide.contains(&table), "the table must be:\n{table}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "installs 700 MB of packages, and takes minutes"]
+async fn the_corpus_has_the_results_of_workerd() {
+    let (corpus, installed) = (
+        repository("tests/guests/npm"),
+        repository(".build/npm-corpus"),
+    );
+    let lock = fs::read(corpus.join("package-lock.json")).unwrap();
+    if fs::read(installed.join("installed")).ok().as_ref() != Some(&lock) {
+        for file in ["package.json", "package-lock.json"] {
+            write(installed.join(file), fs::read(corpus.join(file)).unwrap());
+        }
+        let mut npm = Command::new("npm");
+        npm.args([
+            "ci",
+            "--ignore-scripts",
+            "--legacy-peer-deps",
+            "--no-audit",
+            "--no-fund",
+        ]);
+        assert!(npm.current_dir(&installed).status().unwrap().success());
+        write(installed.join("installed"), lock);
+    }
+
+    let builder = Node::builder().env("ORAMA_EGRESS_ALLOW", "127.0.0.1/32");
+    let node = builder.start().await;
+    let tenant = node.tenant("corpus").await;
+    let projects = tempfile::tempdir().unwrap();
+    symlink(
+        installed.join("node_modules"),
+        projects.path().join("node_modules"),
+    )
+    .unwrap();
+    let status = tokio::process::Command::new("node")
+        .args([corpus.join("compare.mjs"), orama_binary()])
+        .arg(format!("{}/v1/invoke/corpus", tenant.url()))
+        .current_dir(&projects)
+        .env("ORAMA_HOME", projects.path().join(".orama"))
+        .env("ORAMA_API_URL", tenant.url())
+        .env("ORAMA_TOKEN", &tenant.credential)
+        .kill_on_drop(true)
+        .status();
+    assert!(status.await.unwrap().success(), "see the cases that FAILED");
+}
