@@ -2,16 +2,17 @@
 import { host } from "orama:native";
 import { decode, isBinary } from "./bytes.js";
 import { done, parsed, payload, textOf } from "./platform.js";
+import { afterWrites } from "./sql-queue.js";
 
 export const socketClient = () => textOf(host.get_ws_client_id());
 
 /** Sends bytes as a binary frame, and everything else as a text frame. */
 export async function send(client, data) {
-  done("send", host.ws_send_as(client, payload(data), isBinary(data)));
+  done("send", afterWrites().ws_send_as(client, payload(data), isBinary(data)));
 }
 
 export async function broadcast(topic, data) {
-  done("broadcast", host.ws_broadcast(topic, payload(data)));
+  done("broadcast", afterWrites().ws_broadcast(topic, payload(data)));
 }
 
 export async function bridge(client, topic) {
@@ -23,11 +24,11 @@ export async function unbridge(client, topic) {
 }
 
 export async function setState(topic, key, value, { ttl = 0 } = {}) {
-  done("setState", host.ephemeral_state_set(topic, key, payload(value), Math.ceil(ttl * 1000)));
+  done("setState", afterWrites().ephemeral_state_set(topic, key, payload(value), Math.ceil(ttl * 1000)));
 }
 
 export async function clearState(topic, key) {
-  done("clearState", host.ephemeral_state_clear(topic, key));
+  done("clearState", afterWrites().ephemeral_state_clear(topic, key));
 }
 
 export async function states(topic) {
