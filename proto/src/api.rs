@@ -83,6 +83,9 @@ pub struct DeployResponse {
     /// The nodes that may still run the old version, or forward calls to other nodes.
     #[serde(default)]
     pub late_nodes: Vec<LateNode>,
+    /// Problems that did not prevent the change, such as a trigger that the script has no handler for.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// The response to a rollback.
@@ -156,6 +159,9 @@ pub struct PublishTogetherResponse {
     pub ready_nodes: Vec<String>,
     /// The nodes that may still run old versions, or forward calls to other nodes.
     pub late_nodes: Vec<LateNode>,
+    /// Problems that did not prevent the change, such as a trigger that the script has no handler for.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// A version that was published.

@@ -19,6 +19,16 @@ declare module "orama:native" {
     fill(bytes: Uint8Array): void;
     random(): number;
     runJobs(): void;
+    /** Whether the top level is running for the snapshot, and not in an instance. */
+    atTopLevel(): boolean;
+    /** From engine/async_context.c: the stores of `AsyncLocalStorage`. */
+    context(): Map<object, unknown> | undefined;
+    setContext(context: Map<object, unknown> | undefined): void;
+    /** From engine/operations.c. Null at the end, and undefined if no frame has arrived. */
+    readFrame(descriptor: number): { kind: number; data: Uint8Array<ArrayBuffer> } | null | undefined;
+    /** Waits until a descriptor is readable or the time is up, and returns the readable ones. */
+    poll(descriptors: number[], milliseconds: number): number[];
+    close(descriptor: number): void;
     /** Returns the promise's value, or `pending` if it has not settled. Throws if it is rejected. */
     resultOf<T, Pending>(promise: Promise<T>, pending: Pending): T | Pending;
   };
@@ -34,6 +44,7 @@ declare module "*/source-map.js" {
 }
 
 /** Built into QuickJS. */
+declare function queueMicrotask(callback: () => void): void;
 declare class DOMException extends Error {
   constructor(message?: string, name?: string);
 }

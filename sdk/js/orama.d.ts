@@ -7,8 +7,10 @@ declare module "orama" {
   export interface Handlers<Data = any> {
     /** Handles an HTTP request. An invocation by another function arrives as a POST to `/`. */
     fetch?(request: IncomingRequest, env: Env, context: Context): Response | Promise<Response>;
-    /** Handles a pub/sub message or a cron tick. If it throws, the event is retried up to `retry.count` times. */
+    /** Handles a pub/sub message, and a cron tick if there is no `scheduled`. A failure is retried by `retry.count`. */
     message?(event: Event<Data>, env: Env, context: Context): unknown;
+    /** Handles a cron tick. If it throws, the tick is retried up to `retry.count` times. */
+    scheduled?(controller: ScheduledController, env: Env, context: Context): unknown;
     /** With `ws_persistent: true`: a client connects. Throw or call `socket.close()` to reject it. */
     open?(socket: Socket): unknown;
     /** Handles a WebSocket frame, which is a string if it is valid UTF-8. The return value is sent to the client. */
@@ -34,13 +36,25 @@ declare module "orama" {
   }
 
   /** Environment variables from `env` in function.yaml. Other names are looked up in the namespace's secrets. */
-  export type Env = Readonly<Record<string, string | undefined>>;
+  export type Env = Readonly<Record<string, string | undefined>> & {
+    /** The namespace's database, unless a variable or secret has this name. */
+    readonly DB: D1Database;
+  };
 
   export interface Context {
     /** The same as the function `waitUntil`. */
     waitUntil(promise: Promise<unknown>): void;
     /** Does nothing. It exists for compatibility with Cloudflare Workers. */
     passThroughOnException(): void;
+  }
+
+  export interface ScheduledController {
+    /** The trigger's expression. With a time zone, it starts with `CRON_TZ=`. */
+    readonly cron: string;
+    /** When the tick was due, as Unix time in milliseconds. */
+    readonly scheduledTime: number;
+    /** If this invocation fails, the tick becomes a dead letter without a retry. */
+    noRetry(): void;
   }
 
   export interface Event<Data = any> {
@@ -106,7 +120,7 @@ declare module "orama" {
     /** Returns a claim of the JWT. */
     claim(name: string): string | undefined;
   };
-  /** Keeps the invocation running until the promise settles. The response does not complete before then. */
+  /** Keeps the invocation running until the promise settles. With `compatibility: workers`, the response goes first. */
   export function waitUntil(promise: Promise<unknown>): void;
 
   /** Booleans are stored as 1 and 0, bytes as a BLOB, a Date in SQLite's format, and other objects as JSON. */
@@ -153,6 +167,58 @@ declare module "orama" {
       ...statements: (Statement | Statement[] | string)[]
     ): Promise<{ results: Result[]; seq: number }>;
   };
+
+  /** The database with the API of Cloudflare D1: `env.DB`. */
+  export interface D1Database {
+    prepare(query: string): D1PreparedStatement;
+    /** Runs the statements atomically. */
+    batch<T = Row>(statements: D1PreparedStatement[]): Promise<D1Result<T>[]>;
+    /** Runs one statement per line, atomically and without arguments. */
+    exec(query: string): Promise<{ count: number; duration: number }>;
+    /** Every read sees all acknowledged writes, so the argument has no effect and there are no bookmarks. */
+    withSession(constraintOrBookmark?: string): D1DatabaseSession;
+  }
+
+  export interface D1DatabaseSession extends Pick<D1Database, "prepare" | "batch"> {
+    getBookmark(): string | null;
+  }
+
+  /** Every method runs any statement. A BLOB is returned as an array of bytes. */
+  export interface D1PreparedStatement {
+    /** Returns a new statement. It accepts null, numbers, strings, booleans and bytes, and throws for other values. */
+    bind(...values: unknown[]): D1PreparedStatement;
+    first<T = Row>(): Promise<T | null>;
+    first<T = unknown>(column: string): Promise<T | null>;
+    all<T = Row>(): Promise<D1Result<T>>;
+    /** The same as `all`. */
+    run<T = Row>(): Promise<D1Result<T>>;
+    /** Returns each row as an array, after the column names if they are asked for. */
+    raw<T = unknown[]>(options: { columnNames: true }): Promise<[string[], ...T[]]>;
+    raw<T = unknown[]>(options?: { columnNames?: false }): Promise<T[]>;
+  }
+
+  export interface D1Result<T = Row> {
+    success: true;
+    results: T[];
+    meta: D1Meta;
+  }
+
+  export interface D1Meta {
+    /** The rows that the statement inserted, updated or deleted, without those of triggers and foreign keys. */
+    changes: number;
+    /** The rowid of the transaction's latest insert, or 0. */
+    last_row_id: number;
+    /** In milliseconds, including the wait for the database. */
+    duration: number;
+    changed_db: boolean;
+    /** The number of rows returned. */
+    rows_read: number;
+    /** The same as `changes`. */
+    rows_written: number;
+    /** Always 0. */
+    size_after: number;
+    served_by: string;
+  }
 
   /** The cache that all functions of the namespace share. */
   export const cache: {

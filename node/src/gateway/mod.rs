@@ -5,6 +5,7 @@
 
 mod api;
 mod audit;
+mod background;
 mod batching;
 mod body;
 mod client_address;

@@ -126,7 +126,7 @@ fn as_javascript(name: &str, text: &str) -> Result<(String, Vec<Import>), Script
         ending if TEXTS.contains(&ending) => {
             return Ok((format!("export default {};", quoted(text)), Vec::new()));
         }
-        "jsx" | "tsx" | "cjs" | "cts" => {
+        "jsx" | "tsx" | "cjs" | "cts" | "bin" => {
             return Err(ScriptError {
                 message: format!("{name} must be compiled by a bundler"),
                 needs_bundler: true,

@@ -28,4 +28,5 @@ mod snapshots;
 mod sockets;
 mod static_assets;
 mod static_assets_browser;
+mod streaming_server;
 mod waiting_events;

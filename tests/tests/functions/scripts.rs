@@ -1,11 +1,19 @@
 //! Functions in JavaScript and TypeScript.
 
+mod crypto_intl;
+mod database;
 mod disk;
 mod endings;
+mod engine;
 mod example;
+mod lifetime;
+mod fetch;
 mod like_node;
+mod npm;
+mod own_auth;
 mod platform;
 mod projects;
+mod web_apis;
 
 use orama_tests::{Deploy, Node, guests};
 
@@ -29,13 +37,25 @@ macro_rules! scenarios {
 scenarios! {
     projects::new_ones_run_without_any_tool(tenant),
     projects::mistakes_are_shown_with_their_lines(tenant),
+    own_auth::functions_get_their_headers_and_no_platform_credential(node, tenant),
     platform::all_of_it_is_reached(node, tenant),
     platform::clients_have_an_instance_each(tenant),
     platform::an_answer_begins_before_it_ends(tenant),
+    database::the_binding_behaves_like_d1(tenant),
+    database::statements_keep_their_order_and_block_nothing(node, tenant),
+    crypto_intl::node_crypto_computes_what_node_does(tenant),
+    crypto_intl::they_work_at_the_top_level_and_name_their_limits(tenant),
     example::the_shopping_list_works(node),
+    engine::recursion_is_deep_and_ends_in_a_range_error(tenant),
+    engine::async_context_errors_and_logs_are_as_in_node(tenant),
+    engine::the_top_level_gets_its_environment_and_stores_none(node, tenant),
     endings::the_top_level_is_no_call(tenant),
     endings::each_has_a_clear_answer(tenant),
+    lifetime::triggers_reach_their_handlers_or_are_reported(tenant),
+    fetch::requests_are_concurrent_streams(node, tenant),
     like_node::programs_answer_alike(tenant),
+    npm::a_worker_in_a_monorepo_is_bundled(tenant),
+    web_apis::they_survive_the_snapshot_and_bad_input(tenant),
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -12,6 +12,7 @@ const EDGES: &[(&str, &[&str])] = &[
     // Functions are written with it.
     ("orama-fn", &[]),
     ("orama-js", &[]),
+    ("orama-web", &[]),
     ("orama-sql", &["orama-proto"]),
     ("orama-mesh", &["orama-proto"]),
     ("orama-raft", &["orama-proto", "orama-sql", "orama-mesh"]),
@@ -19,7 +20,10 @@ const EDGES: &[(&str, &[&str])] = &[
         "orama-cluster",
         &["orama-proto", "orama-sql", "orama-mesh", "orama-raft"],
     ),
-    ("orama-actors", &["orama-proto", "orama-cluster"]),
+    (
+        "orama-actors",
+        &["orama-proto", "orama-cluster", "orama-web"],
+    ),
     ("orama-cli", &["orama-proto", "orama-sql", "orama-js"]),
     (
         "orama-node",
@@ -58,6 +62,7 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("tar", &["orama-proto"]),
     ("mime_guess", &["orama-actors"]),
     ("wasmtime", &["orama-actors"]),
+    ("oxc_parser", &["orama-js"]),
     ("k256", &["orama-actors"]),
     ("sha3", &["orama-actors"]),
     ("bs58", &["orama-actors"]),
@@ -76,12 +81,13 @@ const OWNERS: &[(&str, &[&str])] = &[
 ];
 
 /// Where the code is that a node consists of.
-const SOURCES: [&str; 9] = [
+const SOURCES: [&str; 10] = [
     "proto/src",
     "cluster/sql/src",
     "cluster/mesh/src",
     "cluster/raft/src",
     "cluster/src",
+    "actors/web/src",
     "actors/src",
     "node/cli/src",
     "node/src",
@@ -293,7 +299,7 @@ const UNSAFE: &[(&str, &str)] = &[
     ),
     (
         "actors/src/runtime/warm_memory.rs",
-        "giving the pages of a finished guest back to the kernel",
+        "giving the pages of a finished guest or of a stack back to the kernel",
     ),
     (
         "cluster/sql/src/raw",

@@ -29,6 +29,7 @@ enum Sdk {
 
 const ALL: &[Sdk] = &[Sdk::Go, Sdk::Rust, Sdk::Js];
 const COMPILED: &[Sdk] = &[Sdk::Go, Sdk::Rust];
+const EVENT_LOOP: &str = "only the JavaScript event loop needs it";
 const OWN_CRYPTO: &str = "their crypto libraries are compiled, and fast enough";
 
 /// The host functions that an SDK omits on purpose, and why.
@@ -41,7 +42,22 @@ const LEFT_OUT: &[(&str, &[Sdk], &str)] = &[
     ("anon_fetch", ALL, "it always returns an error"),
     ("anyone_fetch", ALL, "it always returns an error"),
     ("ws_send", &[Sdk::Js], "the data type sets the frame type"),
+    ("find_env", COMPILED, "they read values by name"),
+    ("fetch_start", &[Sdk::Go], "`httpclient` declares it"),
+    ("websocket_start", COMPILED, "they have no client yet"),
+    ("websocket_send", COMPILED, "they have no client yet"),
     ("get_trigger", COMPILED, "they have one handler"),
+    ("get_compatibility", COMPILED, EVENT_LOOP),
+    ("finish_response", COMPILED, EVENT_LOOP),
+    ("db_start", COMPILED, EVENT_LOOP),
+    ("db_finish", COMPILED, EVENT_LOOP),
+    ("function_invoke_start", COMPILED, EVENT_LOOP),
+    ("db_statements", COMPILED, "it serves D1's API"),
+    ("http_disconnect_start", COMPILED, EVENT_LOOP),
+    ("http_writable_start", COMPILED, EVENT_LOOP),
+    ("web_call", COMPILED, "they have their own libraries"),
+    ("web_result", COMPILED, "they have their own libraries"),
+    ("derive_from_password", COMPILED, OWN_CRYPTO),
     ("crypto_digest", COMPILED, OWN_CRYPTO),
     ("crypto_sign", COMPILED, OWN_CRYPTO),
     ("crypto_verify", COMPILED, OWN_CRYPTO),

@@ -27,7 +27,7 @@ pub enum FunctionCommand {
     ///
     /// Runs `build.command` from function.yaml if it is set. Otherwise Go files are compiled with TinyGo if it is
     /// installed, else with Go 1.24 or newer, and a Cargo.toml with cargo. A function.js or function.ts needs no
-    /// compiler.
+    /// compiler. If it imports npm packages, it is bundled with the project's esbuild.
     Build(BuildArgs),
     /// Deploy a project as a new version of its function
     ///

@@ -44,7 +44,7 @@ struct Case {
     answer: String,
 }
 
-/// The programs are bundled by the command that a new project has as a comment.
+/// The programs are bundled by a `build.command`.
 pub async fn programs_answer_alike(tenant: &Tenant) {
     let orama = Orama::of(tenant).env("npm_config_offline", "true");
     orama
@@ -58,7 +58,9 @@ pub async fn programs_answer_alike(tenant: &Tenant) {
     std::os::unix::fs::symlink(packages(), dir.join("node_modules")).unwrap();
     std::fs::write(dir.join("package.json"), r#"{"type":"module"}"#).unwrap();
     let settings = std::fs::read_to_string(dir.join("function.yaml")).unwrap();
-    let settings = settings.replace("# build:\n# ", "build:\n");
+    let settings = settings
+        + "build:\n  command: npx esbuild function.js --bundle --format=esm --external:orama --sourcemap \
+           --sources-content=false --outfile=function.bundle.js\n";
     std::fs::write(dir.join("function.yaml"), settings).unwrap();
     orama.ok_in(&dir, &["function", "deploy"]).await;
 

@@ -43,7 +43,7 @@ pub async fn mistakes_are_shown_with_their_lines(tenant: &Tenant) {
         (
             "build",
             "\nlet a = ;",
-            "function.ts:2:9: expected an expression",
+            "function.ts:2:9: Unexpected token",
         ),
         ("build", "\n\nenum A {}", "function.ts:3:1: `enum`"),
         ("build", "import './gone.ts'", "there is no file gone.ts"),
