@@ -264,8 +264,12 @@ impl<'a, 'b> OpenAttempt<'a, 'b> {
 
     fn ended(mut self, outcome: Outcome) -> Result<Bytes, GuestError> {
         let (status, error) = match &outcome.result {
-            // With `compatibility: workers`, the guest ends by itself after a disconnect.
-            Ok(_) if self.attempts.request.client_has_left() => {
+            // With `compatibility: workers`, the guest ends by itself after a disconnect. That is the normal end of a
+            // stream of server-sent events.
+            Ok(_)
+                if self.attempts.request.client_has_left()
+                    && !self.attempts.request.response_started() =>
+            {
                 self.attempts.metrics.cancelled.inc();
                 (InvocationStatus::Error, DISCONNECTED.to_owned())
             }

@@ -160,7 +160,7 @@ async fn leaving_a_stream_cancels_it(app: &App) -> String {
     drop(response);
     app.held("/background").await.release().await;
     let words = ["aborted AbortError", "background done"];
-    app.logged(&id, InvocationStatus::Error, &words).await;
+    app.logged(&id, InvocationStatus::Success, &words).await;
     node
 }
 
