@@ -74,8 +74,8 @@ pub async fn a_worker_in_a_monorepo_is_bundled(tenant: &Tenant) {
         modules.join("unenv/package.json"),
         r#"{"version":"1.10.0"}"#,
     );
-    let exports = json!({"exports": {"workerd": "./worker.js", "default": "./missing.js"}});
-    write(modules.join("legacy/package.json"), exports.to_string());
+    let exports = r#"{"exports": {"workerd": "./worker.js", "default": "./missing.js"}}"#;
+    write(modules.join("legacy/package.json"), exports);
     write(modules.join("legacy/worker.js"), LEGACY);
     for source in ["import('legacy')", "Buffer.from('')"] {
         entry(source);
