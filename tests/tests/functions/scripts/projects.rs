@@ -40,14 +40,10 @@ fn project(orama: &Orama, files: &[(&str, &[u8])]) -> PathBuf {
 pub async fn mistakes_are_shown_with_their_lines(tenant: &Tenant) {
     let orama = Orama::of(tenant);
     for (command, source, words) in [
-        (
-            "build",
-            "\nlet a = ;",
-            "function.ts:2:9: Unexpected token",
-        ),
+        ("build", "\nlet a = ;", "function.ts:2:9: Unexpected token"),
         ("build", "\n\nenum A {}", "function.ts:3:1: `enum`"),
         ("build", "import './gone.ts'", "there is no file gone.ts"),
-        ("build", "import fs from 'node:fs'", "no modules of Node"),
+        ("build", "import fs from 'node:fs'", "--save-dev esbuild"),
         ("build", "import { z } from 'zod'", "through a bundler"),
         ("deploy", "let a;\nlet a;", "function.ts:2:"),
         ("deploy", "import { nothing } from 'orama'", "'nothing'"),
