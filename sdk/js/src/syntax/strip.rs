@@ -1,5 +1,7 @@
 //! Walks a syntax tree, replaces its types with spaces, and collects its imports.
 
+use std::collections::HashSet;
+
 use oxc_ast::AstKind;
 use oxc_ast::ast::{
     ArrowFunctionExpression, Class, ClassElement, Declaration, ExportDefaultDeclarationKind,
@@ -24,9 +26,14 @@ pub(super) fn types(
         tokens,
         output: text.as_bytes().to_vec(),
         imports: Vec::new(),
+        imported: Vec::new(),
+        references: Vec::new(),
         error: None,
     };
     stripper.visit_program(program);
+    if program.source_type.is_typescript() {
+        stripper.blank_imported_types();
+    }
     // Only whole characters were replaced, so the output is UTF-8.
     let output = String::from_utf8_lossy(&stripper.output).into_owned();
     stripper.error.map_or(Ok((output, stripper.imports)), Err)
@@ -37,6 +44,9 @@ struct Stripper<'s> {
     tokens: &'s [Token],
     output: Vec<u8>,
     imports: Vec<Import>,
+    /// Each item between the braces of an `import`, and the name that it binds.
+    imported: Vec<(Span, Span)>,
+    references: Vec<Span>,
     error: Option<SyntaxError>,
 }
 
@@ -119,6 +129,8 @@ impl<'a> Visit<'a> for Stripper<'_> {
             AstKind::FormalParameter(it) => self.parameter(it),
             AstKind::Class(it) => self.class(it),
             AstKind::ImportSpecifier(it) if it.import_kind.is_type() => self.blank_item(it.span),
+            AstKind::ImportSpecifier(it) => self.imported.push((it.span, it.local.span)),
+            AstKind::IdentifierReference(it) => self.references.push(it.span),
             AstKind::ExportSpecifier(it) if it.export_kind.is_type() => self.blank_item(it.span),
 
             AstKind::ImportDeclaration(it) => self.import(&it.source, false),
@@ -166,6 +178,21 @@ impl<'s> Stripper<'s> {
         if let (Some(first), Some(last)) = (class.implements.first(), class.implements.last()) {
             let keyword = self.tokens[self.index_of(first.span.start).saturating_sub(1)];
             self.blank(Span::new(keyword.start(), last.span.end));
+        }
+    }
+
+    /// Like `tsc`, drops the imports that only types refer to, since they may be types themselves.
+    fn blank_imported_types(&mut self) {
+        let text = self.text;
+        let remaining = self
+            .references
+            .iter()
+            .filter(|name| self.output[name.start as usize] != b' ');
+        let used: HashSet<&str> = remaining.map(|name| name.source_text(text)).collect();
+        for (item, name) in std::mem::take(&mut self.imported) {
+            if !used.contains(name.source_text(text)) {
+                self.blank_item(item);
+            }
         }
     }
 
