@@ -125,6 +125,8 @@ impl Release {
     pub const ASYNC_IO: Self = Self(0, 2, 13);
     /// Passes `Authorization` and `X-API-Key` to functions with `own_auth`.
     pub const OWN_AUTH: Self = Self(0, 2, 13);
+    /// Introduced `reuse: true` and the host function `next_invocation`.
+    pub const REUSE: Self = Self(0, 2, 13);
 
     /// The release of a version. An unknown version counts as the first release.
     pub fn of(version: &str) -> Self {

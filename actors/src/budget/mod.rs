@@ -7,6 +7,7 @@
 //! No holder gets everything: its limit depends on what stays free for the others. One alone gets up to three
 //! quarters of the whole, two get three sevenths each, and the next one still finds some.
 
+mod idle;
 mod recent;
 
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -18,6 +19,7 @@ use prometheus::proto::MetricFamily;
 use prometheus::{IntCounter, IntGauge, IntGaugeVec, Opts, Registry};
 use tokio::sync::{Mutex, Notify};
 
+pub(crate) use idle::IdleMemory;
 pub(crate) use recent::RecentPeak;
 
 /// When something starts, its holder has at most this many times the memory that stays free.
@@ -54,10 +56,29 @@ impl HolderKind {
 struct Shared {
     total: usize,
     used: AtomicUsize,
+    /// The part of `used` that idle instances hold.
+    idle: AtomicUsize,
+    evict: OnceLock<idle::Evict>,
     /// How many holders wait for memory. Most reservations end while nobody waits, and then notify nobody.
     waiting: AtomicUsize,
     freed: Notify,
     refused: [IntCounter; 3],
+}
+
+impl Shared {
+    /// The memory that holders have, which leaves out that of idle instances.
+    fn held(&self) -> usize {
+        let idle = self.idle.load(Ordering::SeqCst);
+        self.used.load(Ordering::SeqCst).saturating_sub(idle)
+    }
+
+    fn release(&self, bytes: usize) {
+        // `wait_for` does this in the opposite order, so that at least one of the two sees the other.
+        self.used.fetch_sub(bytes, Ordering::SeqCst);
+        if self.waiting.load(Ordering::SeqCst) > 0 {
+            self.freed.notify_waiters();
+        }
+    }
 }
 
 /// The node's memory, with the holders that are not namespaces.
@@ -79,6 +100,8 @@ impl MemoryBudget {
         let shared = Arc::new(Shared {
             total,
             used: AtomicUsize::new(0),
+            idle: AtomicUsize::new(0),
+            evict: OnceLock::new(),
             waiting: AtomicUsize::new(0),
             freed: Notify::new(),
             refused: HolderKind::ALL.map(|kind| refused.with_label_values(&[kind.label()])),
@@ -161,7 +184,7 @@ impl Holder {
     /// Whether the holder could have this much if it had nothing else.
     pub(crate) fn is_blocked_by_own_usage(&self, bytes: usize) -> bool {
         let own = self.used.load(Ordering::Relaxed);
-        let others = self.shared.used.load(Ordering::Relaxed).saturating_sub(own);
+        let others = self.shared.held().saturating_sub(own);
         own > 0 && self.fits(others, 0, bytes, Demand::Start)
     }
 
@@ -187,23 +210,33 @@ impl Holder {
         }
         // Two at the same moment may get a little more than their part, but never more than there is.
         let own = self.used.load(Ordering::Relaxed);
-        let used = &self.shared.used;
-        let taken = used.fetch_update(Ordering::SeqCst, Ordering::Relaxed, |used| {
-            self.fits(used, own, more, demand).then(|| used + more)
-        });
-        if taken.is_ok() {
+        let shared = &*self.shared;
+        let try_take = || {
+            let add = |used| self.fits(used, own, more, demand).then(|| used + more);
+            let used = &shared.used;
+            used.fetch_update(Ordering::SeqCst, Ordering::Relaxed, add)
+                .is_ok()
+        };
+        let evict = || {
+            let helps = self.fits(shared.held(), own, more, demand);
+            helps && shared.evict.get().is_some_and(|evict| evict())
+        };
+        let mut taken = try_take();
+        let mut may_evict = true;
+        // There is one more try after the last eviction, since another thread may have evicted the rest.
+        while !taken && may_evict {
+            may_evict = evict();
+            taken = try_take();
+        }
+        if taken {
             self.used.fetch_add(more, Ordering::Relaxed);
         }
-        taken.is_ok()
+        taken
     }
 
     fn give_back(&self, bytes: usize) {
         self.used.fetch_sub(bytes, Ordering::Relaxed);
-        // `wait_for` does this in the opposite order, so that at least one of the two sees the other.
-        self.shared.used.fetch_sub(bytes, Ordering::SeqCst);
-        if self.shared.waiting.load(Ordering::SeqCst) > 0 {
-            self.shared.freed.notify_waiters();
-        }
+        self.shared.release(bytes);
     }
 }
 
@@ -332,7 +365,7 @@ impl Collector for Reserved {
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
-        let mut functions = self.shared.used.load(Ordering::Relaxed);
+        let mut functions = self.shared.held();
         let set = |kind: HolderKind, bytes| {
             let gauge_of = self.gauges.with_label_values(&[kind.label()]);
             gauge_of.set(gauge(bytes));

@@ -68,8 +68,11 @@ impl Deployer {
         Ok(())
     }
 
-    /// Says why a script cannot start from its snapshot.
+    /// Says why a script cannot start from its snapshot. That costs little if it reuses its instances.
     pub(super) fn top_level_warning(&self, function: &FunctionVersion) -> Option<String> {
+        if function.spec.options.reuse {
+            return None;
+        }
         self.runtime.loaded(&function.wasm_cid)?.script.as_ref()?;
         let (name, reason) = (&function.name, self.start_of(function).reason?);
         Some(format!(

@@ -1,4 +1,5 @@
-//! Host functions for `compatibility: workers`, with which a guest outlives its response and its client.
+//! Host functions with which a guest outlives its response and its client (`compatibility: workers`), or its
+//! invocation (`reuse: true`).
 
 use std::sync::Arc;
 
@@ -7,13 +8,14 @@ use wasmtime::Caller;
 
 use crate::runtime::guest::{Guest, Stdout};
 use crate::runtime::import::{Import, import};
-use crate::runtime::{HttpExchange, ResponsePart, operations};
+use crate::runtime::{HttpExchange, ResponsePart, next_invocation, operations};
 
 pub(crate) const FAMILY: &[Import] = &[
     import!(get_compatibility() -> u32 = compatibility).since(Release::ASYNC_IO),
     import!(finish_response(is_complete: u32) = finish).since(Release::ASYNC_IO),
     import!(http_disconnect_start() -> u32 = disconnect).since(Release::ASYNC_IO),
     import!(http_writable_start() -> u32 = writable).since(Release::ASYNC_IO),
+    import!(async next_invocation(exit_code: u32) -> u32 = next_invocation).since(Release::REUSE),
 ];
 
 fn compatibility(caller: &mut Caller<'_, Guest>) -> u32 {

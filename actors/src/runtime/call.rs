@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 pub use futures::future::BoxFuture;
-use orama_proto::function::FunctionVersion;
+use orama_proto::function::{Compatibility, FunctionVersion};
 use orama_proto::http::HttpHead;
 use orama_proto::invocation::{Lineage, LogLine, Principal, Trigger};
 use orama_proto::{RequestId, Timestamp};
@@ -33,6 +33,16 @@ pub struct Call {
     pub slow_lane: Arc<SlowLane>,
     /// Where the guest says what it waits for, if its CPU time is measured.
     pub activity: Option<Arc<Activity>>,
+}
+
+impl Call {
+    pub(super) fn timeout(&self) -> Duration {
+        Duration::from_secs(u64::from(self.function.spec.timeout_seconds))
+    }
+
+    pub(super) fn is_workers(&self) -> bool {
+        self.function.spec.options.compatibility == Compatibility::Workers
+    }
 }
 
 /// Why a guest did not succeed.

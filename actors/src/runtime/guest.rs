@@ -21,6 +21,7 @@ use super::headroom::Headroom;
 use super::limiter::MemoryAccount;
 use super::operations::Operations;
 use super::output::{LineStream, Log, Output};
+use super::reuse::Mailbox;
 use super::script::Stacks;
 use super::slices::{Activity, Lane};
 use super::wasi::Stdio;
@@ -141,6 +142,8 @@ pub(crate) struct Guest {
     pub(crate) notes: Notes,
     pub(crate) stacks: Stacks,
     pub(crate) operations: Operations,
+    /// Set in an instance that can be reused.
+    pub(crate) mailbox: Option<Arc<Mailbox>>,
 
     pub(crate) started_at: Timestamp,
     pub(crate) started: Instant,
@@ -191,6 +194,26 @@ impl Guest {
         self.memory = memory;
     }
 
+    /// Releases what a finished call holds of the node, while its instance waits for another.
+    pub(super) fn become_idle(&mut self) {
+        self.lane.release();
+        self.account.set_reservation(None);
+        (self.http_request, self.activity) = (None, None);
+        self.stdin = Bytes::new();
+        self.notes = Notes::default();
+    }
+
+    /// Like [`Self::take`], for an idle command. The call's reservation must cover the instance's memory.
+    pub(super) fn resume(&mut self, call: Call) {
+        let (mailbox, reserved) = (self.mailbox.take(), call.memory.clone());
+        self.take(call);
+        self.mailbox = mailbox;
+        self.account.set_reservation(reserved);
+        self.stdout = Stdout::Result(Output::default());
+        // No descriptor was left open, so their numbers start again and never run out.
+        self.operations = Operations::default();
+    }
+
     /// Starts the guest's clock.
     pub(crate) fn new(
         call: Call,
@@ -199,7 +222,7 @@ impl Guest {
         headroom: Headroom,
     ) -> Self {
         let started = Instant::now();
-        let after = Duration::from_secs(u64::from(call.function.spec.timeout_seconds));
+        let after = call.timeout();
         Self {
             deadline: Deadline {
                 at: started + after,
@@ -232,6 +255,7 @@ impl Guest {
             notes: Notes::default(),
             stacks: Stacks::default(),
             operations: Operations::default(),
+            mailbox: None,
             started_at: Timestamp::now(),
             started,
             monotonic_start: MONOTONIC_START_NANOS,

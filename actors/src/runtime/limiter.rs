@@ -68,6 +68,20 @@ impl MemoryAccount {
         self.reserved.as_deref()
     }
 
+    pub(super) fn set_reservation(&mut self, reserved: Option<Arc<Reservation>>) {
+        self.reserved = reserved;
+    }
+
+    /// The memory of the instance, without a result.
+    pub(super) fn bytes(&self) -> usize {
+        self.linear + self.stacks + GUEST_BYTES
+    }
+
+    /// Whether another invocation might have less than half of the limit for itself.
+    pub(super) fn is_over_half(&self) -> bool {
+        self.refused || self.peak > self.limit / 2
+    }
+
     pub(crate) fn limit_mb(&self) -> u32 {
         u32::try_from(self.limit / MIB).unwrap_or(u32::MAX)
     }

@@ -19,6 +19,7 @@ mod modules;
 pub(crate) mod operations;
 mod output;
 mod prepared;
+mod reuse;
 mod run;
 mod script;
 mod session;
@@ -38,6 +39,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use orama_cluster::MetaStore;
 use orama_proto::ContentId;
 use orama_proto::function::FunctionVersion;
 use orama_proto::gather::Program;
@@ -56,6 +58,7 @@ pub use error::{ModuleError, RuntimeError};
 pub(crate) use failure::Stop;
 pub use import::ImportTable;
 pub use prepared::PreparedModule;
+pub(crate) use reuse::next_invocation;
 pub(crate) use script::{STACK_FAMILY, is_script};
 pub use session::{ClientEvent, Session};
 pub use slices::{Activity, SlowLane};
@@ -64,6 +67,7 @@ use crate::budget::MemoryBudget;
 use cache::Cache;
 use metrics::Metrics;
 use modules::Modules;
+use reuse::IdlePool;
 pub use starts::{Order, Start, wants_snapshot};
 use ticker::Ticker;
 use warm_memory::WarmMemory;
@@ -93,6 +97,7 @@ struct Inner {
     modules: Arc<Modules>,
     metrics: Arc<Metrics>,
     warm_memory: WarmMemory,
+    idle: Arc<IdlePool>,
     orders: mpsc::Sender<Order>,
     /// The orders for snapshots, until [`Runtime::orders`] takes them.
     ordered: Mutex<Option<mpsc::Receiver<Order>>>,
@@ -127,6 +132,8 @@ impl Runtime {
             .map_err(|e| RuntimeError(format!("{}: {e}", dir.display())))?;
         let ticker = Ticker::start(&engine).map_err(|e| RuntimeError(e.to_string()))?;
         let warm_memory = WarmMemory::new(&engine, options.max_instances, options.warm_memory);
+        let idle = IdlePool::new(&engine, options.max_instances, &options.memory, registry)
+            .map_err(|e| RuntimeError(e.to_string()))?;
         let modules = Modules::new(
             engine,
             options.compiler,
@@ -143,10 +150,16 @@ impl Runtime {
                 modules: Arc::new(modules),
                 metrics,
                 warm_memory,
+                idle,
                 orders,
                 ordered: Mutex::new(Some(ordered)),
             }),
         })
+    }
+
+    /// Returns the task that discards idle instances when they expire, or when their version or a secret changes.
+    pub(crate) fn sweep_idle(&self, meta: MetaStore) -> impl Future<Output = ()> + use<> {
+        Arc::clone(&self.inner.idle).follow(meta)
     }
 
     /// Validates and compiles an uploaded module, and stores the result on disk, unless the same bytes were
@@ -198,7 +211,8 @@ impl Runtime {
         }
     }
 
-    /// Runs a guest in the calling thread, in a fresh instance. Needs a tokio runtime with timers.
+    /// Runs a guest in the calling thread, in a fresh instance unless the function has `reuse: true`. Needs a tokio
+    /// runtime with timers.
     pub async fn run(&self, module: &Arc<PreparedModule>, call: Call) -> Outcome {
         self.run_cancellable(module, call, &PartialOutcome::default())
             .await
@@ -217,9 +231,14 @@ impl Runtime {
         if let Some(memory) = &call.memory {
             memory.record_peak_in(&module.recent);
         }
-        let warm_memory = self.inner.warm_memory.for_call(&module.calls);
-        let module = snapshot.as_ref().unwrap_or(module);
-        let outcome = run::run(module, call, left, warm_memory).await;
+        let start = snapshot.as_ref().unwrap_or(module);
+        let outcome = if call.function.spec.options.reuse && module.is_reusable {
+            reuse::run(&self.inner.idle, module, start, call, left).await
+        } else {
+            self.inner.idle.make_room();
+            let warm_memory = self.inner.warm_memory.for_call(&module.calls);
+            run::run(start, call, left, warm_memory).await
+        };
         if run::is_refusal(&outcome) {
             self.inner.metrics.refused.inc();
         }
@@ -304,6 +323,7 @@ impl Runtime {
         if let Some(memory) = &call.memory {
             memory.record_peak_in(&module.recent);
         }
+        self.inner.idle.make_room();
         let (session, outcome) = Session::open(module, call).await;
         if run::is_refusal(&outcome) {
             self.inner.metrics.refused.inc();

@@ -194,6 +194,11 @@ impl Operations {
         open.is_some_and(|open| open.descriptors.contains_key(&descriptor))
     }
 
+    pub(super) fn any_open(&self) -> bool {
+        let open = self.open.as_ref();
+        open.is_some_and(|open| !open.descriptors.is_empty())
+    }
+
     /// Cancels an operation. Returns whether it was open.
     pub(super) fn close(&mut self, descriptor: u32) -> bool {
         let open = self.open.as_mut();

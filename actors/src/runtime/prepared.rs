@@ -61,6 +61,8 @@ pub struct PreparedModule {
     pub(crate) recent: Arc<RecentPeak>,
     /// Whether the module can read the HTTP request that starts it.
     pub(crate) reads_request: bool,
+    /// Whether it is a command that can ask for another invocation.
+    pub(crate) is_reusable: bool,
     /// The memory that the module declares.
     min_memory_bytes: usize,
 }
@@ -137,6 +139,8 @@ impl PreparedModule {
                 input: malloc.or(allocator),
             },
         };
+        let is_reusable =
+            start.is_some() && module.imports().any(|i| i.name() == "next_invocation");
         let pages = module.resources_required().max_initial_memory_size;
         let pages = usize::try_from(pages.unwrap_or(0)).unwrap_or(usize::MAX);
         let initial = pages.saturating_mul(PAGE);
@@ -158,6 +162,7 @@ impl PreparedModule {
             starts: Starts::default(),
             calls: Calls::default(),
             reads_request,
+            is_reusable,
             recent: Arc::new(RecentPeak::new(initial.saturating_add(GUEST_BYTES))),
             min_memory_bytes: initial.saturating_sub(headroom.bytes as usize),
             script,
@@ -201,6 +206,17 @@ impl PreparedModule {
                 "the module exports `ws_frame` but neither `_start` nor `handle`: it needs `ws_persistent: true` in function.yaml"
                     .into(),
             ));
+        }
+        if spec.options.reuse && !self.is_reusable {
+            let remedy = match self.script {
+                Some(_) => "build the script with `orama` 0.2.13 or later",
+                None => {
+                    "it must be a command that calls `next_invocation`, as `fn.Run` in Go and `serve` in Rust do since SDK 0.2.13"
+                }
+            };
+            return Err(ModuleError::Invalid(format!(
+                "`reuse: true` needs a module that can serve more than one invocation: {remedy}"
+            )));
         }
         if self.fits(spec) {
             return Ok(());

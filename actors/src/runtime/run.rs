@@ -29,26 +29,13 @@ pub(super) async fn run(
     left: &PartialOutcome,
     warm_memory: Option<&WarmMemory>,
 ) -> Outcome {
-    let stdout = match module.mode {
-        Mode::Command { .. } => Stdout::Result(Output::default()),
-        Mode::Reactor { .. } | Mode::Sockets => Stdout::Log(LineStream::new(LogLevel::Info)),
-    };
-    let mut guest = Guest::new(call, module.allocator(), stdout, module.headroom);
-    if let Some(resumed) = &module.resumed {
-        guest.monotonic_start = resumed.clock();
-    }
-    if let Some(http) = guest.http_request.as_ref().filter(|_| guest.is_workers()) {
+    if let Some(http) = call.http_request.as_ref().filter(|_| call.is_workers()) {
         http.set_survives(true);
     }
-    let limit = guest.deadline.after;
-    let mut store = Store::new(module.pre.module().engine(), guest);
-    store.limiter(|guest| &mut guest.account);
-    store.epoch_deadline_callback(slices::at_tick);
-    store.set_epoch_deadline(1);
-
+    let limit = call.timeout();
     let mut running = Running {
         module,
-        store,
+        store: store(module, call),
         left: Some(left),
         warm_memory,
     };
@@ -58,6 +45,23 @@ pub(super) async fn run(
         .unwrap_or(Err(Failure::Timeout));
     running.left = None;
     finish(running.store.data_mut(), ended)
+}
+
+/// Creates the store for an instance, which starts the clock of its first call.
+pub(super) fn store(module: &PreparedModule, call: Call) -> Store<Guest> {
+    let stdout = match module.mode {
+        Mode::Command { .. } => Stdout::Result(Output::default()),
+        Mode::Reactor { .. } | Mode::Sockets => Stdout::Log(LineStream::new(LogLevel::Info)),
+    };
+    let mut guest = Guest::new(call, module.allocator(), stdout, module.headroom);
+    if let Some(resumed) = &module.resumed {
+        guest.monotonic_start = resumed.clock();
+    }
+    let mut store = Store::new(module.pre.module().engine(), guest);
+    store.limiter(|guest| &mut guest.account);
+    store.epoch_deadline_callback(slices::at_tick);
+    store.set_epoch_deadline(1);
+    store
 }
 
 /// A guest that has not ended.
@@ -88,10 +92,7 @@ async fn drive(
     module: &PreparedModule,
     store: &mut Store<Guest>,
 ) -> Result<Option<Vec<u8>>, Failure> {
-    let instance = module.instantiate(store).await.map_err(Failure::Instance)?;
-    if let (Some(resumed), Some(memory)) = (&module.resumed, store.data().memory) {
-        resumed.random.renew(memory.data_mut(&mut *store));
-    }
+    let instance = instantiate(module, store).await?;
     match &module.mode {
         Mode::Command { start } => {
             let start = function::<(), ()>(&instance, store, start)?;
@@ -122,6 +123,29 @@ async fn drive(
         }
         Mode::Sockets => Err(Failure::Run(Stop::OnlySockets.into())),
     }
+}
+
+async fn instantiate(
+    module: &PreparedModule,
+    store: &mut Store<Guest>,
+) -> Result<Instance, Failure> {
+    let instance = module.instantiate(store).await.map_err(Failure::Instance)?;
+    if let (Some(resumed), Some(memory)) = (&module.resumed, store.data().memory) {
+        resumed.random.renew(memory.data_mut(&mut *store));
+    }
+    Ok(instance)
+}
+
+/// Instantiates a command, and returns its `_start`.
+pub(super) async fn entry_point(
+    module: &PreparedModule,
+    store: &mut Store<Guest>,
+) -> Result<TypedFunc<(), ()>, Failure> {
+    let Mode::Command { start } = &module.mode else {
+        return Err(Failure::Run(wasmtime::Error::msg("it is not a command")));
+    };
+    let instance = instantiate(module, store).await?;
+    function(&instance, store, start)
 }
 
 /// Calls `_initialize`, which has less time and no caller.

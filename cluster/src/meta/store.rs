@@ -408,6 +408,15 @@ impl MetaStore {
         })
     }
 
+    /// A number that changes when a secret of the namespace is set or deleted: each value has a random version.
+    pub fn secrets_version(&self, namespace: &Namespace) -> u64 {
+        self.read(|c| {
+            let space = c.spaces.get(namespace);
+            let secrets = space.into_iter().flat_map(|s| s.secrets.values());
+            secrets.fold(0, |all, secret| all ^ secret.version)
+        })
+    }
+
     /// The cluster's own sealed keys.
     pub fn platform_keys(&self) -> Option<Arc<WrappedKey>> {
         self.read(|c| c.platform.clone())

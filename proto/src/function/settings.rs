@@ -220,6 +220,8 @@ settings! {
     compatibility: Compatibility, since ASYNC_IO;
     /// Whether a public function authenticates its callers itself: it receives `Authorization` and `X-API-Key`.
     own_auth: bool, since OWN_AUTH;
+    /// Whether an instance serves one invocation after another, and keeps its global variables between them.
+    reuse: bool, since REUSE;
 }
 
 /// The rules that a JavaScript function follows for I/O and for the end of an invocation.

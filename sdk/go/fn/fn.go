@@ -22,18 +22,33 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"runtime"
 )
 
 // Run passes the input to handler and sends its result to the caller, both as raw bytes.
 //
 // If handler returns an error, the invocation fails: the error is logged and no output is sent. All callers see the
 // message of an error from Fail. Other messages are shown only to callers who may read the logs.
+//
+// With `reuse: true` in function.yaml, Run calls handler for one invocation after another, and may never return.
 func Run(handler func(input []byte) ([]byte, error)) {
-	if err := run(os.Stdin, os.Stdout, handler); err != nil {
-		code, line := ending(err)
-		// The line before may be unfinished.
-		fmt.Fprintln(os.Stderr, "\n"+line)
-		os.Exit(code)
+	goroutines := runtime.NumGoroutine()
+	for {
+		code := 0
+		if err := run(os.Stdin, os.Stdout, handler); err != nil {
+			var line string
+			code, line = ending(err)
+			// The line before may be unfinished.
+			fmt.Fprintln(os.Stderr, "\n"+line)
+		}
+		// A goroutine that the handler left behind would run for the next caller.
+		if runtime.NumGoroutine() <= goroutines && nextInvocation(uint32(code)) == 1 {
+			continue
+		}
+		if code != 0 {
+			os.Exit(code)
+		}
+		return
 	}
 }
 

@@ -122,6 +122,10 @@ func issueToken(asked unsafe.Pointer, askedLen uint32) uint64 {
 	return onNode("issue_token", at(asked, askedLen)).kept()
 }
 
+func nextInvocation(exitCode uint32) uint32 {
+	return 0
+}
+
 func pubsubPublish(topic unsafe.Pointer, topicLen uint32, data unsafe.Pointer, dataLen uint32) uint32 {
 	return uint32(onNode("pubsub_publish", at(topic, topicLen), at(data, dataLen)).Number)
 }

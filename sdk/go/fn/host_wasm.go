@@ -97,6 +97,9 @@ func logError(message unsafe.Pointer, messageLen uint32)
 //go:wasmimport env log_info
 func logInfo(message unsafe.Pointer, messageLen uint32)
 
+//go:wasmimport env next_invocation
+func nextInvocation(exitCode uint32) uint32
+
 //go:wasmimport env pubsub_publish
 func pubsubPublish(topic unsafe.Pointer, topicLen uint32, data unsafe.Pointer, dataLen uint32) uint32
 

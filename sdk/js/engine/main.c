@@ -13,11 +13,13 @@ bool at_top_level = true;
 
 static JSContext *js;
 // What `main.js` exports.
-static JSValue load, call, open_socket, frame, close_socket, rejected;
+static JSValue load, call, begin_next, open_socket, frame, close_socket, rejected;
 // What `environment.js` exports.
 static JSValue needs_top_level, report_reads;
 
 void __wasm_call_ctors(void);
+// With `reuse: true`, ends the invocation and waits for another. Otherwise returns false.
+__attribute__((import_module("orama"), import_name("next_invocation"))) bool next_invocation(int32_t exit_code);
 
 _Noreturn void give_up(JSValue error) {
     const char *text = JS_IsNull(error) ? NULL : JS_ToCString(js, error);
@@ -86,6 +88,7 @@ EXPORT("orama_compile") void orama_compile(uint8_t *files, size_t length) {
     JSValue exports = import_runtime("./main.js");
     load = JS_GetPropertyStr(js, exports, "load");
     call = JS_GetPropertyStr(js, exports, "call");
+    begin_next = JS_GetPropertyStr(js, exports, "beginNext");
     open_socket = JS_GetPropertyStr(js, exports, "open");
     frame = JS_GetPropertyStr(js, exports, "frame");
     close_socket = JS_GetPropertyStr(js, exports, "close");
@@ -129,7 +132,16 @@ static void begin_instance(void) {
 
 EXPORT("_start") void start(void) {
     begin_instance();
-    enter(call, read_input(js));
+    int32_t exit_code;
+    for (;;) {
+        exit_code = enter(call, read_input(js));
+        // A job that is left would run for the next caller.
+        if (JS_IsJobPending(JS_GetRuntime(js)) || !next_invocation(exit_code)) break;
+        set_async_context(js, JS_UNDEFINED);
+        forget_random_seed();
+        enter(begin_next, JS_UNDEFINED);
+    }
+    if (exit_code != 0) __wasi_proc_exit(exit_code);
 }
 
 // The platform calls this before `ws_open`, in place of `_start`.

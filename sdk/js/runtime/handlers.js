@@ -15,6 +15,13 @@ export class WorkerEntrypoint {
   }
 }
 
+/** The invocation's instance of a `WorkerEntrypoint`. */
+let instance;
+
+export function forgetEntrypoint() {
+  instance = undefined;
+}
+
 /**
  * Returns the handlers by name, and a default export that is a function as `json`. Those of WebSockets take the
  * socket and the data, and the others take their first argument only.
@@ -23,7 +30,6 @@ export class WorkerEntrypoint {
 export function handlersOf(script) {
   const isClass = typeof script === "function" && script.prototype instanceof WorkerEntrypoint;
   const holder = isClass ? script.prototype : script;
-  let instance;
   const self = isClass ? () => (instance ??= new script(context, environment)) : () => script;
   /** @type {ReturnType<typeof handlersOf>} */
   const handlers = {};

@@ -39,6 +39,8 @@ let interruption;
 let expected;
 /** @type {boolean | undefined} */
 let workers;
+/** Whether the script's state may be half updated, because of an uncaught error or of work that was dropped. */
+let isDamaged = false;
 
 /**
  * `log` reports an error that does not fail the invocation. `beforeWait` runs whenever the loop is about to wait.
@@ -113,6 +115,7 @@ export function finishBeforeEnd(promise) {
 /** Fails the invocation for an exception that nothing catches, or with `compatibility: workers` only logs it. */
 function uncaught(what, error) {
   if (!isWorkers()) throw error;
+  isDamaged = true;
   hooks.log(what, error);
 }
 
@@ -195,6 +198,7 @@ export function settle(value) {
     backgroundFailure ??= { reason: new Error(STUCK) };
     host.log_error("a promise passed to waitUntil can never settle, so the invocation ends without it");
     awaited.clear();
+    isDamaged = true;
   }
   if (timers.first) dropTimers();
   forgetOperations();
@@ -210,12 +214,24 @@ export function settleAll(value) {
   return value;
 }
 
+/** False for a timeout of the runtime, which usually never fires. */
+const isAwaitable = (timer) => timer.kind !== "quiet" || timer.delay === 0;
+
 function dropTimers() {
-  const missed = timers.takeAll().filter((timer) => timer.kind !== "quiet").length;
+  const dropped = timers.takeAll();
+  isDamaged ||= dropped.some(isAwaitable);
+  const missed = dropped.filter((timer) => timer.kind !== "quiet").length;
   if (missed > 0 && !interruption)
     host.log_info(
       `the handler has ended before ${missed} of its timers, which are dropped: await them, or use waitUntil`,
     );
+}
+
+/** Whether the invocation that has ended left nothing unfinished that the next one could wait for in vain. */
+export function isReusable() {
+  // An expected failure ends the invocation without `settle`.
+  if (timers.first) isDamaged ||= timers.takeAll().some(isAwaitable);
+  return !isDamaged && awaited.size === 0;
 }
 
 /** Discards the pending work of an invocation, so that the instance can be reused. */

@@ -4,12 +4,12 @@ import "./globals.js";
 import { decode } from "./bytes.js";
 import { openLog } from "./console.js";
 import { deferFailure } from "./environment.js";
-import { handlersOf } from "./handlers.js";
-import { isWorkers, leaveTopLevel, outlivesResponse, reset, settle, settleAll } from "./loop.js";
+import { forgetEntrypoint, handlersOf } from "./handlers.js";
+import { isReusable, isWorkers, leaveTopLevel, outlivesResponse, reset, settle, settleAll } from "./loop.js";
 import { Failure, jsonOrBytes } from "./platform.js";
 import { report } from "./report.js";
 import { Response } from "./response.js";
-import { finish, isDisconnect, rehearse, serve, watchClient } from "./serve.js";
+import { finish, forgetRequest, isDisconnect, rehearse, serve, stopWatching, watchClient } from "./serve.js";
 import { Socket, socketClient, textOrBytes } from "./sockets.js";
 
 export { rejected } from "./loop.js";
@@ -33,6 +33,7 @@ let isRetryable = true;
 
 const log = (what, error) => host.log_error(`${what}: ${report(error)}`);
 
+/** Reports an error, and returns the exit code. */
 function fail(error) {
   // For an expected failure, the exit code is the HTTP status and the last line of stderr is the message.
   const isExpected = error instanceof Failure;
@@ -41,7 +42,7 @@ function fail(error) {
     host.finish_response(0);
     settle();
   }
-  system.exit(!isRetryable ? NO_RETRY : isExpected ? error.status | 0 : 1);
+  return !isRetryable ? NO_RETRY : isExpected ? error.status | 0 : 1;
 }
 
 export function load() {
@@ -54,7 +55,7 @@ export function load() {
     handlers = handlersOf(script.default);
   } catch (error) {
     if (!script && deferFailure(report(error))) return READS_REQUEST | SERVES_SOCKETS;
-    fail(error);
+    system.exit(fail(error));
   }
   leaveTopLevel({ log, beforeWait: watchClient });
   openLog();
@@ -67,7 +68,9 @@ export function load() {
   );
 }
 
+/** Runs an invocation. Returns its exit code, or exits with it if the instance must not serve another. */
 export function call(input) {
+  let code = 0;
   try {
     const trigger = host.get_trigger();
     // The background work of an event is part of it, so that a failure is retried.
@@ -79,8 +82,18 @@ export function call(input) {
     else throw new TypeError("the script has no handler `fetch`");
   } catch (error) {
     if (isDisconnect(error)) settle();
-    else fail(error);
+    else code = fail(error);
   }
+  stopWatching();
+  return isReusable() ? code : system.exit(code);
+}
+
+/** Clears the state of the previous invocation in a reused instance. */
+export function beginNext() {
+  reset();
+  forgetRequest();
+  forgetEntrypoint();
+  isRetryable = true;
 }
 
 function handleEvent(trigger, input) {

@@ -5,7 +5,7 @@ import { bytesOf, decode, encode, isBinary } from "./bytes.js";
 import { abort } from "./events.js";
 import { inspect } from "./inspect.js";
 import { interrupt, isWorkers, outlivesResponse, runUntil, settle, waitUntil } from "./loop.js";
-import { Operation } from "./operations.js";
+import { Operation, forgetOperations } from "./operations.js";
 import { incomingRequest } from "./request.js";
 import { Response, headersAsJson } from "./response.js";
 
@@ -14,7 +14,19 @@ const STDOUT = 1;
 const PIECE_BYTES = 32 * 1024;
 
 /** The state of the invocation: its request, the reader of a streaming response, and what is known of the client. */
-let request, reader, isWatching, disconnect;
+let request, reader, isWatching, watcher, disconnect;
+
+export function forgetRequest() {
+  request = reader = isWatching = watcher = disconnect = undefined;
+}
+
+/** Closes the operation of `watchClient`. The host discards an instance that leaves one open. */
+export function stopWatching() {
+  if (!watcher) return;
+  // Otherwise `cancel` would settle its promise, as a disconnect does.
+  forgetOperations();
+  watcher.cancel();
+}
 
 /** Whether the error only says that the client has disconnected. */
 export const isDisconnect = (error) => disconnect !== undefined && error === disconnect;
@@ -25,9 +37,9 @@ export function watchClient() {
   const descriptor = host.http_disconnect_start();
   isWatching = true;
   if (!descriptor) return;
-  const operation = new Operation(descriptor);
-  operation.keepsAlive = false;
-  operation.next().then(() => {
+  watcher = new Operation(descriptor);
+  watcher.keepsAlive = false;
+  watcher.next().then(() => {
     disconnect = new DOMException("The client has disconnected", "AbortError");
     interrupt(disconnect);
     if (request) abort(request.signal, disconnect);

@@ -148,6 +148,43 @@ async fn a_rust_function_reaches_the_platform() {
     );
 }
 
+/// Sends the input `special`, which gets `status`, as the third of four invocations. Returns the output of the last.
+async fn reused((init, file): Language, code: &str, special: &str, status: u16) -> Value {
+    let node = Node::start().await;
+    let tenant = node.tenant("shop").await;
+    let orama = author(&tenant);
+    orama
+        .ok(&[&["function", "init", "uses"], init].concat())
+        .await;
+    let dir = orama.home().join("uses");
+    std::fs::write(dir.join(file), code).unwrap();
+    std::fs::write(dir.join("function.yaml"), "name: uses\nreuse: true\n").unwrap();
+    orama.ok_in(&dir, &["function", "deploy"]).await;
+    let ada = node.user(&tenant, "ada", json!({})).await;
+    let bob = node.user(&tenant, "bob", json!({})).await;
+    let first = ada.invoke("uses", "first").await;
+    assert_eq!(first.json(), json!([1, "ada", "first"]));
+    assert_eq!(bob.invoke("uses", "").await.json(), json!([2, "bob", ""]));
+    bob.invoke("uses", special).await.expect(status);
+    ada.invoke("uses", "last").await.json()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rust_instance_is_reused_after_an_expected_failure() {
+    let code = include_str!("../../guests/packages/reuse.rs");
+    let last = reused(RUST, code, "missing", 404).await;
+    assert_eq!(last, json!([4, "ada", "last"]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "compiling net/http takes half a minute; `./check --full` runs it"]
+async fn a_go_instance_is_reused_until_it_leaves_a_goroutine() {
+    guests::prepare_go_for_http();
+    let code = include_str!("../../guests/packages/reuse.go");
+    let last = reused(GO, code, "goroutine", 200).await;
+    assert_eq!(last, json!([1, "ada", "last"]));
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn the_socket_in_rust_that_the_page_shows_counts_frames() {
     let page = include_str!("../../../docs/guides/websockets.md");

@@ -42,6 +42,7 @@ const LEFT_OUT: &[(&str, &[Sdk], &str)] = &[
     ("anon_fetch", ALL, "it always returns an error"),
     ("anyone_fetch", ALL, "it always returns an error"),
     ("ws_send", &[Sdk::Js], "the data type sets the frame type"),
+    ("next_invocation", &[Sdk::Js], "`main.c` declares it"),
     ("find_env", COMPILED, "they read values by name"),
     ("fetch_start", &[Sdk::Go], "`httpclient` declares it"),
     ("websocket_start", COMPILED, "they have no client yet"),

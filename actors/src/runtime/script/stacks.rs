@@ -41,6 +41,13 @@ pub(crate) struct Stacks {
     release: Option<TypedFunc<(), ()>>,
 }
 
+impl Stacks {
+    /// Whether the guest runs on an additional stack.
+    pub(crate) fn is_nested(&self) -> bool {
+        self.in_use > 0
+    }
+}
+
 /// Calls the engine's `orama_continue(argument)` on a new stack. Returns 0 if there is none.
 async fn call(mut caller: Caller<'_, Guest>, argument: u32) -> wasmtime::Result<u32> {
     let guest = caller.data_mut();

@@ -3,6 +3,7 @@
 mod command;
 mod modules;
 mod reactor;
+mod reuse;
 mod slices;
 mod snapshot;
 

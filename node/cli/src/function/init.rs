@@ -316,7 +316,8 @@ mod tests {
             assert_eq!(manifest.name.as_str(), "my-function");
             let mut spec = FunctionSpec::default();
             if handler.ends_with(".js") || handler.ends_with(".ts") {
-                let workers = Manifest::parse("name: f\ncompatibility: workers").unwrap();
+                let workers =
+                    Manifest::parse("name: f\ncompatibility: workers\nreuse: true").unwrap();
                 spec.options = workers.spec.options;
             }
             assert_eq!(manifest.spec, spec);

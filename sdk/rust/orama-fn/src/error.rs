@@ -89,6 +89,11 @@ pub(crate) fn ending(problem: &str) -> (i32, String) {
     }
 }
 
+/// Forgets the latest failure.
+pub(crate) fn forget() {
+    FAILURE.set(None);
+}
+
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} (status {})", self.message, self.status)

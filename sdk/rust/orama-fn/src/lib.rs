@@ -60,6 +60,36 @@ pub use streaming::*;
 /// If the handler returns an error, the invocation fails: the error is logged and no output is sent. All callers see
 /// the message of an error from [`fail`]. Other messages are shown only to callers who may read the logs.
 pub fn run<E: Display>(handler: impl FnOnce(Vec<u8>) -> std::result::Result<Vec<u8>, E>) {
+    exit_on_failure(invocation(handler));
+}
+
+/// Like [`run`], for JSON. Empty input gives the handler [`Json::Null`]. Invalid JSON returns 400.
+pub fn handle<E: Display>(handler: impl FnOnce(Json) -> std::result::Result<Json, E>) {
+    run(|input| with_json(&input, handler));
+}
+
+/// Like [`run`], but with `reuse: true` in function.yaml it calls `handler` for one invocation after another, and
+/// may never return.
+pub fn serve<E: Display>(mut handler: impl FnMut(Vec<u8>) -> std::result::Result<Vec<u8>, E>) {
+    loop {
+        let code = invocation(&mut handler);
+        // Neither buffered output nor a failure that was handled may reach the next invocation.
+        let _ = std::io::stdout().flush();
+        error::forget();
+        // SAFETY: it takes no pointer.
+        if unsafe { host::next_invocation(code.unsigned_abs()) } == 0 {
+            return exit_on_failure(code);
+        }
+    }
+}
+
+/// Like [`serve`], with the input and output of [`handle`].
+pub fn serve_json<E: Display>(mut handler: impl FnMut(Json) -> std::result::Result<Json, E>) {
+    serve(|input| with_json(&input, &mut handler));
+}
+
+/// Runs one invocation, and returns its exit code.
+fn invocation<E: Display>(handler: impl FnOnce(Vec<u8>) -> std::result::Result<Vec<u8>, E>) -> i32 {
     let mut input = Vec::new();
     let done = std::io::stdin()
         .read_to_end(&mut input)
@@ -71,26 +101,31 @@ pub fn run<E: Display>(handler: impl FnOnce(Vec<u8>) -> std::result::Result<Vec<
             let written = stdout.write_all(&output).and_then(|()| stdout.flush());
             written.map_err(|e| format!("writing the output: {e}"))
         });
-    if let Err(problem) = done {
-        let (code, line) = error::ending(&problem);
-        // The line before may be unfinished.
-        eprintln!("\n{line}");
+    let Err(problem) = done else {
+        return 0;
+    };
+    let (code, line) = error::ending(&problem);
+    // The line before may be unfinished.
+    eprintln!("\n{line}");
+    code
+}
+
+fn exit_on_failure(code: i32) {
+    if code != 0 {
         // Nothing is left that would have to be dropped.
         #[allow(clippy::disallowed_methods)]
         std::process::exit(code);
     }
 }
 
-/// Like [`run`], for JSON. Empty input gives the handler [`Json::Null`]. Invalid JSON returns 400.
-pub fn handle<E: Display>(handler: impl FnOnce(Json) -> std::result::Result<Json, E>) {
-    run(|input| {
-        let input = match input.is_empty() {
-            true => Json::Null,
-            false => {
-                Json::parse(&input).map_err(|e| fail(400, format!("the input is no JSON: {e}")))?
-            }
-        };
-        let output = handler(input).map_err(|e| format!("{e:#}"))?;
-        Ok::<_, String>(output.to_string().into_bytes())
-    });
+fn with_json<E: Display>(
+    input: &[u8],
+    handler: impl FnOnce(Json) -> std::result::Result<Json, E>,
+) -> std::result::Result<Vec<u8>, String> {
+    let input = match input.is_empty() {
+        true => Json::Null,
+        false => Json::parse(input).map_err(|e| fail(400, format!("the input is no JSON: {e}")))?,
+    };
+    let output = handler(input).map_err(|e| format!("{e:#}"))?;
+    Ok(output.to_string().into_bytes())
 }

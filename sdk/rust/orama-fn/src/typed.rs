@@ -59,20 +59,35 @@ where
     Out: Serialize,
     E: Display,
 {
-    crate::run(|input| {
-        let read = match input.is_empty() {
-            true => serde_json::from_str("null").or_else(|_| serde_json::from_str("{}")),
-            false => decoded(&input),
-        };
-        let input = read.map_err(|e| {
-            crate::fail(
-                400,
-                format!("the input does not match the expected JSON: {e}"),
-            )
-        })?;
-        let output = handler(input).map_err(|e| format!("{e:#}"))?;
-        encoded("output", &output).map_err(|e| e.to_string())
-    });
+    crate::run(|input| with_types(&input, handler));
+}
+
+/// Like [`crate::serve`], with the input and output of [`handle`].
+pub fn serve<In, Out, E>(mut handler: impl FnMut(In) -> std::result::Result<Out, E>)
+where
+    In: DeserializeOwned,
+    Out: Serialize,
+    E: Display,
+{
+    crate::serve(|input| with_types(&input, &mut handler));
+}
+
+fn with_types<In: DeserializeOwned, Out: Serialize, E: Display>(
+    input: &[u8],
+    handler: impl FnOnce(In) -> std::result::Result<Out, E>,
+) -> std::result::Result<Vec<u8>, String> {
+    let read = match input.is_empty() {
+        true => serde_json::from_str("null").or_else(|_| serde_json::from_str("{}")),
+        false => decoded(input),
+    };
+    let input = read.map_err(|e| {
+        crate::fail(
+            400,
+            format!("the input does not match the expected JSON: {e}"),
+        )
+    })?;
+    let output = handler(input).map_err(|e| format!("{e:#}"))?;
+    encoded("output", &output).map_err(|e| e.to_string())
 }
 
 /// Like [`db::query`], but deserializes each row into a struct with the columns' names, or into the type of the

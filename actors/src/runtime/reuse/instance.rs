@@ -1,0 +1,187 @@
+//! One reusable instance: a command that is suspended in `next_invocation` between its invocations.
+//!
+//! The future that runs the command owns the store. It is not spawned: each invocation polls it in its own task, and
+//! exchanges the call and the outcome with it through a mailbox.
+
+use std::future::{pending, poll_fn};
+use std::sync::{Arc, Weak};
+use std::task::{Context, Poll};
+
+use orama_proto::function::FunctionVersion;
+use parking_lot::Mutex;
+use wasmtime::{AsContextMut, Caller, Store};
+
+use super::metrics::Discard;
+use crate::runtime::call::{BoxFuture, Call, EXPECTED_FAILURES, GuestError, Outcome};
+use crate::runtime::failure::{Failure, Stop};
+use crate::runtime::guest::{Allocator, Guest};
+use crate::runtime::prepared::PreparedModule;
+use crate::runtime::run::{self, finish};
+use crate::runtime::warm_memory;
+
+/// An invocation's outcome, and either the memory of the instance that is now idle or why it has ended.
+type Served = (Outcome, Result<usize, Discard>);
+
+#[derive(Default)]
+pub(crate) struct Mailbox(Mutex<Mail>);
+
+#[derive(Default)]
+struct Mail {
+    call: Option<Call>,
+    served: Option<Served>,
+    is_idle: bool,
+    /// Why the host ends the instance.
+    stopped: Option<Discard>,
+}
+
+pub(super) struct Reusable {
+    command: BoxFuture<'static, ()>,
+    mailbox: Arc<Mailbox>,
+    pub(super) function: Arc<FunctionVersion>,
+    pub(super) module: Weak<PreparedModule>,
+    /// The version of the namespace's secrets from before the guest could read any.
+    pub(super) secrets: u64,
+}
+
+impl Reusable {
+    pub(super) fn new(
+        module: &Arc<PreparedModule>,
+        start: Arc<PreparedModule>,
+        call: Call,
+        secrets: u64,
+    ) -> Self {
+        let (function, mailbox) = (Arc::clone(&call.function), Arc::<Mailbox>::default());
+        let mut store = run::store(&start, call);
+        store.data_mut().mailbox = Some(Arc::clone(&mailbox));
+        let command = Command {
+            store,
+            mailbox: Arc::clone(&mailbox),
+            ended: None,
+        };
+        Self {
+            command: Box::pin(command.run(start)),
+            mailbox,
+            function,
+            module: Arc::downgrade(module),
+            secrets,
+        }
+    }
+
+    /// Gives an idle instance its next invocation. It must be polled before it is stopped.
+    pub(super) fn with_call(self, call: Call) -> Self {
+        let mut mail = self.mailbox.0.lock();
+        (mail.call, mail.is_idle) = (Some(call), false);
+        drop(mail);
+        self
+    }
+
+    /// Runs the guest until its invocation has ended.
+    pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Served> {
+        // A command that ends leaves its outcome in the mailbox too.
+        let _ = self.command.as_mut().poll(cx);
+        let served = self.mailbox.0.lock().served.take();
+        served.map_or(Poll::Pending, Poll::Ready)
+    }
+
+    /// Ends the instance during an invocation.
+    pub(super) fn stop(&mut self, reason: Discard) -> Served {
+        self.mailbox.0.lock().stopped = Some(reason);
+        self.command = Box::pin(pending());
+        match self.mailbox.0.lock().served.take() {
+            Some(served) => served,
+            None => unreachable!("a command that is dropped leaves an outcome"),
+        }
+    }
+}
+
+struct Command {
+    store: Store<Guest>,
+    mailbox: Arc<Mailbox>,
+    ended: Option<Result<(), Failure>>,
+}
+
+impl Command {
+    async fn run(mut self, module: Arc<PreparedModule>) {
+        let start = run::entry_point(&module, &mut self.store).await;
+        // An idle instance must not keep its module loaded.
+        drop(module);
+        self.ended = Some(match start {
+            Ok(start) => run::call(&start, &mut self.store, ()).await,
+            Err(failure) => Err(failure),
+        });
+    }
+}
+
+impl Drop for Command {
+    fn drop(&mut self) {
+        let mut mail = self.mailbox.0.lock();
+        if !mail.is_idle {
+            let ended = self.ended.take().unwrap_or(match mail.stopped {
+                Some(Discard::Timeout) => Err(Failure::Timeout),
+                _ => Ok(()),
+            });
+            let outcome = finish(self.store.data_mut(), ended.map(|()| None));
+            let reason = mail.stopped.unwrap_or(match &outcome.result {
+                Err(GuestError::Timeout { .. }) => Discard::Timeout,
+                Err(error) if error.expected().is_none() => Discard::Failure,
+                _ => Discard::Exit,
+            });
+            mail.served = Some((outcome, Err(reason)));
+        }
+        drop(mail);
+        warm_memory::give_back(&mut self.store);
+    }
+}
+
+/// Ends the invocation as if the guest had exited with `code`, and returns 1 when the next one has begun. Returns 0,
+/// and does nothing, in an instance that is not reusable.
+pub(crate) async fn next_invocation(
+    mut caller: Caller<'_, Guest>,
+    code: u32,
+) -> wasmtime::Result<u32> {
+    let guest = caller.data_mut();
+    let Some(mailbox) = guest.mailbox.clone() else {
+        return Ok(0);
+    };
+    let code = code.cast_signed();
+    if let Some(reason) = obstacle(guest, code) {
+        mailbox.0.lock().stopped = Some(reason);
+        return Err(Stop::Exit(code).into());
+    }
+    let ended = match code {
+        0 => Ok(None),
+        _ => Err(Failure::Run(Stop::Exit(code).into())),
+    };
+    let served = (finish(guest, ended), Ok(guest.account.bytes()));
+    guest.become_idle();
+    {
+        let mut mail = mailbox.0.lock();
+        (mail.served, mail.is_idle) = (Some(served), true);
+    }
+    // No waker is needed, because whoever leaves a call polls the command.
+    let next = poll_fn(|_| {
+        let call = mailbox.0.lock().call.take();
+        call.map_or(Poll::Pending, Poll::Ready)
+    });
+    let call = next.await;
+    caller.data_mut().resume(call);
+    caller.as_context_mut().set_epoch_deadline(1);
+    Ok(1)
+}
+
+/// Why a guest that ends its invocation with this code gets no other.
+fn obstacle(guest: &Guest, code: i32) -> Option<Discard> {
+    let http = guest.http_request.as_ref();
+    if code != 0 && !EXPECTED_FAILURES.contains(&code) {
+        Some(Discard::Failure)
+    } else if guest.operations.any_open() || http.is_some_and(|http| http.client_has_left()) {
+        Some(Discard::Cancelled)
+    } else if guest.account.is_over_half() {
+        Some(Discard::Growth)
+    } else if matches!(guest.allocator, Allocator::Busy) || guest.stacks.is_nested() {
+        // Another host function is still running, with data of this invocation.
+        Some(Discard::Exit)
+    } else {
+        None
+    }
+}

@@ -1,0 +1,80 @@
+//! Instances that serve one invocation after another, for functions with `reuse: true`. See ../OVERVIEW.md.
+
+mod instance;
+mod metrics;
+mod pool;
+
+use std::future::poll_fn;
+use std::sync::Arc;
+
+use tokio::time::timeout;
+
+use super::HttpExchange;
+use super::call::{Call, Outcome, PartialOutcome};
+use super::prepared::PreparedModule;
+use instance::Reusable;
+pub(crate) use instance::{Mailbox, next_invocation};
+use metrics::Discard;
+pub(super) use pool::IdlePool;
+
+/// Runs an invocation in an idle instance of `module`, or in a new one of `start`, which is that or its snapshot. If
+/// the future is dropped, the guest is stopped and its outcome so far goes into `left`.
+pub(super) async fn run(
+    pool: &IdlePool,
+    module: &Arc<PreparedModule>,
+    start: &Arc<PreparedModule>,
+    call: Call,
+    left: &PartialOutcome,
+) -> Outcome {
+    let (limit, memory) = (call.timeout(), call.memory.clone());
+    let secrets = pool.secrets_version(&call.function.namespace);
+    let http = call.http_request.clone().filter(|_| call.is_workers());
+    if let Some(http) = &http {
+        http.set_survives(true);
+    }
+    let mut instance = match pool.take(&call, secrets) {
+        Some(instance) => instance.with_call(call),
+        None => {
+            pool.make_room();
+            Reusable::new(module, Arc::clone(start), call, secrets)
+        }
+    };
+    let mut serving = Serving {
+        instance: &mut instance,
+        pool,
+        left: Some(left),
+        http,
+    };
+    // A guest that computes is stopped by a tick, and one that waits by this timer.
+    let served = timeout(limit, poll_fn(|cx| serving.instance.poll(cx))).await;
+    serving.left = None;
+    drop(serving);
+    let (outcome, fate) = served.unwrap_or_else(|_| instance.stop(Discard::Timeout));
+    match fate {
+        Ok(bytes) => pool.put(instance, bytes, memory.as_deref()),
+        Err(reason) => pool.count(reason),
+    }
+    outcome
+}
+
+/// An instance during an invocation.
+struct Serving<'a> {
+    instance: &'a mut Reusable,
+    pool: &'a IdlePool,
+    left: Option<&'a PartialOutcome>,
+    /// Set if the guest handles a disconnect itself.
+    http: Option<Arc<HttpExchange>>,
+}
+
+impl Drop for Serving<'_> {
+    fn drop(&mut self) {
+        if let Some(http) = &self.http {
+            http.set_survives(false);
+        }
+        if let Some(left) = self.left {
+            let (outcome, _) = self.instance.stop(Discard::Cancelled);
+            *left.lock() = Some(outcome);
+            self.pool.count(Discard::Cancelled);
+        }
+    }
+}

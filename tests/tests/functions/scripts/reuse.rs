@@ -1,0 +1,326 @@
+//! Functions with `reuse: true`: what an instance keeps, and when it is discarded or evicted.
+
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use orama_proto::ErrorCode;
+use orama_proto::invocation::InvocationStatus;
+use orama_tests::{Deploy, Node, Reply, Tenant, Upstream, await_record, guests, setting};
+use reqwest::Method;
+use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpListener;
+
+const SOURCE: &str = include_str!("../../../guests/scripts/reuse.js");
+const IDLE: &str = "orama_runtime_idle_instances";
+const REUSED: &str = "orama_runtime_instances_reused_total";
+const MIB: f64 = 1024.0 * 1024.0;
+
+/// Has 8 MiB of memory, and does nothing.
+const LARGE: &str = r#"(module
+    (import "env" "next_invocation" (func $next (param i32) (result i32)))
+    (memory (export "memory") 128)
+    (func (export "_start") (loop $serve (br_if $serve (call $next (i32.const 0))))))"#;
+
+fn reusing(name: &str, module: &[u8]) -> Deploy {
+    Deploy::new(name, module).metadata("reuse", json!(true))
+}
+
+fn app(name: &str) -> Deploy {
+    reusing(name, &guests::script(SOURCE)).metadata("compatibility", json!("workers"))
+}
+
+async fn get(tenant: &Tenant, route: &str) -> Reply {
+    let path = format!("/v1/invoke/{}/{route}", tenant.namespace);
+    tenant.get(&path).await
+}
+
+/// How many invocations the instance has served, with this one.
+async fn served(tenant: &Tenant, route: &str) -> u64 {
+    let reply = get(tenant, route).await.expect(200);
+    reply.json()["served"].as_u64().unwrap()
+}
+
+async fn discarded(node: &Node, reason: &str) -> f64 {
+    let name = format!("orama_runtime_instances_discarded_total{{reason=\"{reason}\"}}");
+    node.metric(&name).await
+}
+
+async fn until(what: &str, holds: impl AsyncFn() -> bool) {
+    let began = Instant::now();
+    while !holds().await {
+        assert!(began.elapsed() < Duration::from_secs(30), "{what}");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+/// Sends requests of 20 users at once, and checks each response and each log.
+async fn identities_never_carry_over(node: &Node, tenant: &Tenant, function: &str, requests: u64) {
+    const USERS: u64 = 20;
+    let names: Vec<_> = (0..USERS).map(|user| format!("user{user}")).collect();
+    let users = join_all(names.iter().map(|name| node.user(tenant, name, json!({})))).await;
+    let (path, before) = (
+        format!("/v1/invoke/shop/{function}/identity"),
+        node.metric(REUSED).await,
+    );
+    let send = async |user: &Tenant, name: &str, number: u64| {
+        let body = format!("{name}-{number}");
+        let request = user.request(Method::POST, &path).header("x-user", name);
+        let response = request.body(body.clone()).send().await.unwrap();
+        let id = response.headers()["x-request-id"]
+            .to_str()
+            .unwrap()
+            .to_owned();
+        let (status, text) = (response.status(), response.text().await.unwrap());
+        if body.ends_with('7') {
+            assert!(
+                status == 404 && text.contains(&format!("\"{name} {body}\"")),
+                "{text}"
+            );
+        } else {
+            let seen: Value = serde_json::from_str(&text).unwrap();
+            assert_eq!(
+                seen["value"],
+                json!([null, name, name, name, body, id]),
+                "{text}"
+            );
+        }
+        (
+            id.clone(),
+            [format!("{name} {body}"), format!("{name} {id}")],
+        )
+    };
+    // One page of logs has all records of a round.
+    for round in 0..requests / (USERS * 20) {
+        let of_user = async |(user, name): (&Tenant, &String)| {
+            let mut sent = Vec::new();
+            for number in 0..20 {
+                sent.push(send(user, name, round * 20 + number).await);
+            }
+            sent
+        };
+        let sent = join_all(users.iter().zip(&names).map(|user| of_user(user)))
+            .await
+            .concat();
+        until("the records of a round", async || {
+            let records = tenant.logs(function).await.invocations;
+            sent.iter().all(|(id, lines)| {
+                let Some(record) = records.iter().find(|r| r.request_id.as_str() == id) else {
+                    return false;
+                };
+                // The message of a failure is logged too.
+                let mut logged: Vec<_> = record.wasm_logs.iter().map(|l| &l.message).collect();
+                logged.sort();
+                logged.dedup();
+                assert!(
+                    logged.len() == 2 && logged.iter().all(|l| lines.contains(l)),
+                    "{record:?}"
+                );
+                true
+            })
+        })
+        .await;
+    }
+    let reused = node.metric(REUSED).await - before;
+    assert!(reused >= requests as f64 / 2.0, "{reused}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reused_instances_never_mix_up_their_callers() {
+    let node = Node::start().await;
+    let tenant = node.tenant("shop").await;
+    tenant.deploy(app("workers")).await;
+    identities_never_carry_over(&node, &tenant, "workers", 400).await;
+    tenant
+        .deploy(reusing("serial", &guests::script(SOURCE)))
+        .await;
+    identities_never_carry_over(&node, &tenant, "serial", 400).await;
+
+    tenant
+        .deploy(Deploy::new("isolated", &guests::script(SOURCE)))
+        .await;
+    assert_eq!(
+        [
+            served(&tenant, "isolated").await,
+            served(&tenant, "isolated").await
+        ],
+        [1, 1]
+    );
+    let other = node.tenant("other").await;
+    other.deploy(app("workers")).await;
+    assert_eq!(served(&other, "workers").await, 1, "the same module");
+
+    let rejected = tenant.try_deploy(reusing("old", &guests::echo())).await;
+    rejected.expect_error(
+        ErrorCode::ValidationFailed,
+        &["`reuse: true`", "next_invocation"],
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes a minute; `./check --full` runs it"]
+async fn ten_thousand_requests_never_mix_up_their_callers() {
+    let node = Node::start().await;
+    let tenant = node.tenant("shop").await;
+    tenant.deploy(app("app")).await;
+    identities_never_carry_over(&node, &tenant, "app", 10_000).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_instance_is_reused_until_a_rule_discards_it() {
+    let node = Node::builder().env("ORAMA_EGRESS_ALLOW", "127.0.0.1/32");
+    let node = node.start().await;
+    let tenant = node.tenant("shop").await;
+    let upstream = Upstream::start(|_| (200, "ok".into())).await;
+    let gate = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let gate_url = format!("http://{}", gate.local_addr().unwrap());
+    let function = |name| {
+        app(name)
+            .env("UPSTREAM", &upstream.url)
+            .env("GATE", &gate_url)
+    };
+    tenant.deploy(function("app")).await;
+    tenant.deploy(Deploy::new("echo", &guests::echo())).await;
+    let idle = async |count: f64| until("idle", async || node.metric(IDLE).await == count).await;
+
+    assert_eq!(served(&tenant, "app/io").await, 1);
+    assert_eq!(served(&tenant, "app/io").await, 2);
+    get(&tenant, "app/missing").await.expect(404);
+    assert_eq!(get(&tenant, "app/stream").await.text(), "ab");
+    idle(1.0).await;
+    assert_eq!(served(&tenant, "app/background").await, 5);
+    let (mut held, _) = gate.accept().await.unwrap();
+    assert_ne!(held.read(&mut [0; 1024]).await.unwrap(), 0);
+    assert_eq!(node.metric(IDLE).await, 0.0, "`waitUntil` has not ended");
+    held.write_all(b"HTTP/1.1 204 OK\r\nconnection: close\r\n\r\n")
+        .await
+        .unwrap();
+    idle(1.0).await;
+    assert_eq!(served(&tenant, "app/remember").await, 6);
+    let stuck = get(&tenant, "app/recall").await.expect(500);
+    assert!(
+        stuck.text().contains("nothing is left to settle"),
+        "{stuck:?}"
+    );
+    assert_eq!(served(&tenant, "app").await, 1);
+
+    let path = "/v1/invoke/shop/app/waits";
+    tokio::select! {
+        reply = tenant.get(path) => panic!("{reply:?}"),
+        accepted = gate.accept() => held = accepted.unwrap().0,
+    }
+    until("a disconnect", async || {
+        discarded(&node, "cancelled").await == 1.0
+    })
+    .await;
+    drop(held);
+
+    for (route, status, reason) in [
+        ("throws", 500, "failure"),
+        ("uncaught", 200, "exit"),
+        ("timer", 200, "exit"),
+        ("unfinished", 200, "cancelled"),
+    ] {
+        let before = discarded(&node, reason).await;
+        get(&tenant, &format!("app/{route}")).await.expect(status);
+        assert_eq!(discarded(&node, reason).await, before + 1.0, "{route}");
+        assert_eq!(served(&tenant, "app").await, 1, "{route}");
+    }
+
+    for key in ["first", "second"] {
+        tenant.set_secret("KEY", key).await;
+        for served in [1, 2] {
+            let seen = get(&tenant, "app/key").await.json();
+            assert_eq!(seen, json!({"served": served, "value": key}));
+        }
+    }
+    assert_eq!(discarded(&node, "secret").await, 2.0);
+
+    tenant.deploy(function("app")).await;
+    assert_eq!(served(&tenant, "app").await, 1, "a new version");
+    assert_eq!(served(&tenant, "app@1").await, 3);
+    let deleted = tenant.call(Method::DELETE, "/v1/functions/app", "").await;
+    deleted.expect(200);
+    idle(0.0).await;
+    assert_eq!(discarded(&node, "undeployed").await, 2.0);
+
+    tenant.deploy(function("brief").timeout(1)).await;
+    for route in ["brief/waits", "brief/computes"] {
+        get(&tenant, "brief").await;
+        let id = get(&tenant, route).await.request_id();
+        let record = await_record(&tenant, "brief", &id).await;
+        assert_eq!(record.status, InvocationStatus::Timeout, "{record:?}");
+        assert_eq!(node.metric(IDLE).await, 0.0);
+    }
+    assert!(discarded(&node, "timeout").await >= 2.0);
+
+    tenant.deploy(function("leaks").memory(24)).await;
+    let mut most = 0;
+    for _ in 0..60 {
+        most = most.max(served(&tenant, "leaks/leak").await);
+    }
+    assert!(
+        most > 1 && discarded(&node, "growth").await >= 5.0,
+        "{most}"
+    );
+
+    served(&tenant, "leaks").await;
+    let deleted = node.admin(Method::DELETE, "/v1/admin/namespaces/shop", None);
+    assert!(deleted.await.status < 300);
+    idle(0.0).await;
+    assert_eq!(node.metric("orama_runtime_idle_memory_bytes").await, 0.0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn idle_instances_give_way_when_memory_or_slots_are_needed() {
+    let small = LARGE.replace("128", "1");
+    for (setting, module, reason) in [
+        (("ORAMA_MEMORY_LIMIT", "256MiB"), LARGE, "memory"),
+        (("ORAMA_MAX_RUNNING", "1"), &small, "slots"),
+    ] {
+        let node = Node::builder().env(setting.0, setting.1).start().await;
+        let (tenant, module) = (node.tenant("shop").await, guests::wat(module));
+        // The node has memory or slots for fewer of them.
+        for number in 0..36 {
+            let name = format!("f{number}");
+            tenant.deploy(reusing(&name, &module)).await;
+            tenant.invoke(&name, "").await.expect(200);
+        }
+        let (idle, evicted) = (node.metric(IDLE).await, discarded(&node, reason).await);
+        assert!(idle > 1.0 && evicted > 0.0, "{reason}: {idle}, {evicted}");
+
+        // A compiler, a body and an isolated instance need room too.
+        tenant.deploy(Deploy::new("echo", &guests::echo())).await;
+        tenant.invoke("echo", vec![b' '; 1 << 20]).await.expect(200);
+        assert_eq!(node.metric("orama_memory_refused_total").await, 0.0);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes minutes; `./check --full` runs it"]
+#[allow(clippy::print_stdout, reason = "reports a measurement")]
+async fn a_thousand_functions_that_reuse_instances_fit_into_2_gib() {
+    let node = Node::builder().env("ORAMA_MEMORY_LIMIT", "2GiB");
+    let node = node.start().await;
+    let functions = setting("ORAMA_TEST_FUNCTIONS", 1_000);
+    let tenants: Vec<_> = (0..10).map(|number| format!("shop{number}")).collect();
+    let tenants = join_all(tenants.iter().map(|name| node.tenant(name))).await;
+    let of = |number: u64| (&tenants[number as usize % 10], format!("f{number}"));
+    for number in 0..functions {
+        let (tenant, name) = of(number);
+        let module = guests::script(&format!("{SOURCE}globalThis.number = {number};"));
+        tenant.deploy(reusing(&name, &module)).await;
+    }
+    let mut resident = 0;
+    for number in (0..functions).chain(0..functions) {
+        let (tenant, name) = of(number);
+        // Each instance really uses a few MiB.
+        for _ in 0..3 {
+            served(tenant, &format!("{name}/leak")).await;
+        }
+        resident = resident.max(node.resident_bytes());
+    }
+    let (resident, idle) = (resident as f64 / MIB, node.metric(IDLE).await);
+    println!("{functions} functions: at most {resident:.0} MiB resident, {idle} idle instances");
+    assert!(resident < 2048.0 && node.metric(REUSED).await >= functions as f64 * 3.0);
+}
