@@ -42,8 +42,10 @@ function original(place, line, column) {
     if (isBefore) low = middle + 1;
     else high = middle;
   }
-  const at = (low - 1) * WIDTH;
-  if (mappings[at] !== line - 1) return place;
+  // A package's own map leaves gaps. They get the first position on their line, or else the previous position.
+  const isBeforeFirst = mappings[(low - 1) * WIDTH] !== line - 1 && mappings[low * WIDTH] === line - 1;
+  const at = (isBeforeFirst ? low : low - 1) * WIDTH;
+  if (at < 0) return place;
   return `${sourceMap?.sources[mappings[at + 2]]}:${mappings[at + 3] + 1}:${mappings[at + 4] + 1}`;
 }
 

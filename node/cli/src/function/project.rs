@@ -10,6 +10,7 @@ use wasmparser::Payload;
 
 use super::super::error::CliError;
 use super::super::prompt::file_bytes;
+use super::script_entry::{WORKERS_GUIDE, wrangler_file};
 
 /// The module's file name.
 pub const WASM: &str = "function.wasm";
@@ -65,8 +66,12 @@ impl Project {
         let dir = found.as_deref().unwrap_or(dir);
         let path = dir.join(FILE_NAME);
         if !path.exists() {
+            let advice = match wrangler_file(dir) {
+                Some(file) => format!("a Worker needs one next to its {file}: see {WORKERS_GUIDE}"),
+                None => "`orama function init NAME` makes a project".to_owned(),
+            };
             return Err(CliError::NotFound(format!(
-                "failed to read {FILE_NAME}: there is none in {}; `orama function init NAME` makes a project",
+                "failed to read {FILE_NAME}: there is none in {}; {advice}",
                 dir.display()
             )));
         }
@@ -315,6 +320,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let e = Project::open(dir.path(), None).err().unwrap();
         assert!(e.to_string().starts_with("failed to read function.yaml"));
+        fs::write(dir.path().join("wrangler.jsonc"), "{}").unwrap();
+        let e = Project::open(dir.path(), None).err().unwrap().to_string();
+        assert!(e.contains("next to its wrangler.jsonc: see docs/"), "{e}");
         fs::write(dir.path().join(FILE_NAME), "name: f\nmemory: 64MB\n").unwrap();
         let e = Project::open(dir.path(), None).err().unwrap().to_string();
         assert!(e.contains("'memory'") && e.contains("64MB"), "{e}");

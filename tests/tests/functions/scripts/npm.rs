@@ -26,6 +26,7 @@ fn install(node_modules: &Path, packages: &[&str]) {
 }
 
 const WORKER: &str = r#"import legacy from "legacy";
+import { call } from "mapped";
 import data from "./data.bin";
 import { observe } from "./node-modules.mjs";
 import page from "./page.html";
@@ -33,13 +34,19 @@ enum Task { Observe, Import, Read }
 export default async (task: Task) => {
   if (task === Task.Observe) return observe();
   if (task === Task.Import) return [legacy.summary, page, new Uint8Array(data)[0]];
-  legacy.read();
+  call(() => legacy.read());
 };"#;
 
 /// A CommonJS package with a build for Workers.
 const LEGACY: &str = r#"const fs = require("fs"), Emitter = require("events"), { createHash } = require("crypto");
-exports.summary = [process.env.NODE_ENV, fs.existsSync("a"), typeof new Emitter().on, typeof createHash];
-exports.read = () => fs.readFileSync("a");"#;
+exports.summary = [process.env.NODE_ENV, Reflect.get(process.env, "NODE_ENV"), fs.existsSync("a"),
+  typeof new Emitter().on, typeof createHash]; exports.read = () => fs.readFileSync("a");"#;
+
+/// A package whose source map points outside it, and has no position for the line that calls.
+const MAPPED: &str = "export const call = (callback) => {
+  callback();
+};
+//# sourceMappingURL=index.js.map";
 
 pub async fn a_worker_in_a_monorepo_is_bundled(tenant: &Tenant) {
     let orama = Orama::of(tenant);
@@ -57,7 +64,16 @@ pub async fn a_worker_in_a_monorepo_is_bundled(tenant: &Tenant) {
     entry("import 'node:crypto'");
     let words = ["`Buffer`", "npm install --save-dev esbuild unenv@2"];
     fails(&orama, &words).await;
+    let manifest = r#"{"dependencies": {"legacy": "1"}, "devDependencies": {"wrangler": "4"}}"#;
+    write(dir.join("package.json"), manifest);
+    write(dir.join("wrangler.jsonc"), "{}");
     entry("\nimport 'legacy'");
+    let words = [
+        "not installed: legacy, wrangler",
+        "run `npm install` in",
+        "lacks `compatibility: workers`",
+    ];
+    fails(&orama, &words).await;
     let without_node = Orama::new().env("PATH", "/nowhere");
     fails(&without_node, &["src/index.ts:2:", "needs Node.js"]).await;
     // A feature test needs no tools.
@@ -93,15 +109,21 @@ pub async fn a_worker_in_a_monorepo_is_bundled(tenant: &Tenant) {
     fails(&orama, &words).await;
 
     install(&modules, &["readable-stream", "bcryptjs"]);
+    write(modules.join("mapped/index.js"), MAPPED);
+    let map = r#"{"version": 3, "sources": ["../src/call.ts"], "mappings": "AAAA"}"#;
+    write(modules.join("mapped/index.js.map"), map);
     entry(WORKER);
     write(dir.join("src/data.bin"), [255]);
     write(dir.join("src/page.html"), "<p>");
     let program = include_str!("../../../guests/npm/node-modules.mjs");
     write(dir.join("src/node-modules.mjs"), program);
-    orama.ok_in(&dir, &["function", "deploy"]).await;
+    let settings = "name: f\ncompatibility: workers";
+    write(dir.join("function.yaml"), settings);
+    let said = orama.run_in(&dir, &["function", "deploy"]).await;
+    assert!(said.code == 0 && !said.stderr.contains("lacks"), "{said:?}");
     assert_eq!(
         fs::read_dir(&dir).unwrap().count(),
-        3,
+        5,
         "only the module is new"
     );
 
@@ -113,16 +135,27 @@ pub async fn a_worker_in_a_monorepo_is_bundled(tenant: &Tenant) {
     assert_eq!(tenant.invoke("f", "0").await.expect(200).json(), expected);
     assert_eq!(
         tenant.invoke("f", "1").await.expect(200).json(),
-        json!([["production", false, "function", "function"], "<p>", 255])
+        json!([
+            ["production", "production", false, "function", "function"],
+            "<p>",
+            255
+        ])
     );
     let reply = tenant.invoke("f", "2").await.expect(500);
     for words in [
         "the package legacy called readFileSync of node:fs",
         "legacy/worker.js:3:",
-        "src/index.ts:9:",
+        "node_modules/mapped/src/call.ts:1:",
+        "src/index.ts:10:",
     ] {
         assert!(reply.text().contains(words), "{words}: {reply:?}");
     }
+
+    write(dir.join("function.yaml"), "name: f\nenv:\n  NODE_ENV: test");
+    entry("const { env } = process, mode = env.NODE_ENV;\nenum A {}\nexport default () => [mode]");
+    orama.ok_in(&dir, &["function", "deploy"]).await;
+    let mode = tenant.invoke("f", "{}").await.expect(200).json();
+    assert_eq!(mode, json!(["test"]));
 }
 
 /// The first comment of a case has its packages and its task. A second one says why it fails.

@@ -36,14 +36,19 @@ impl Files for Bundle {
 #[serde(untagged)]
 enum Outcome {
     Bundled(Bundle),
-    Missing { missing: Vec<String> },
+    Missing {
+        missing: Vec<String>,
+        uninstalled: Vec<String>,
+    },
 }
 
 /// Bundles the script that begins with `entry`. `reason` says why it needs that, for errors about missing tools.
 pub async fn bundle(project: &Project, entry: &str, reason: &str) -> Result<Bundle, CliError> {
+    let node_env = project.manifest.spec.env_vars.get("NODE_ENV");
     let options = json!({
         "entry": entry,
         "outfile": BUNDLE,
+        "ownNodeEnv": node_env.is_some_and(|value| value != "production"),
         "builtins": orama_js::builtin_modules().collect::<Vec<_>>(),
         "shims": {
             "@noble/hashes/scrypt.js": include_str!("esbuild/shims/noble-scrypt.js"),
@@ -92,7 +97,16 @@ pub async fn bundle(project: &Project, entry: &str, reason: &str) -> Result<Bund
     let stdout = String::from_utf8_lossy(&output.stdout);
     match serde_json::from_str(stdout.lines().last().unwrap_or_default()) {
         Ok(Outcome::Bundled(bundle)) => Ok(bundle),
-        Ok(Outcome::Missing { missing }) => Err(lacks(
+        Ok(Outcome::Missing { uninstalled, .. }) if !uninstalled.is_empty() => {
+            Err(CliError::Toolchain {
+                message: format!(
+                    "these packages of package.json are not installed: {}",
+                    uninstalled.join(", ")
+                ),
+                hint: "run `npm install` in the project".into(),
+            })
+        }
+        Ok(Outcome::Missing { missing, .. }) => Err(lacks(
             "packages that are not installed",
             format!(
                 "run `npm install --save-dev {}` in the project",

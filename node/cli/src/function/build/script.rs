@@ -5,12 +5,14 @@ use std::fs;
 use std::path::Path;
 
 use orama_js::{Files, Script};
+use orama_proto::function::Compatibility;
 use orama_proto::limits::WASM_MAX_BYTES;
 
 use super::super::super::error::CliError;
 use super::super::super::output::Output;
 use super::super::super::prompt::file_bytes;
 use super::super::project::Project;
+use super::super::script_entry::{WORKERS_GUIDE, wrangler_file};
 use super::esbuild;
 
 /// What `build.command` leaves behind if it is a bundler.
@@ -39,6 +41,14 @@ pub async fn build(
     module: &Path,
     out: &mut Output,
 ) -> Result<(), CliError> {
+    if project.manifest.spec.options.compatibility != Compatibility::Workers
+        && let Some(file) = wrangler_file(&project.dir)
+    {
+        out.warn(format_args!(
+            "this project has {file}, but function.yaml lacks `compatibility: workers`, so I/O is serial and \
+             responses wait for `waitUntil`: see {WORKERS_GUIDE}"
+        ));
+    }
     let reason = match Script::read(project, entry) {
         Ok(script) => match reason_to_bundle(project, &script) {
             Some(reason) => reason,

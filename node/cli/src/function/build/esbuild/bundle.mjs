@@ -1,13 +1,14 @@
 // Bundles a script with the project's esbuild. ../esbuild.rs runs this file with Node, in the project's directory.
 //
-// It prints `{ code, map }`, or `{ missing }` with the packages to install. esbuild reports other errors on stderr.
+// It prints `{ code, map }`, or `{ missing, uninstalled }` with the tools that it lacks and the dependencies of
+// package.json that are not installed. esbuild reports other errors on stderr.
 import { existsSync, readFileSync, realpathSync } from "node:fs";
 import { createRequire } from "node:module";
-import { dirname, join } from "node:path";
+import { dirname, join, relative } from "node:path";
 import { pathToFileURL } from "node:url";
 
-/** @type {{ entry: string, outfile: string, builtins: string[], shims: Record<string, string> }} */
-const { entry, outfile, builtins, shims } = JSON.parse(process.argv[1]);
+/** @type {{ entry: string, outfile: string, ownNodeEnv: boolean, builtins: string[], shims: Record<string, string> }} */
+const { entry, outfile, ownNodeEnv, builtins, shims } = JSON.parse(process.argv[1]);
 const project = process.cwd();
 
 /** The packages that bundling uses: the oldest major version that works, and how to install it. */
@@ -55,6 +56,13 @@ function tool(name) {
   );
   if (!found) missing.add(specifier);
   return found;
+}
+
+/** The dependencies in the project's package.json that are not installed. */
+function uninstalled() {
+  const file = join(project, "package.json");
+  const { dependencies, devDependencies } = existsSync(file) ? createRequire(file)(file) : {};
+  return Object.keys({ ...dependencies, ...devDependencies }).filter((name) => !installed(name, project));
 }
 
 /** Names the package that a file belongs to, for error messages. */
@@ -144,24 +152,34 @@ function numbers(segment) {
   });
 }
 
+/** Moves a source into its package. The source maps of some packages, such as drizzle-orm, point outside. */
+const within = (dir, source) => join(dir, relative(dir, source).replace(/^(\.\.\/)+/, ""));
+
 /** Keeps one position per line for the code of packages, because a function holds its source map in memory. */
-function thinned({ version, sources, mappings }) {
-  const isOwn = sources.map((source) => !/^shim:|node_modules\//.test(source));
+function thinned({ version, sources, mappings }, code) {
+  const codeLines = code.split("\n");
+  const names = [];
+  let packageDir;
   // The column in the bundle, and the original file, line and column. Segments store the differences.
   const position = [0, 0, 0, 0];
   let written = [0, 0, 0, 0];
-  const lines = mappings.split(";").map((line) => {
+  const lines = mappings.split(";").map((line, index) => {
+    // esbuild writes the path of each file above its code. Its other comments there are annotations.
+    const file = /^\/\/ (?!@__)(.+)/.exec(codeLines[index])?.[1];
+    if (file) packageDir = /^(?!shim:).*node_modules\/(@[^/]+\/)?[^/]+/.exec(file)?.[0];
     const kept = [];
     position[0] = written[0] = 0;
     for (const segment of line.match(/[^,]+/g) ?? []) {
       for (const [field, difference] of numbers(segment).slice(0, 4).entries()) position[field] += difference;
-      if (kept.length > 0 && !isOwn[position[1]]) continue;
+      const source = sources[position[1]];
+      names[position[1]] ??= packageDir ? within(packageDir, source) : source;
+      if (kept.length > 0 && /^shim:|node_modules\//.test(names[position[1]])) continue;
       kept.push(position.map((value, field) => vlq(value - written[field])).join(""));
       written = [...position];
     }
     return kept.join(",");
   });
-  return { version, sources, mappings: lines.join(";") };
+  return { version, sources: sources.map((source, index) => names[index] ?? source), mappings: lines.join(";") };
 }
 
 async function bundle() {
@@ -179,7 +197,10 @@ async function bundle() {
     conditions: ["workerd", "worker", "browser"],
     keepNames: true,
     inject: ["globals:"],
-    define: Object.fromEntries(["", "global.", "globalThis."].map((on) => [`${on}process.env.NODE_ENV`, production])),
+    define: Object.fromEntries([
+      ...["", "global.", "globalThis."].map((on) => [`${on}process.env.NODE_ENV`, production]),
+      ["ORAMA_OWN_NODE_ENV", String(ownNodeEnv)],
+    ]),
     loader: Object.fromEntries([
       ...[".js", ".mjs", ".cjs"].map((extension) => [extension, "jsx"]),
       ...[".html", ".txt", ".sql", ".css", ".svg", ".md"].map((extension) => [extension, "text"]),
@@ -190,12 +211,13 @@ async function bundle() {
     plugins: [nodeModules(unenv, defineEnv({ npmShims: true }).env.alias)],
   });
   const text = (name) => outputFiles.find((file) => file.path.endsWith(name)).text;
-  return { code: text(outfile), map: JSON.stringify(thinned(JSON.parse(text(`${outfile}.map`)))) };
+  const code = text(outfile);
+  return { code, map: JSON.stringify(thinned(JSON.parse(text(`${outfile}.map`)), code)) };
 }
 
 try {
   const result = await bundle();
-  console.log(JSON.stringify(missing.size > 0 ? { missing: [...missing] } : result));
+  console.log(JSON.stringify(missing.size > 0 ? { missing: [...missing], uninstalled: uninstalled() } : result));
 } catch (error) {
   if (!error.errors) console.error(error.message);
   process.exitCode = 1;
