@@ -21,6 +21,9 @@ const TARGET: &str = "--target=wasm32-wasi";
 const FLAGS: &[&str] = &[
     TARGET,
     "-O2",
+    // With these markers, clang ends many of the interpreter's instructions in a shared cleanup branch.
+    "-Xclang",
+    "-disable-lifetime-markers",
     "-mbulk-memory",
     "-msign-ext",
     "-mnontrapping-fptoint",

@@ -60,6 +60,30 @@ const REPLACEMENTS: &[(&str, &str)] = &[
         JS_FreeValue(ctx, job);
         if (failed)",
     ),
+    // Speed. A shape is changed in place while only one object has it, so the next object of the same kind has to
+    // build all its shapes again. This keeps the latest small ones.
+    (
+        "return &p->prop[p->shape->prop_count - 1];",
+        "if (p->shape->is_hashed && p->shape->prop_count <= 24 && !__JS_AtomIsTaggedInt(prop)) {
+            static JSShape *kept[256];
+            static uint8_t oldest;
+            JSShape *evicted = kept[oldest];
+            kept[oldest++] = js_dup_shape(p->shape);
+            js_free_shape_null(ctx->rt, evicted);
+        }
+        $0",
+    ),
+    // Speed. `JSON.stringify` copies the plain start of a string at once.
+    (
+        "for(i = 0; i < p->len; ) {\n        c = string_getc(p, &i);\n        switch(c) {\n        case '\\t':",
+        "i = 0;
+        if (!p->is_wide_char) {
+            const uint8_t *text = str8(p);
+            while (i < p->len && text[i] >= ' ' && text[i] != '\"' && text[i] != '\\\\') i++;
+            if (string_buffer_write8(b, text, i)) goto fail;
+        }
+        while (i < p->len) { c = string_getc(p, &i); switch(c) { case '\\t':",
+    ),
 ];
 
 /// Functions that recurse without a JavaScript call, by the start of their names, with the bytes that are added to

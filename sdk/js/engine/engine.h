@@ -6,6 +6,7 @@
 #include "hooks.h"
 
 #define EXPORT(name) __attribute__((export_name(name)))
+#define FUNCTION(name) static JSValue name(JSContext *js, JSValueConst this, int count, JSValueConst *arguments)
 #define PAGE 65536
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
@@ -30,6 +31,7 @@ void write_all(int descriptor, const uint8_t *start, size_t length);
 // Each adds its functions to an object.
 void add_async_context_functions(JSContext *js, JSValueConst object);
 void add_host_functions(JSContext *js, JSValueConst object);
+void add_http_functions(JSContext *js, JSValueConst object);
 void add_system_functions(JSContext *js, JSValueConst object);
 void add_operation_functions(JSContext *js, JSValueConst object);
 

@@ -3,8 +3,6 @@
 
 #include "engine.h"
 
-#define FUNCTION(name) static JSValue name(JSContext *js, JSValueConst this, int count, JSValueConst *arguments)
-
 // readFrame(descriptor): { kind, data }, null at the end, or undefined if no frame has arrived.
 FUNCTION(read_frame) {
     uint32_t descriptor, length;

@@ -1,13 +1,13 @@
 // Lets calls nest deeply, and turns an overflow into a RangeError.
 //
 // The engine has two stacks: one in linear memory, which it can measure, and the node's native stack of 512 KiB, whose
-// overflow is a trap. A call takes up to 5 times as much of the second as of the first, and other recursion up to
+// overflow is a trap. A call takes up to 4 times as much of the second as of the first, and other recursion up to
 // 3 times (see ../build/patches.rs). So limits on the first also protect the second. A call beyond its limit continues
 // on a new pair of stacks.
 #include "engine.h"
 
 // The parts of a stack that calls may use, and that any recursion may use. The rest is for unchecked C functions.
-#define FOR_CALLS (64 * 1024)
+#define FOR_CALLS (72 * 1024)
 #define FOR_RECURSION (128 * 1024)
 
 // The first stack begins the memory.

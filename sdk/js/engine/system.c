@@ -4,8 +4,6 @@
 
 #include "engine.h"
 
-#define FUNCTION(name) static JSValue name(JSContext *js, JSValueConst this, int count, JSValueConst *arguments)
-
 // QuickJS writes half of a surrogate pair as three bytes. They become U+FFFD, which has three too.
 static void replace_surrogates(uint8_t *text, size_t length) {
     uint8_t *end = text + length;

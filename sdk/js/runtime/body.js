@@ -7,6 +7,8 @@ import { deferred, later } from "./streams/promises.js";
 import { ReadableStream, stateOf, streamOf } from "./streams/readable.js";
 import { tee } from "./streams/tee.js";
 
+export const PLAIN_TEXT = "text/plain;charset=UTF-8";
+
 /** Returns a body's content (null, a string, bytes or a stream) and its content type, if it has one. */
 export function extract(body) {
   if (body === undefined || body === null) return [null];
@@ -20,7 +22,7 @@ export function extract(body) {
       return [body];
     }
   }
-  return [`${body}`, "text/plain;charset=UTF-8"];
+  return [`${body}`, PLAIN_TEXT];
 }
 
 /** Whether the content is a stream. This is much faster than `instanceof`, and most bodies are not streams. */

@@ -58,14 +58,18 @@ export const needsTopLevel = () => (reads.error || host.find_env(wanted) ? 1 : 0
 function view(bindings, isComplete, convert = (value) => value) {
   /** A deleted name is undefined here. */
   const assigned = new Map();
+  /** The bindings that no variable or secret replaces. Finding that out takes three host calls. */
+  const bound = { __proto__: null };
   function read(name) {
     if (assigned.has(name) || typeof name !== "string") return assigned.get(name);
+    if (name in bound) return bound[name];
     if (system.atTopLevel()) {
       record(name);
     } else {
       const value = host.get_env(name) ?? (SECRET_NAME.test(name) ? host.get_secret(name) : null);
       if (value) return textOf(value);
       if (isComplete() && find(name)[name] === "variable") return "";
+      if (Object.hasOwn(bindings, name)) bound[name] = bindings[name];
     }
     return Object.hasOwn(bindings, name) ? bindings[name] : undefined;
   }

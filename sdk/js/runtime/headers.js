@@ -1,23 +1,25 @@
 // `Headers`.
+import { system } from "orama:native";
 import { tag } from "./bytes.js";
 import { isObject } from "./streams/arguments.js";
 
-export const TOKEN = /^[\w!#$%&'*+.^`|~-]+$/;
-const VALUE = /^(?![\t ])[^\0\r\n\u0100-\uffff]*(?<![\t ])$/;
+export const { lowerToken } = system;
+const { isHeaderValue } = system;
 const isEnumerable = Object.prototype.propertyIsEnumerable;
 
 function checkedName(name) {
-  name = `${name}`;
-  if (!TOKEN.test(name)) throw new TypeError(`${JSON.stringify(name)} is an invalid header name`);
-  return name.toLowerCase();
+  if (typeof name !== "string") name = `${name}`;
+  const lower = lowerToken(name);
+  if (lower) return lower;
+  throw new TypeError(`${JSON.stringify(name)} is an invalid header name`);
 }
 
 function checkedValue(name, value) {
-  value = `${value}`;
-  if (VALUE.test(value)) return value;
+  if (typeof value !== "string") value = `${value}`;
+  if (isHeaderValue(value)) return value;
   value = value.replace(/^[\t\n\r ]+|(?<![\t\n\r ])[\t\n\r ]+$/g, "");
   // The value may be a credential, so the message leaves it out.
-  if (!VALUE.test(value)) throw new TypeError(`the value of the header "${name}" is invalid`);
+  if (!isHeaderValue(value)) throw new TypeError(`the value of the header "${name}" is invalid`);
   return value;
 }
 
@@ -81,8 +83,11 @@ export class Headers {
     if (!isObject(init)) throw new TypeError("headers must be an object, or a list of pairs");
     const iterate = init[Symbol.iterator];
     if (iterate === undefined || iterate === null) {
-      for (const key of Reflect.ownKeys(init))
+      const keys = Reflect.ownKeys(init);
+      for (let at = 0; at < keys.length; at++) {
+        const key = keys[at];
         if (isEnumerable.call(init, key) && typeof key === "string") this.#add(checkedName(key), init[key]);
+      }
     } else if (iterate === entries && #lists in init) {
       for (const name in init.#lists) this.#lists[name] = init.#lists[name].slice();
     } else {
@@ -96,7 +101,9 @@ export class Headers {
 
   #add(name, value) {
     value = checkedValue(name, value);
-    (this.#lists[name] ??= []).push(value);
+    const values = this.#lists[name];
+    if (values) values.push(value);
+    else this.#lists[name] = [value];
   }
 
   /** Prepares a change, and returns the name in lower case. */

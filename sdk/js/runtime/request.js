@@ -1,8 +1,9 @@
 // `Request`.
+import { system } from "orama:native";
 import { Body, copyContent, extract, hasContent, setContent, takeContent } from "./body.js";
 import { decode, tag } from "./bytes.js";
 import { AbortSignal } from "./events.js";
-import { Headers, TOKEN, headersFrom, listsOf } from "./headers.js";
+import { Headers, headersFrom, listsOf, lowerToken } from "./headers.js";
 import { dictionary } from "./streams/arguments.js";
 import { URL } from "./url.js";
 
@@ -34,7 +35,7 @@ function withOptions(options, init) {
 
 function checkedMethod(method) {
   if (METHODS.includes(method)) return method;
-  if (!TOKEN.test(method)) throw new TypeError(`'${method}' is not a valid HTTP method`);
+  if (!lowerToken(method)) throw new TypeError(`'${method}' is not a valid HTTP method`);
   const upper = `${method}`.toUpperCase();
   return METHODS.includes(upper) ? upper : `${method}`;
 }
@@ -53,6 +54,8 @@ export let withPrefix;
 export class Request extends Body {
   /** Method, URL and headers. For an incoming request, unparsed bytes until first use. */
   #head;
+  /** Method and URL alone, which are much cheaper than parsing the whole head. */
+  #line;
   #headers;
   #signal;
   #options;
@@ -85,7 +88,7 @@ export class Request extends Body {
     // A proxy of a request has no private fields, so it is read through its getters.
     const own = from && #head in from ? from : undefined;
     const method = checkedMethod(init.method ?? from?.method ?? "GET");
-    this.#head = { method, url: from?.url ?? new URL(input).href };
+    this.#line = this.#head = { method, url: from?.url ?? new URL(input).href };
     this.#options = withOptions(own ? own.#options : from && withOptions(undefined, from), init);
     const { body, headers, signal = from?.signal } = init;
     this.#headers = new Headers(headers ?? from?.headers);
@@ -113,12 +116,16 @@ export class Request extends Body {
     return this.#head;
   }
 
+  #readLine() {
+    return (this.#line = (this.#head instanceof Uint8Array && system.requestLine(this.#head)) || this.#parsed);
+  }
+
   get method() {
-    return this.#parsed.method;
+    return (this.#line ?? this.#readLine()).method;
   }
 
   get url() {
-    return this.#parsed.url;
+    return (this.#line ?? this.#readLine()).url;
   }
 
   get headers() {

@@ -1,15 +1,16 @@
 // `Response`.
-import { Body, copyContent, extract, setContent } from "./body.js";
+import { Body, PLAIN_TEXT, copyContent, extract, setContent } from "./body.js";
 import { tag } from "./bytes.js";
 import { Headers, guarded, headersFrom, listsOf } from "./headers.js";
 import { isWorkers } from "./loop.js";
 import { withPrefix } from "./request.js";
 import { URL } from "./url.js";
 
-const WITHOUT_BODY = [204, 205, 304];
 const REDIRECTS = [301, 302, 303, 307, 308];
+const DEFAULT_DETAILS = { statusText: "", url: "", type: "default", redirected: false };
 const STATUS_TEXT = /^[\t -~\x80-\xff]*$/;
 
+const hasNoBody = (status) => status === 204 || status === 205 || status === 304;
 /** Without `compatibility: workers`, scripts have always been able to change the headers of any response. */
 const immutable = (headers) => (isWorkers() ? guarded(headers) : headers);
 
@@ -20,10 +21,8 @@ export let headersAsJson;
 
 export class Response extends Body {
   #status = 200;
-  #statusText = "";
-  #url = "";
-  #type = "default";
-  #redirected = false;
+  /** Rarely set, and each field makes the constructor slower. Copies share the object, so it is never modified. */
+  #details = DEFAULT_DETAILS;
   /** Created on first use: most responses have only a content type, and never read it. */
   #headers;
   #contentType;
@@ -31,13 +30,10 @@ export class Response extends Body {
   static {
     fetchedResponse = (url, status, headers, content, { statusText = "", redirected = false } = {}) => {
       const response = new Response();
-      response.#url = url;
-      response.#type = "basic";
       response.#status = status;
-      response.#statusText = statusText;
-      response.#redirected = redirected;
+      response.#details = { statusText, url, type: "basic", redirected };
       response.#headers = immutable(headersFrom(headers));
-      setContent(response, WITHOUT_BODY.includes(status) ? null : content);
+      setContent(response, hasNoBody(status) ? null : content);
       return response;
     };
     headersAsJson = (response, request) => {
@@ -46,6 +42,7 @@ export class Response extends Body {
         const location = lists.location?.map((target) => withPrefix(request, target));
         return JSON.stringify(location ? { ...lists, location } : lists);
       }
+      if (response.#contentType === "application/json") return '{"content-type":"application/json"}';
       return response.#contentType ? `{"content-type":${JSON.stringify(response.#contentType)}}` : "";
     };
   }
@@ -55,20 +52,23 @@ export class Response extends Body {
     super();
     if (init !== undefined && init !== null) {
       const { status = 200, statusText = "", headers } = init;
-      this.#status = Math.trunc(status);
-      if (!(this.#status >= 200 && this.#status <= 599))
-        throw new RangeError("the status must be in the range of 200 to 599");
-      this.#statusText = `${statusText}`;
-      if (statusText !== "" && !STATUS_TEXT.test(statusText) && isWorkers())
-        throw new TypeError("statusText has an invalid character");
+      if (status !== 200) {
+        this.#status = Math.trunc(status);
+        if (!(this.#status >= 200 && this.#status <= 599))
+          throw new RangeError("the status must be in the range of 200 to 599");
+      }
+      if (statusText !== "") {
+        this.#details = { ...DEFAULT_DETAILS, statusText: `${statusText}` };
+        if (!STATUS_TEXT.test(statusText) && isWorkers()) throw new TypeError("statusText has an invalid character");
+      }
       if (headers !== undefined) this.#headers = new Headers(headers);
     }
-    if (body !== undefined && body !== null) this.#fill(...extract(body));
+    if (typeof body === "string") this.#fill(body, PLAIN_TEXT);
+    else if (body !== undefined && body !== null) this.#fill(...extract(body));
   }
 
   #fill(content, type) {
-    if (WITHOUT_BODY.includes(this.#status))
-      throw new TypeError(`a response with the status ${this.#status} cannot have a body`);
+    if (hasNoBody(this.#status)) throw new TypeError(`a response with the status ${this.#status} cannot have a body`);
     setContent(this, content);
     this.#contentType = type;
     if (type && this.#headers) listsOf(this.#headers)["content-type"] ??= [type];
@@ -93,7 +93,7 @@ export class Response extends Body {
   static error() {
     const response = new Response();
     response.#status = 0;
-    response.#type = "error";
+    response.#details = { ...DEFAULT_DETAILS, type: "error" };
     response.#headers = guarded(new Headers());
     return response;
   }
@@ -103,7 +103,7 @@ export class Response extends Body {
   }
 
   get statusText() {
-    return this.#statusText;
+    return this.#details.statusText;
   }
 
   get ok() {
@@ -115,25 +115,22 @@ export class Response extends Body {
   }
 
   get url() {
-    return this.#url;
+    return this.#details.url;
   }
 
   get type() {
-    return this.#type;
+    return this.#details.type;
   }
 
   get redirected() {
-    return this.#redirected;
+    return this.#details.redirected;
   }
 
   clone() {
     const copy = new Response();
     setContent(copy, copyContent(this));
     copy.#status = this.#status;
-    copy.#statusText = this.#statusText;
-    copy.#url = this.#url;
-    copy.#type = this.#type;
-    copy.#redirected = this.#redirected;
+    copy.#details = this.#details;
     copy.#contentType = this.#contentType;
     copy.#headers = this.#headers && guarded(new Headers(this.#headers), this.#headers);
     return copy;

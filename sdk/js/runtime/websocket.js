@@ -3,7 +3,7 @@ import { host } from "orama:native";
 import { Blob, contentOf } from "./blob.js";
 import { bytesOf, concat, decode, encode, isBinary, tag } from "./bytes.js";
 import { CloseEvent, ErrorEvent, Event, EventTarget, MessageEvent, defineHandlers, fire } from "./events.js";
-import { Headers, TOKEN } from "./headers.js";
+import { Headers, lowerToken } from "./headers.js";
 import { isWorkers } from "./loop.js";
 import { Operation } from "./operations.js";
 import { URL } from "./url.js";
@@ -32,7 +32,7 @@ export class WebSocket extends EventTarget {
       ? { protocols: options, headers: [] }
       : { ...options };
     const offered = typeof protocols === "string" ? [protocols] : [...protocols];
-    if (!offered.every((name) => TOKEN.test(name)) || new Set(offered).size < offered.length)
+    if (!offered.every(lowerToken) || new Set(offered).size < offered.length)
       throw new DOMException("A subprotocol is invalid or repeated", "SyntaxError");
     const all = new Headers(headers);
     if (offered.length > 0) all.set("sec-websocket-protocol", offered.join(", "));

@@ -149,4 +149,23 @@ async fn redirects_of_a_script_keep_the_prefix() {
             format!("http://example.com{expected}")
         );
     }
+
+    // The engine finds the method and the URL in the head's JSON without parsing it.
+    let echo = "export default { fetch: ({ method, url }) => new Response(method + ' ' + url) };";
+    let echo = Deploy::new("url", &guests::script(echo)).public();
+    tenant.deploy(echo).await;
+    let decoys = "X-A: \"path\":\"/x\",\"X-Forwarded-Proto\":[\"https\"\r\nQuery: q\r\n";
+    for (path, headers, scheme) in [
+        ("/", "", "http"),
+        ("/a%20b/?c=d&e", decoys, "http"),
+        ("/a?b", "X-Forwarded-Proto: https\r\n", "https"),
+        ("/a?b", "X-Forwarded-Proto: httpsx\r\n", "http"),
+        ("/a\\b?c", "X-Forwarded-Proto: https\r\n", "https"),
+        ("/a?b\\c", "", "http"),
+    ] {
+        let target = format!("/v1/invoke/shop/url{path}");
+        let reply = get(&node, "example.com", &target, headers).await;
+        let expected = format!("GET {scheme}://example.com{path}");
+        assert_eq!(reply.expect(200).text(), expected);
+    }
 }

@@ -145,6 +145,23 @@ export const headers = {
   },
 };
 
+export const headerCharacters = {
+  inputs: twenty((n) => n * 14),
+  /** What becomes of each character up to U+0117 in a name or a value: alone, at either end, and in the middle. */
+  run(first) {
+    const stored = (init) => {
+      try {
+        return [...new Headers(init)];
+      } catch (error) {
+        return error.name;
+      }
+    };
+    const characters = Array.from({ length: 14 }, (_, n) => String.fromCharCode(first + n));
+    const texts = characters.flatMap((c) => [c, `${c}a`, `a${c}`, `a${c}a`]);
+    return texts.map((text) => [stored({ [text]: "v" }), stored({ name: text })]);
+  },
+};
+
 export const encodings = {
   inputs: TEXTS,
   async run(text) {

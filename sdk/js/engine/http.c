@@ -1,0 +1,94 @@
+// The parts of `Request` and `Headers` that every invocation uses, and that are slow in JavaScript.
+#include "engine.h"
+
+// The start of a JSON text's value, by a key such as `"path":"`. Returns NULL if there is none.
+static const char *value_of(const Bytes *json, const char *key, size_t length) {
+    const char *start = (const char *)json->start;
+    for (size_t at = 0; at + length < json->length; at++)
+        if (start[at + 1] == key[1] && start[at] == '"' && memcmp(start + at, key, length) == 0)
+            return start + at + length;
+    return NULL;
+}
+
+#define VALUE_OF(json, key) value_of(json, key, sizeof key - 1)
+
+// Copies a JSON string's content, and returns the end of the copy. Returns NULL if it is missing or has an escape.
+static char *append(char *to, const char *value) {
+    if (!to || !value) return NULL;
+    for (; *value != '"'; value++) {
+        if (*value == '\\') return NULL;
+        *to++ = *value;
+    }
+    return to;
+}
+
+// requestLine(head): `{ method, url }` without parsing the headers, or undefined if the JSON must be parsed.
+//
+// A key cannot be mistaken for another text: a quote within a string is escaped, and the value of a header is an array.
+FUNCTION(request_line) {
+    Bytes head;
+    head.start = JS_GetUint8Array(js, &head.length, arguments[0]);
+    if (!head.start) return JS_EXCEPTION;
+    const char *method = VALUE_OF(&head, "\"method\":\""), *host = VALUE_OF(&head, "\"host\":\"");
+    const char *path = VALUE_OF(&head, "\"path\":\""), *query = VALUE_OF(&head, "\"query\":\"");
+    bool is_secure = VALUE_OF(&head, "\"X-Forwarded-Proto\":[\"https\"");
+    if (!host || !query) return JS_UNDEFINED;
+    // The keys are longer than the texts that are added.
+    char *text = js_malloc(js, head.length);
+    if (!text) return JS_EXCEPTION;
+    char *url = append(text, method), *end = append(url, is_secure ? "https://\"" : "http://\"");
+    end = append(append(end, *host == '"' ? "function\"" : host), path);
+    if (*query != '"') end = append(append(end, "?\""), query);
+    JSValue line = end ? JS_NewObject(js) : JS_UNDEFINED;
+    if (JS_IsObject(line)) {
+        JSValue method_text = JS_NewStringLen(js, text, url - text), url_text = JS_NewStringLen(js, url, end - url);
+        if (JS_IsException(method_text) || JS_IsException(url_text)) give_up(JS_NULL);
+        JS_DefinePropertyValueStr(js, line, "method", method_text, JS_PROP_C_W_E);
+        JS_DefinePropertyValueStr(js, line, "url", url_text, JS_PROP_C_W_E);
+    }
+    js_free(js, text);
+    return line;
+}
+
+static bool is_upper(uint8_t c) { return c >= 'A' && c <= 'Z'; }
+
+static bool is_in_token(uint8_t c) {
+    return (c >= 'a' && c <= 'z') || c == '-' || is_upper(c) || (c >= '0' && c <= '9') ||
+           (c && strchr("!#$%&'*+.^_`|~", c));
+}
+
+// lowerToken(text): the text in lower case, or undefined unless it is an HTTP token.
+FUNCTION(lower_token) {
+    size_t length, valid = 0;
+    const char *text = JS_ToCStringLen(js, &length, arguments[0]);
+    if (!text) return JS_EXCEPTION;
+    char *lower = js_malloc(js, length + 1);
+    for (; lower && valid < length && is_in_token(text[valid]); valid++)
+        lower[valid] = is_upper(text[valid]) ? text[valid] - 'A' + 'a' : text[valid];
+    JSValue token = lower ? JS_UNDEFINED : JS_EXCEPTION;
+    if (valid > 0 && valid == length) token = JS_NewStringLen(js, lower, length);
+    js_free(js, lower);
+    JS_FreeCString(js, text);
+    return token;
+}
+
+static bool is_blank(uint8_t c) { return c == ' ' || c == '\t'; }
+
+// isHeaderValue(text): whether it is Latin-1 without NUL, line breaks, or blanks at its ends.
+FUNCTION(is_header_value) {
+    size_t length;
+    const uint8_t *text = (const uint8_t *)JS_ToCStringLen(js, &length, arguments[0]);
+    if (!text) return JS_EXCEPTION;
+    bool is_valid = length == 0 || !(is_blank(text[0]) || is_blank(text[length - 1]));
+    // In UTF-8, the characters above U+00FF begin with 0xC4 or more.
+    for (size_t i = 0; is_valid && i < length; i++)
+        is_valid = text[i] != 0 && text[i] != '\r' && text[i] != '\n' && text[i] < 0xC4;
+    JS_FreeCString(js, (const char *)text);
+    return JS_NewBool(js, is_valid);
+}
+
+void add_http_functions(JSContext *js, JSValueConst object) {
+    JS_SetPropertyStr(js, object, "requestLine", JS_NewCFunction(js, request_line, "requestLine", 1));
+    JS_SetPropertyStr(js, object, "lowerToken", JS_NewCFunction(js, lower_token, "lowerToken", 1));
+    JS_SetPropertyStr(js, object, "isHeaderValue", JS_NewCFunction(js, is_header_value, "isHeaderValue", 1));
+}
