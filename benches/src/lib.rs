@@ -1,6 +1,7 @@
 //! Shared code of the benchmarks: load generators, baselines, statistics and the results page.
 
 pub mod baseline;
+pub mod compiled;
 pub mod engine;
 pub mod etcd;
 pub mod facts;
@@ -13,4 +14,4 @@ pub mod nodes;
 pub mod peer;
 pub mod redis;
 pub mod report;
-pub mod workerd;
+pub mod runtimes;

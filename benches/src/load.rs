@@ -36,13 +36,17 @@ impl Measured {
 #[derive(Debug, Clone)]
 pub struct Request {
     bytes: Vec<u8>,
+    expected: Option<Vec<u8>>,
 }
 
 impl Request {
     /// GET.
     pub fn get(path: &str) -> Self {
         let bytes = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n").into_bytes();
-        Self { bytes }
+        Self {
+            bytes,
+            expected: None,
+        }
     }
     /// POST of a JSON body with a bearer credential.
     pub fn post(path: &str, credential: &str, body: &[u8]) -> Self {
@@ -59,7 +63,16 @@ impl Request {
         )
         .into_bytes();
         bytes.extend_from_slice(body);
-        Self { bytes }
+        Self {
+            bytes,
+            expected: None,
+        }
+    }
+    /// Makes a response with another body an error.
+    #[must_use]
+    pub fn expecting(mut self, body: &[u8]) -> Self {
+        self.expected = Some(body.to_vec());
+        self
     }
 }
 
@@ -104,7 +117,7 @@ impl Connection {
     /// Sends the request, reads the response and returns its status.
     ///
     /// # Errors
-    /// When the connection breaks, or the length of the body was not announced.
+    /// When the connection breaks, the length of the body was not announced, or the body is not the expected one.
     pub async fn status_of(&mut self, request: &Request) -> anyhow::Result<u16> {
         if self.is_closed {
             *self = Self::open(self.to).await?;
@@ -126,6 +139,14 @@ impl Connection {
             let length = content_length(&answer[..end]).context("no Content-Length")?;
             if filled >= end + 4 + length {
                 self.is_closed = header(&answer[..end], b"connection:") == Some("close");
+                if let Some(expected) = &request.expected {
+                    let response = || String::from_utf8_lossy(answer);
+                    ensure!(
+                        answer[end + 4..] == **expected,
+                        "wrong body: {}",
+                        response()
+                    );
+                }
                 let status = answer.get(9..12).context("no status")?;
                 return Ok(std::str::from_utf8(status)?.parse()?);
             }
@@ -157,10 +178,20 @@ pub async fn measure(
     connections: usize,
     length: Duration,
 ) -> anyhow::Result<Measured> {
+    spread(&[to], request, connections, length).await
+}
+
+/// Like [`measure`], with the connections spread evenly over several servers.
+pub async fn spread(
+    servers: &[SocketAddr],
+    request: &Request,
+    connections: usize,
+    length: Duration,
+) -> anyhow::Result<Measured> {
     let began = Instant::now();
     let end = began + length;
     let mut tasks = Vec::new();
-    for _ in 0..connections {
+    for &to in servers.iter().cycle().take(connections) {
         let request = request.clone();
         tasks.push(tokio::spawn(async move {
             let mut connection = Connection::open(to).await?;

@@ -11,7 +11,7 @@ use anyhow::ensure;
 use orama_benches::figures::{median, shown};
 use orama_benches::load::{self, Request};
 use orama_benches::report::goal;
-use orama_benches::workerd::Workerd;
+use orama_benches::runtimes::Runtime;
 use orama_tests::{Deploy, Node, Tenant, guests, setting};
 
 const CONNECTIONS: usize = 32;
@@ -64,7 +64,7 @@ async fn throughput(node: &Node, tenant: &Tenant) -> anyhow::Result<String> {
         ("JSON echo, plain function", PLAIN_ECHO, ECHO),
         ("Primes below 30,000", PRIMES, PRIMES),
     ] {
-        let workerd = Workerd::start(peer).await?;
+        let workerd = Runtime::workerd(peer).await?;
         tenant
             .deploy(Deploy::new("script", &guests::script(own)))
             .await;

@@ -4,18 +4,17 @@
 //! the node. `LANGUAGES_MODULES` adds modules that accept any JSON, as `NAME=FILE,NAME=FILE`.
 
 use std::fmt::Write as _;
-use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
+use orama_benches::compiled;
 use orama_benches::figures::{median, shown};
 use orama_benches::in_process::{Begin, calls};
 use orama_benches::load::{self, Request};
 use orama_benches::report::goal;
-use orama_benches::workerd::Workerd;
-use orama_proto::function::FunctionInfo;
-use orama_tests::{Deploy, Node, Tenant, guests, orama_binary, setting};
+use orama_benches::runtimes::Runtime;
+use orama_tests::{Deploy, Node, guests, setting};
 use serde_json::json;
 
 const CONNECTIONS: usize = 32;
@@ -24,7 +23,8 @@ const CALLS: usize = 2_000;
 const GO: &str = "Go with the SDK";
 const TINYGO: &str = "TinyGo with the SDK";
 const BODY: &[u8] = br#"{"name":"World"}"#;
-/// The same function as `benches/hello`.
+const HELLO: &str = include_str!("../../../hello/function.go");
+/// The same function in JavaScript.
 const JAVASCRIPT: &str = r#"export default {
   async fetch(request) {
     await request.json();
@@ -33,43 +33,17 @@ const JAVASCRIPT: &str = r#"export default {
 };
 "#;
 
-/// Builds `benches/hello` with the CLI, in a temporary directory.
-fn hello(language: &str) -> anyhow::Result<Vec<u8>> {
-    let (benches, temporary) = (Path::new(env!("CARGO_MANIFEST_DIR")), tempfile::tempdir()?);
-    let dir = temporary.path().join("hello");
-    std::fs::create_dir(&dir)?;
-    std::fs::copy(benches.join("hello/function.go"), dir.join("function.go"))?;
-    let sdk = format!("{:?}", benches.join("../sdk/go/fn").canonicalize()?);
-    let module = std::fs::read_to_string(benches.join("hello/go.mod"))?;
-    std::fs::write(dir.join("go.mod"), module.replace("../../sdk/go/fn", &sdk))?;
-    let manifest = format!("name: hello\nbuild:\n  language: {language}\n");
-    std::fs::write(dir.join("function.yaml"), manifest)?;
-    let output = Command::new(orama_binary())
-        .args(["function", "build"])
-        .arg(&dir)
-        .env("ORAMA_HOME", temporary.path().join("home"))
-        .env("ORAMA_GO", guests::go_toolchain())
-        .envs(guests::go_environment())
-        .output()?;
-    ensure!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
-    Ok(std::fs::read(dir.join("function.wasm"))?)
-}
-
 pub(crate) async fn section() -> anyhow::Result<String> {
     let rounds = setting("LANGUAGES_ROUNDS", 3);
     let length = Duration::from_secs(setting("LANGUAGES_SECONDS", 1));
     let mut modules = vec![
         ("C echo".to_owned(), guests::c("echo")),
         ("Go without the SDK".to_owned(), guests::go("spec_minimal")),
-        (GO.to_owned(), hello("go")?),
+        (GO.to_owned(), compiled::go(HELLO, "go")?),
     ];
     let has_tinygo = Command::new("tinygo").arg("version").output().is_ok();
     if has_tinygo {
-        modules.push((TINYGO.to_owned(), hello("tinygo")?));
+        modules.push((TINYGO.to_owned(), compiled::go(HELLO, "tinygo")?));
     }
     let more = std::env::var("LANGUAGES_MODULES").unwrap_or_default();
     for entry in more.split_terminator(',') {
@@ -82,7 +56,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     // First, as nothing else runs then.
     let begins = modules.clone();
     let begins = tokio::task::spawn_blocking(move || in_process(&begins)).await??;
-    let workerd = Workerd::start(JAVASCRIPT).await?;
+    let workerd = Runtime::workerd(JAVASCRIPT).await?;
     let mut node = Node::builder()
         .env("ORAMA_WORKERS", "2")
         .env("ORAMA_LOG", "warn");
@@ -125,7 +99,8 @@ pub(crate) async fn section() -> anyhow::Result<String> {
             let function = format!("{kind}{at}");
             let deploy = Deploy::new(&function, module).metadata("snapshot", json!(snapshot));
             tenant.deploy(deploy).await;
-            let start = settled(&tenant, &function).await?;
+            let invoke = async || tenant.invoke(&function, BODY).await;
+            let start = compiled::settled(&tenant, &function, invoke).await?;
             let path = format!("/v1/functions/{function}/invoke");
             let ratio = row(name, &start, Request::post(&path, &tenant.credential, BODY)).await?;
             for (language, least) in [(GO, 1.0), (TINYGO, 1.5)] {
@@ -179,25 +154,4 @@ fn in_process(modules: &[(String, Vec<u8>)]) -> anyhow::Result<String> {
         }
     }
     Ok(format!("{text}\n{goals}"))
-}
-
-/// Calls a function until it is settled how it starts; answers that.
-async fn settled(tenant: &Tenant, function: &str) -> anyhow::Result<String> {
-    for _ in 0..2400 {
-        let reply = tenant.invoke(function, BODY).await;
-        ensure!(reply.status == 200, "{function} answered {reply:?}");
-        let reply = tenant.get(&format!("/v1/functions/{function}")).await;
-        let info: FunctionInfo = reply.expect(200).parse();
-        let start = info.start.context("how it starts")?;
-        let reason = start.reason.unwrap_or_default();
-        if start.snapshot {
-            let micros = start.micros.unwrap_or_default();
-            return Ok(format!("snapshot, {micros} µs"));
-        }
-        if !reason.contains("being made") {
-            return Ok("no snapshot".into());
-        }
-        tokio::time::sleep(Duration::from_millis(25)).await;
-    }
-    anyhow::bail!("nothing came of the snapshot of {function}")
 }

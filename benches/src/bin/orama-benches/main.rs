@@ -20,6 +20,7 @@ mod overhead;
 mod pubsub;
 mod request;
 mod scaling;
+mod shop;
 mod sql;
 mod storage;
 mod websockets;
@@ -40,6 +41,7 @@ type Benchmark = (
 
 /// The benchmarks of the page, in its order.
 const PAGE: &[Benchmark] = &[
+    ("shop", || Box::pin(shop::section())),
     ("invocation/http", || {
         Box::pin(invocation::over_http::section())
     }),

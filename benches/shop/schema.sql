@@ -1,0 +1,4 @@
+CREATE TABLE products(id INTEGER PRIMARY KEY, name TEXT NOT NULL, cents INTEGER NOT NULL, stock INTEGER NOT NULL);
+CREATE TABLE orders(id INTEGER PRIMARY KEY, product INTEGER NOT NULL, quantity INTEGER NOT NULL);
+WITH RECURSIVE ids(id) AS (SELECT 1 UNION ALL SELECT id + 1 FROM ids WHERE id < 1000)
+  INSERT INTO products SELECT id, 'Nuts and bolts, size ' || id, 100 + id * 7, id % 50 FROM ids;

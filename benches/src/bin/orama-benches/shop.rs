@@ -1,0 +1,170 @@
+//! A small shop with SQLite on Orama, workerd and Node.js. The application is in `benches/shop`.
+//!
+//! `SHOP_ROUNDS` (3) and `SHOP_MILLIS` (700) set the length, and `SHOP_NODES` (`1,3`) the sizes of the clusters.
+//! `ORAMA_BIN` selects the binary.
+
+mod routes;
+mod servers;
+
+use std::fmt::Write as _;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use orama_benches::figures::{median, shown};
+use orama_benches::load::{self, Measured};
+use orama_benches::nodes;
+use orama_benches::report::goal;
+use orama_tests::setting;
+
+use routes::Route;
+use servers::{Function, Server};
+
+const CONNECTIONS: usize = 32;
+
+struct Rounds {
+    count: u64,
+    length: Duration,
+}
+
+pub(crate) async fn section() -> anyhow::Result<String> {
+    let rounds = Rounds {
+        count: setting("SHOP_ROUNDS", 3).max(1),
+        length: Duration::from_millis(setting("SHOP_MILLIS", 700)),
+    };
+    let functions = servers::functions()?;
+    let (workerd, node) = (servers::workerd().await?, servers::node().await?);
+    let baselines = [
+        Server::baseline("workerd", &workerd),
+        Server::baseline("Node.js", &node),
+    ];
+    let mut text = format!(
+        "## A shop with SQLite\n\n\
+         The [same Hono application](shop/app.js) runs on Orama, on one process of {}, and on one of Node.js {}. \
+         workerd keeps the database in a Durable Object, which it calls once per statement. Node.js uses \
+         better-sqlite3 with WAL and `synchronous=FULL`. The [Go version](shop/function.go) uses `net/http`, and \
+         sends its ten queries as one batch. Functions have `reuse: true` unless noted, and their reads are \
+         linearizable.\n\n\
+         Each route is requested on {CONNECTIONS} keep-alive connections, and every response body is checked. \
+         Medians of {} interleaved rounds of {:?}, after one round to warm up. Ratios are computed per round.\n",
+        workerd.version, node.version, rounds.count, rounds.length
+    );
+    let sizes = std::env::var("SHOP_NODES").unwrap_or_else(|_| "1,3".into());
+    for size in sizes.split(',') {
+        let size = size.parse().context("SHOP_NODES")?;
+        text += &on_cluster(size, &functions, &baselines, &rounds).await?;
+    }
+    Ok(text)
+}
+
+async fn on_cluster(
+    size: usize,
+    functions: &[Function],
+    baselines: &[Server; 2],
+    rounds: &Rounds,
+) -> anyhow::Result<String> {
+    // Separate nodes show each function's memory, but separate clusters would take CPU time from each other.
+    let (per_cluster, heading) = match size {
+        1 => (1, "One node\n\nEach function has its own node.".into()),
+        _ => (
+            functions.len(),
+            format!(
+                "{size} nodes\n\nThe functions share one cluster, and the connections are spread over its nodes. \
+                 Memory is that of the largest node. The baselines are still single processes without replication."
+            ),
+        ),
+    };
+    let (mut clusters, mut servers) = (Vec::new(), Vec::new());
+    for functions in functions.chunks(per_cluster) {
+        let cluster = nodes::settled(size, &[]).await;
+        servers.extend(servers::deploy(&cluster, functions).await?);
+        clusters.push(cluster);
+    }
+    servers.extend_from_slice(baselines);
+    let mut results = Vec::new();
+    for route in routes::all() {
+        let measured = measure(&route, &servers, rounds).await?;
+        results.push((route, measured));
+    }
+    Ok(format!(
+        "\n### {heading}\n\n{}\n{}",
+        throughput(&servers, &results)?,
+        latency_and_memory(&servers, &results)?
+    ))
+}
+
+/// The rounds of each server.
+type Measurements = Vec<Vec<Measured>>;
+
+async fn measure(
+    route: &Route,
+    servers: &[Server],
+    rounds: &Rounds,
+) -> anyhow::Result<Measurements> {
+    let mut all: Measurements = servers.iter().map(|_| Vec::new()).collect();
+    for round in 0..=rounds.count {
+        for (server, own) in servers.iter().zip(&mut all) {
+            let request = route.request(&server.prefix);
+            let measured = load::spread(&server.addrs, &request, CONNECTIONS, rounds.length).await;
+            let measured = measured.with_context(|| format!("{}: {}", server.name, route.name))?;
+            if round > 0 {
+                own.push(measured);
+            }
+        }
+    }
+    Ok(all)
+}
+
+fn table_head(first: &str, servers: &[Server]) -> String {
+    let names: Vec<_> = servers.iter().map(|server| server.name).collect();
+    let rule = "|---".repeat(names.len() + 1);
+    format!("| {first} | {} |\n{rule}|\n", names.join(" | "))
+}
+
+fn ratio(rounds: &[Measured], baseline: &[Measured]) -> f64 {
+    let pairs = rounds.iter().zip(baseline);
+    median(pairs.map(|(a, b)| a.per_second / b.per_second).collect())
+}
+
+fn throughput(servers: &[Server], results: &[(Route, Measurements)]) -> anyhow::Result<String> {
+    let mut table = table_head("Requests/s (of workerd, of Node.js)", servers);
+    let mut goals = String::new();
+    for (route, measured) in results {
+        let (functions, [workerd, node]) = measured.split_last_chunk().context("no baselines")?;
+        let rate = |rounds: &[Measured]| median(rounds.iter().map(|r| r.per_second).collect());
+        write!(table, "| {} |", route.name)?;
+        for (server, rounds) in servers.iter().zip(functions) {
+            let (of_workerd, of_node) = (ratio(rounds, workerd), ratio(rounds, node));
+            let rate = rate(rounds);
+            write!(table, " {rate:.0} (**{of_workerd:.2}**, {of_node:.2}) |")?;
+            // The goals compare one process with one process.
+            if server.has_goals && server.addrs.len() == 1 {
+                let (name, least) = (server.name, route.goal);
+                let text = format!("{}, {name}, at least {least} of workerd", route.name);
+                goals += &goal(&text, of_workerd >= least);
+            }
+        }
+        writeln!(table, " {:.0} | {:.0} |", rate(workerd), rate(node))?;
+    }
+    Ok(format!("{table}\n{goals}").trim_end().to_owned() + "\n")
+}
+
+fn latency_and_memory(
+    servers: &[Server],
+    results: &[(Route, Measurements)],
+) -> anyhow::Result<String> {
+    let mut table = table_head("p99 and memory", servers);
+    for (route, measured) in results {
+        write!(table, "| {} |", route.name)?;
+        for rounds in measured {
+            let p99 = |round: &Measured| round.latencies.percentile(0.99).as_secs_f64();
+            let p99 = Duration::from_secs_f64(median(rounds.iter().map(p99).collect()));
+            write!(table, " {} |", shown(p99))?;
+        }
+        table.push('\n');
+    }
+    table += "| Peak resident memory |";
+    for server in servers {
+        write!(table, " {} MiB |", server.peak_mib()?)?;
+    }
+    Ok(table + "\n")
+}
