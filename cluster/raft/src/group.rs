@@ -12,6 +12,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::storage::RaftLogStorageExt;
 use openraft::{Config, EntryPayload, Membership, Raft, SnapshotPolicy};
 use orama_proto::{GroupId, NodeId};
+use prometheus::IntCounter;
 use tokio::sync::{Semaphore, watch};
 
 use super::acknowledgements::AckTracker;
@@ -193,6 +194,11 @@ pub(super) struct Inner {
     pub(super) readers: Readers,
     /// Readers whose index is confirmed by the leader's lease.
     pub(super) weak: Readers,
+    /// Whether this node has proposed another member since the group started here.
+    pub(super) has_grown: AtomicBool,
+    /// This group's series of two counters, which every read increments.
+    pub(super) reads_confirmed: IntCounter,
+    pub(super) read_rounds: IntCounter,
     pub(super) heard: LeaderContact,
     pub(super) incoming: Incoming,
     pub(super) views: watch::Sender<u64>,
@@ -348,6 +354,9 @@ impl Group {
             .await
             .map_err(|e| failed(e.to_string()))?;
         let disk = storage.paths.log.parent();
+        let (metrics, label) = (&shared.metrics, id.to_string());
+        let reads_confirmed = metrics.reads.with_label_values(&[label.as_str(), "ok"]);
+        let read_rounds = metrics.read_rounds.with_label_values(&[label]);
         let inner = Inner {
             id,
             shared,
@@ -361,6 +370,9 @@ impl Group {
             keeping,
             readers: Readers::default(),
             weak: Readers::default(),
+            has_grown: AtomicBool::new(false),
+            reads_confirmed,
+            read_rounds,
             heard: LeaderContact::default(),
             incoming,
             views: watch::Sender::new(0),

@@ -90,6 +90,8 @@ impl Group {
         if view.voters.contains(&node) || view.learners.contains(&node) {
             return Ok(());
         }
+        let has_grown = &self.inner.has_grown;
+        has_grown.store(true, std::sync::atomic::Ordering::SeqCst);
         self.change(self.inner.raft.add_learner(node.0, (), false))
             .await
     }

@@ -14,19 +14,22 @@
 //! before the request. No clock is involved.
 //!
 //! Weak reads rely on the leader's lease instead and need no round.
+//!
+//! A node that is the only member of its group does not even ask openraft's task: see `Group::applied_alone`.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use openraft::ReadPolicy;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{LinearizableReadError, RaftError};
+use openraft::{RaftMetrics, ReadPolicy, ServerState};
 use orama_proto::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::group::{Group, ReadFault};
-use super::types::{RaftMembers, VoteRecord};
+use super::types::{RaftMembers, Types, VoteRecord};
 use super::wire::{GroupRequest, GroupResponse};
 use orama_mesh::CallError;
 
@@ -96,7 +99,10 @@ impl Group {
             .await
             .map(drop);
         let label = match &result {
-            Ok(()) => "ok",
+            Ok(()) => {
+                self.inner.reads_confirmed.inc();
+                return result;
+            }
             Err(ReadFault::NoLeader) => "no_leader",
             Err(ReadFault::Stopped(_)) => "stopped",
         };
@@ -124,6 +130,10 @@ impl Group {
         confirmation: ReadConfirmation,
         deadline: Instant,
     ) -> Result<u64, ReadFault> {
+        if let Some(index) = self.applied_alone() {
+            self.inner.read_rounds.inc();
+            return Ok(index);
+        }
         let mut pause = RETRY_DELAY_FIRST;
         loop {
             if self.is_stopped() {
@@ -163,9 +173,7 @@ impl Group {
                 let deadline = Instant::now() + REQUEST_TIMEOUT;
                 let asked = group.ask_index(confirmation, deadline);
                 let asked = tokio::time::timeout_at(deadline.into(), asked);
-                let metrics = &group.inner.shared.metrics;
-                let labels = [group.inner.id.to_string()];
-                metrics.read_rounds.with_label_values(&labels).inc();
+                group.inner.read_rounds.inc();
                 round.send_replace(match asked.await {
                     Ok(Some(index)) => Round::Index(index),
                     Ok(None) | Err(_) => Round::Failed,
@@ -222,7 +230,13 @@ impl Group {
         match raft.get_read_linearizer(policy).await {
             Ok(linearizer) => {
                 let index = linearizer.read_log_id().index();
-                Ok(self.applied_alone().map_or(index, |at| at.min(index)))
+                // The shortcut of `applied_alone`, for a group that has shrunk to this node.
+                let is_alone = leads_alone(&raft.metrics().borrow_watched());
+                Ok(if is_alone {
+                    index.min(self.applied_index())
+                } else {
+                    index
+                })
             }
             Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(to))) => {
                 Err(to.leader_id.map(NodeId))
@@ -235,12 +249,13 @@ impl Group {
     /// acknowledged before. Nobody was told of what is committed and not applied yet, so reads need not wait for it:
     /// an index may take seconds to build. (Where there are others, one of them may be ahead of the leader, and
     /// whoever read there must not see less here.)
-    fn applied_alone(&self) -> Option<u64> {
-        let metrics = self.inner.raft.metrics();
-        let metrics = metrics.borrow_watched();
-        let alone = metrics.membership_config.membership().nodes().count() == 1;
-        let applied = metrics.last_applied?;
-        (alone && applied.leader_id.term == metrics.current_term).then(|| self.applied_index())
+    ///
+    /// A write is applied before it is acknowledged, and no other node can be elected or be ahead, so this index is
+    /// linearizable without any message. openraft's metrics lag, but a group of one grows only through this node's
+    /// `add_learner`, which sets `has_grown` before it proposes the change.
+    pub(super) fn applied_alone(&self) -> Option<u64> {
+        let is_alone = leads_alone(&self.inner.raft.metrics().borrow_watched());
+        (is_alone && !self.inner.has_grown.load(Ordering::SeqCst)).then(|| self.applied_index())
     }
 
     /// This node's vote at present, if it is this leader's and the two of them are a majority.
@@ -293,6 +308,19 @@ impl Group {
             .await
             .map_or(GroupResponse::NotLeader, GroupResponse::ReadIndex)
     }
+}
+
+/// Whether this node leads a group without other members, and has applied all that was acknowledged before. A restarted
+/// node has entries of its current term, but leads only after an election, whose entry follows the whole log.
+pub(super) fn leads_alone(now: &RaftMetrics<Types>) -> bool {
+    let members = &now.membership_config;
+    now.running_state.is_ok()
+        && now.state == ServerState::Leader
+        && members.membership().nodes().count() == 1
+        && now.last_applied >= *members.log_id()
+        && now
+            .last_applied
+            .is_some_and(|at| at.leader_id.term == now.current_term)
 }
 
 /// Whether these two are enough to elect a leader or commit an entry, and no other two are without one of them.

@@ -9,6 +9,7 @@ mod faults;
 mod folder;
 mod mesh;
 mod replicas;
+mod single_node;
 mod snapshots;
 
 use std::collections::{BTreeMap, BTreeSet};

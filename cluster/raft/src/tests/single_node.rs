@@ -1,0 +1,73 @@
+//! Linearizable reads of a group that has one member, which ask nobody.
+
+use futures::FutureExt;
+use openraft::ServerState;
+use openraft::async_runtime::watch::WatchReceiver;
+
+use super::*;
+use crate::read::leads_alone;
+
+/// With one thread, openraft's task cannot run during a poll.
+fn confirms_at_once(node: &Node) -> bool {
+    matches!(node.group.confirm(soon(1)).now_or_never(), Some(Ok(())))
+}
+
+#[tokio::test]
+async fn the_shortcut_ends_before_another_member_is_proposed() {
+    let net = Arc::<FakeNetwork>::default();
+    let mut nodes = vec![Node::start(&net, 1, Begin::Found, 1000).await];
+    for id in [2, 3] {
+        nodes.push(Node::start(&net, id, Begin::Wait, 1000).await);
+    }
+    let first = &nodes[0];
+    let written = first.set("a", "old").await.unwrap();
+    assert!(confirms_at_once(first));
+    assert_eq!(first.group.applied_alone(), Some(written.index));
+    assert!(!confirms_at_once(&nodes[1]), "it is no member yet");
+
+    let mut adding = Box::pin(first.group.add_learner(NodeId(2)));
+    assert!(futures::poll!(&mut adding).is_pending());
+    assert!(first.group.view().learners.is_empty(), "the metrics lag");
+    assert!(!confirms_at_once(first));
+    adding.await.unwrap();
+
+    for id in [2, 3] {
+        admit(first, NodeId(id)).await;
+    }
+    let voters = (1..=3).map(NodeId).collect();
+    first.group.set_voters(voters).await.unwrap();
+    same_state(&nodes).await;
+    net.isolate(first.id);
+    until("another node leads", 30, || {
+        leader_of(&nodes[1..]).is_some()
+    })
+    .await;
+    nodes[1].set("a", "new").await.unwrap();
+    let deadline = Instant::now() + Duration::from_millis(100);
+    assert!(first.group.confirm(deadline).await.is_err());
+}
+
+#[tokio::test]
+async fn the_shortcut_needs_a_running_leader_that_has_applied_its_log() {
+    let net = Arc::<FakeNetwork>::default();
+    let node = Node::start(&net, 1, Begin::Found, 1000).await;
+    node.set("a", "1").await.unwrap();
+    let before = node.group.inner.raft.metrics().borrow_watched().clone();
+    assert!(leads_alone(&before));
+    let stopped = node.group.clone();
+    let dir = node.stop().await;
+    assert!(stopped.confirm(soon(1)).await.is_err());
+    drop(stopped);
+
+    let node = Node::start_in(dir, &net, NodeId(1), Begin::Found, 1000).await;
+    assert!(confirms_at_once(&node));
+    assert_eq!(node.registers.get("a").unwrap(), b"1");
+
+    // The states that a restart passes through: not elected yet, then elected with the log still to be applied.
+    let mut restarting = before;
+    restarting.state = ServerState::Follower;
+    assert!(!leads_alone(&restarting));
+    assert!(node.group.term() > restarting.current_term);
+    (restarting.state, restarting.current_term) = (ServerState::Leader, node.group.term());
+    assert!(!leads_alone(&restarting));
+}
