@@ -20,6 +20,7 @@ mod budget;
 mod changes;
 mod expansion;
 mod failure;
+mod inline;
 mod setup;
 #[cfg(test)]
 mod tests;

@@ -11,6 +11,7 @@
 //!   the rest of the process (leaked) and is written to only by SQLite under its own mutex.
 //! - [`writes`]: the default VFS's `pwrite` is replaced by a function of the same C type that calls
 //!   the one it replaces with the same arguments, and looks at `errno`. [`opens`]: the same for `open`.
+//!   [`nowait`]: the same for `pread`, whose buffer it may fill itself during the call.
 //! - [`scratch`]: temporary files. SQLite hands us `szOsFile` bytes for a `sqlite3_file`; ours is
 //!   smaller, is written before `xOpen` answers, and is the first field of nothing else. SQLite
 //!   calls its methods one at a time with this pointer, and `xClose` last.
@@ -35,6 +36,7 @@
 #![allow(unsafe_code)]
 
 mod alloc;
+mod nowait;
 mod opens;
 mod patterns;
 mod rows;
@@ -54,6 +56,7 @@ pub(super) use alloc::{
 };
 #[cfg(test)]
 pub(super) use alloc::{last_watched, note_failed_allocation};
+pub(super) use nowait::{must_not_wait, without_waiting};
 #[cfg(test)]
 pub(super) use opens::fail_opens;
 pub(super) use opens::{is_no_handles, take_no_handles};
@@ -112,6 +115,7 @@ pub(super) fn register() -> Result<(), EngineFault> {
             }
             writes::replace(default)?;
             opens::replace(default)?;
+            nowait::replace(default)?;
             vfs::register(default)
         }
     })

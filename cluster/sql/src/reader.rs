@@ -7,13 +7,19 @@ use std::time::{Duration, Instant};
 
 use orama_proto::sql::{RowFormat, Rows, SqlCode, SqlError, SqlHint, SqlValue};
 
-use super::EngineFault;
 use super::connection::{Connection, Failure};
 use super::rows::{self, Caps};
 use super::statements::Ran;
+use super::{EngineFault, raw};
 
 /// The error for a statement that would change something.
 const CHANGES: &str = "this statement changes data";
+
+/// The largest result of an inline read, far below the limits of any other read.
+const INLINE_CAPS: Caps = Caps {
+    rows: 1000,
+    bytes: 64 << 10,
+};
 
 /// Bytes of rows that are handed out at a time.
 const HANDED_BYTES: usize = 1 << 20;
@@ -68,6 +74,43 @@ impl Reader {
             return answers.and_then(|answers| ended.map(|()| answers));
         }
         answers
+    }
+
+    /// Like [`Self::run`] for a tenant's queries, but on a thread that must not wait. Returns `None` unless all of
+    /// them succeed within the bounds of an inline read.
+    pub(crate) fn run_inline<'a>(
+        &mut self,
+        queries: impl Iterator<Item = (&'a str, &'a [SqlValue])> + Clone,
+        deadline: Instant,
+    ) -> Option<Vec<Rows>> {
+        let conn = &self.conn;
+        let queries = queries.map(|(sql, args)| (RowFormat::of(sql), args));
+        let mut candidates = queries.clone();
+        if !candidates.all(|((_, sql), args)| conn.may_run_inline(sql, args)) {
+            return None;
+        }
+        let mut caps = INLINE_CAPS;
+        let answers = queries.map(|(sql, args)| {
+            // Short queries are over before SQLite looks at the clock.
+            if Instant::now() >= deadline {
+                return None;
+            }
+            let rows = conn.query_inline(sql, args, caps)?;
+            caps.bytes = caps.bytes.saturating_sub(rows::bytes_of(&rows));
+            Some(rows)
+        });
+        raw::without_waiting(deadline, || {
+            self.internal("BEGIN").ok()?;
+            let answers: Option<Vec<Rows>> = match conn.begin_inline(deadline) {
+                true => answers.collect(),
+                false => None,
+            };
+            conn.end_read();
+            if !conn.transaction_gone() {
+                self.internal("COMMIT").ok()?;
+            }
+            answers
+        })
     }
 
     /// What the queries took since this was last asked.
@@ -133,11 +176,15 @@ impl Reader {
         let begun = Instant::now();
         let collect = || rows::collect(&mut statement, format, caps);
         let rows = self.conn.run_tenant(collect);
+        let took = begun.elapsed();
         if !query.own {
             self.conn.note(sql, &statement, begun);
         }
         let rows = rows.map_err(|e| self.conn.failure(e))?;
         self.conn.verify_statement()?;
+        if !query.own {
+            self.conn.learn(sql, &statement, took);
+        }
         Ok(rows)
     }
 
@@ -181,5 +228,7 @@ pub fn query_file(
     })
 }
 
+#[cfg(test)]
+mod inline_tests;
 #[cfg(test)]
 mod tests;

@@ -21,6 +21,8 @@ pub(super) struct Caps {
 
 /// A name of a column costs so much beside its letters.
 const NAME_BYTES: usize = 8;
+/// Up to this many names are compared with each other, which is faster than hashing them.
+const FEW_COLUMNS: usize = 32;
 
 /// Binds all arguments; there must be as many as the statement has parameters.
 pub(super) fn bind(
@@ -194,7 +196,8 @@ fn column_names(statement: &Statement<'_>) -> Vec<String> {
 /// The columns' names; of equal ones the later get numbers.
 fn unique(statement: &Statement<'_>) -> Vec<String> {
     let mut names = column_names(statement);
-    if names.len() < 2 {
+    let is_first = |(at, name): (usize, &String)| !names[..at].contains(name);
+    if names.len() <= FEW_COLUMNS && names.iter().enumerate().all(is_first) {
         return names;
     }
     // A name as it stands goes before one that we make.

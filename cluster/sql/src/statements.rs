@@ -52,9 +52,8 @@ impl Statements {
                 least.and_then(|text| self.0.remove(&text));
             }
             let known = self.0.entry(one.text);
-            let sql = known.key().clone();
-            let known = known.or_insert_with(|| StatementUse {
-                sql,
+            let known = known.or_insert_with_key(|sql| StatementUse {
+                sql: sql.clone(),
                 ..StatementUse::default()
             });
             known.add(&StatementUse {

@@ -20,6 +20,9 @@ use super::{DataError, DataGroups, Replica, share_of};
 use orama_raft::ENTRY_MAX_BYTES;
 use orama_sql::{EngineFault, Query};
 
+/// How long a read may run on the caller's thread.
+const INLINE_TIMEOUT: Duration = Duration::from_micros(500);
+
 /// One query of a read.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub struct SqlQuery {
@@ -310,7 +313,8 @@ impl DataGroups {
                 read,
             },
         };
-        match self.ask_read(group, &request, deadline, fallback).await? {
+        // Boxed, because every local read would otherwise move its large state around.
+        match Box::pin(self.ask_read(group, &request, deadline, fallback)).await? {
             (Response::Rows(results), node) => Ok(QueryResponse { results, node }),
             _ => Err(DataError::Unavailable(group)),
         }
@@ -379,14 +383,47 @@ impl DataGroups {
         of: Reading<'_>,
         deadline: Instant,
     ) -> Result<Vec<Result<Rows, SqlError>>, DataError> {
-        let Reading {
-            database,
-            queries,
-            read,
-            own,
-        } = of;
         let begun = Instant::now();
-        self.freshen(group, replica, read, deadline).await?;
+        self.freshen(group, replica, of.read, deadline).await?;
+        let results = match self.query_inline(replica, of, deadline) {
+            Some(results) => results,
+            None => Box::pin(self.query_on_thread(group, replica, of, deadline)).await?,
+        };
+        let metrics = &self.0.metrics;
+        for rows in results.iter().flatten() {
+            metrics.rows.inc_by(rows.count);
+            metrics.bytes.inc_by(rows.json.len() as u64);
+        }
+        metrics.read_seconds.observe(begun.elapsed().as_secs_f64());
+        Ok(results)
+    }
+
+    /// Runs cheap queries at once. They need no concurrency slot, because they take neither a thread nor much memory.
+    fn query_inline(
+        &self,
+        replica: &Replica,
+        of: Reading<'_>,
+        deadline: Instant,
+    ) -> Option<Vec<Result<Rows, SqlError>>> {
+        let databases = replica.keeper.databases().filter(|_| !of.own)?;
+        let queries = of.queries.iter().map(|q| (&*q.sql, &*q.args));
+        let began = Instant::now();
+        let deadline = deadline.min(began + INLINE_TIMEOUT);
+        let results = databases.read_inline(of.database, queries, deadline)?;
+        if let Some(listener) = self.0.sql_time.get() {
+            listener(of.database, began.elapsed());
+        }
+        Some(results.into_iter().map(Ok).collect())
+    }
+
+    async fn query_on_thread(
+        &self,
+        group: GroupId,
+        replica: &Replica,
+        of: Reading<'_>,
+        deadline: Instant,
+    ) -> Result<Vec<Result<Rows, SqlError>>, DataError> {
+        let (database, queries, own) = (of.database, of.queries, of.own);
         let unavailable = |_| DataError::Unavailable(group);
         let turn = self.0.gate.turn(&database.namespace, deadline).await;
         let turn = turn.map_err(unavailable)?;
@@ -424,23 +461,15 @@ impl DataGroups {
                 "no thread was available for the read".into(),
             ))
         };
-        let done = work.await.unwrap_or_else(broken);
-        let results = match done {
-            Ok(Ok(results)) => results,
+        match work.await.unwrap_or_else(broken) {
+            Ok(Ok(results)) => Ok(results),
             Ok(Err(fenced)) => {
                 // It may be this read that found the damage.
                 replica.keeper.noticed(database);
-                return Err(DataError::Fenced(fenced.why));
+                Err(DataError::Fenced(fenced.why))
             }
-            Err(fault) => return Err(self.read_failed(group, replica, database, fault).await),
-        };
-        let metrics = &self.0.metrics;
-        for rows in results.iter().flatten() {
-            metrics.rows.inc_by(rows.count);
-            metrics.bytes.inc_by(rows.json.len() as u64);
+            Err(fault) => Err(self.read_failed(group, replica, database, fault).await),
         }
-        metrics.read_seconds.observe(begun.elapsed().as_secs_f64());
-        Ok(results)
     }
 
     async fn read_failed(

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 
 use super::super::authorizer::{self, FirstWord, Mode};
-use super::super::meter;
+use super::super::{meter, raw};
 
 /// Steps of SQLite's machine between two looks at the budget. Few, because each may do a lot, but so many that
 /// looking costs next to nothing.
@@ -201,6 +201,10 @@ impl Shared {
         let mode = Mode::from(self.mode.load(Relaxed));
         if mode == Mode::Open {
             return Authorization::Allow;
+        }
+        // Compiling takes too much time and stack for an inline read.
+        if raw::must_not_wait() {
+            return Authorization::Deny;
         }
         if authorizer::is_skipped(&context.action, mode) {
             return Authorization::Ignore;

@@ -21,6 +21,7 @@ use orama_proto::sql::{SqlCode, SqlError};
 use self::columns::Shape;
 use self::scanned_text::{ScannedText, Weights};
 use self::units::Units;
+use super::inline::Verdicts;
 use super::{Connection, Failure, Mode, meter};
 use crate::tokens::{Token, Tokens};
 
@@ -56,6 +57,7 @@ pub(super) struct ExpansionCache {
     schema: Option<i64>,
     /// The weight of statements that are short enough.
     fine: HashMap<Box<str>, u64>,
+    pub(super) verdicts: Verdicts,
 }
 
 impl Connection {
@@ -111,13 +113,7 @@ impl Connection {
         if self.tenant == Mode::Write && !self.shared.schema_changed() {
             return Ok(());
         }
-        let version = {
-            let _open = self.shared.mode(Mode::Open);
-            self.conn
-                .prepare_cached(&self.text("PRAGMA schema_version"))
-                .and_then(|mut statement| statement.query_row([], |row| row.get(0)))
-                .map_err(|error| self.failure(error))?
-        };
+        let version = self.schema_version().map_err(|error| self.failure(error))?;
         if self.weighed.borrow().schema == Some(version) {
             return Ok(());
         }
@@ -135,6 +131,17 @@ impl Connection {
             }
         }
         Ok(())
+    }
+    fn schema_version(&self) -> rusqlite::Result<i64> {
+        let _open = self.shared.mode(Mode::Open);
+        self.conn
+            .prepare_cached(&self.text("PRAGMA schema_version"))
+            .and_then(|mut statement| statement.query_row([], |row| row.get(0)))
+    }
+    /// Whether what a reader remembers belongs to the present schema.
+    pub(super) fn schema_is_known(&self) -> bool {
+        self.schema_version()
+            .is_ok_and(|version| self.weighed.borrow().schema == Some(version))
     }
     /// Refuses a schema that statements could not be compiled with in time. Answers its bytes.
     pub(super) fn weigh_schema(&self) -> Result<u64, Failure> {

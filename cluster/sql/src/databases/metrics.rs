@@ -14,6 +14,7 @@ pub struct Metrics {
     pub(super) log_bytes: IntGauge,
     pub(super) open: IntGauge,
     pub(super) readers: IntGauge,
+    pub(super) inline_reads: IntCounter,
     pub(super) fenced: IntGauge,
     pub(super) quarantined: IntGauge,
     pub(super) fences: IntCounter,
@@ -76,6 +77,10 @@ impl Metrics {
                 "Open write connections, one per database.",
             )?,
             readers: gauge("orama_sql_open_readers", "Open read connections.")?,
+            inline_reads: counter(
+                "orama_sql_inline_reads_total",
+                "Reads that were cheap enough to run on the calling thread instead of a reader thread.",
+            )?,
             fenced: gauge(
                 "orama_sql_fenced",
                 "Databases that are fenced: damaged or diverged, and offline until rebuilt.",

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
-use orama_proto::sql::{DatabaseId, Rows, SqlCode, SqlError, StatementUse};
+use orama_proto::sql::{DatabaseId, Rows, SqlCode, SqlError, SqlValue, StatementUse};
 
 use super::super::{EngineFault, Query};
 use super::apply::NoWriter;
@@ -93,6 +93,35 @@ impl Databases {
             }
         }
         Err(EngineFault::Io("its file keeps being replaced".into()))
+    }
+
+    /// Like [`Self::read`] for a tenant's queries (text and arguments), but does not block, and stops at the deadline.
+    /// Returns `None` if a query is not known to be cheap, or if anything is unusual. Call [`Self::read`] then.
+    pub fn read_inline<'a>(
+        &self,
+        id: &DatabaseId,
+        queries: impl Iterator<Item = (&'a str, &'a [SqlValue])> + Clone,
+        deadline: Instant,
+    ) -> Option<Vec<Rows>> {
+        self.check_open().ok()?;
+        let slot = self.table.get(id)?;
+        let is_readable = || {
+            let info = slot.info.lock();
+            info.named && info.verified && !info.gone && info.fenced.is_none() && !info.incomplete()
+        };
+        if !is_readable() {
+            return None;
+        }
+        let mut lent = self.readers.lend_idle(&slot)?;
+        let reader = lent.reader()?;
+        let answers = reader.run_inline(queries, deadline);
+        let notes = reader.take_notes();
+        lent.give_back();
+        // The file may have been replaced or fenced meanwhile.
+        let answers = answers.filter(|_| is_readable())?;
+        slot.statements.lock().add(notes);
+        self.metrics.inline_reads.inc();
+        Some(answers)
     }
 
     /// What the statements of a database took on this node.

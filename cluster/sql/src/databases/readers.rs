@@ -138,6 +138,20 @@ impl Readers {
         Ok(lent)
     }
 
+    /// Lends the most recently used idle connection to this file. Neither waits nor opens one.
+    pub(super) fn lend_idle(&self, slot: &Arc<Slot>) -> Option<PooledReader<'_>> {
+        let mut pool = self.node.readers.connections.lock();
+        let fits = |idle: &Idle| same(idle.slot.as_ref(), Some(slot));
+        let at = pool.idle.iter().rposition(fits)?;
+        let idle = pool.idle.remove(at)?;
+        Some(PooledReader {
+            readers: self,
+            slot: idle.slot,
+            reader: Some(idle.reader),
+            counted: true,
+        })
+    }
+
     /// A place among the open ones, with a connection if an idle one fits.
     fn acquire(
         &self,

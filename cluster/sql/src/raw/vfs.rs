@@ -1,4 +1,4 @@
-//! SQLite's default VFS with a replaced clock and our own scratch files.
+//! SQLite's default VFS with a replaced clock, our own scratch files, and a sleep that can be skipped.
 
 use std::cell::Cell;
 use std::ffi::{c_int, c_void};
@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 
 use rusqlite::ffi;
 
-use super::{EngineFault, VFS, scratch};
+use super::{EngineFault, VFS, nowait, scratch};
 
 /// Milliseconds from the beginning of SQLite's calendar (noon, 24 November 4714 BC) to 1970.
 const EPOCH_MILLIS: i64 = 210_866_760_000_000;
@@ -19,6 +19,7 @@ thread_local! {
 /// The methods that were replaced.
 struct Original {
     now: unsafe extern "C" fn(*mut ffi::sqlite3_vfs, *mut ffi::sqlite3_int64) -> c_int,
+    sleep: unsafe extern "C" fn(*mut ffi::sqlite3_vfs, c_int) -> c_int,
     open: unsafe extern "C" fn(
         *mut ffi::sqlite3_vfs,
         ffi::sqlite3_filename,
@@ -44,17 +45,19 @@ pub(crate) fn set_clock(millis: Option<i64>) {
 pub(super) unsafe fn register(default: *mut ffi::sqlite3_vfs) -> Result<(), EngineFault> {
     // SAFETY: by the caller's promise; a VFS is plain data and meant to be copied like this.
     let mut copy = unsafe { default.read() };
-    let (Some(now), Some(open)) = (copy.xCurrentTimeInt64, copy.xOpen) else {
+    let (Some(now), Some(sleep), Some(open)) = (copy.xCurrentTimeInt64, copy.xSleep, copy.xOpen)
+    else {
         return Err(EngineFault::Io("SQLite's file system has no clock".into()));
     };
     if copy.iVersion < 2 || usize::try_from(copy.szOsFile).unwrap_or(0) < scratch::FILE_BYTES {
         return Err(EngineFault::Io("SQLite's file system is too old".into()));
     }
-    let _ = ORIGINAL.set(Original { now, open });
+    let _ = ORIGINAL.set(Original { now, sleep, open });
     copy.pNext = std::ptr::null_mut();
     copy.zName = VFS.as_ptr();
     copy.xCurrentTime = Some(current_time);
     copy.xCurrentTimeInt64 = Some(current_time_int64);
+    copy.xSleep = Some(sleep_if_allowed);
     copy.xOpen = Some(open_file);
     let copy = Box::leak(Box::new(copy));
     // SAFETY: the copy lives for the rest of the process and is complete.
@@ -89,6 +92,15 @@ unsafe extern "C" fn current_time(vfs: *mut ffi::sqlite3_vfs, out: *mut f64) -> 
     // SAFETY: SQLite gives a place for the answer.
     unsafe { *out = millis as f64 / DAY_MILLIS };
     code
+}
+
+/// SQLite sleeps between its attempts to take a lock. It counts the attempts, so it gives up without the sleeps too.
+unsafe extern "C" fn sleep_if_allowed(vfs: *mut ffi::sqlite3_vfs, micros: c_int) -> c_int {
+    match ORIGINAL.get().filter(|_| !nowait::must_not_wait()) {
+        // SAFETY: the original of this method, called as SQLite called us.
+        Some(original) => unsafe { (original.sleep)(vfs, micros) },
+        None => micros,
+    }
 }
 
 unsafe extern "C" fn open_file(

@@ -1,0 +1,41 @@
+//! Inline reads of databases that are fenced or removed.
+
+use super::*;
+
+const SQL: &str = "SELECT n FROM t";
+
+fn inline(databases: &Databases, id: &DatabaseId) -> Option<Vec<u8>> {
+    let deadline = Instant::now() + Duration::from_secs(20);
+    let answers = databases.read_inline(id, [(SQL, &[][..])].into_iter(), deadline);
+    answers.map(|mut answers| answers.remove(0).json)
+}
+
+#[test]
+fn only_a_healthy_database_is_read_inline() {
+    let dir = tempfile::tempdir().unwrap();
+    let databases = open(dir.path());
+    let [fenced, busy, removed] = ["fenced", "busy", "removed"].map(id);
+    for (index, id) in (1..).zip([&fenced, &busy, &removed]) {
+        assert_eq!(inline(&databases, id), None);
+        wrote(&databases, id, index, &["CREATE TABLE t AS SELECT 1 AS n"]);
+        let runs = (1..=100).find(|_| {
+            ask(&databases, id, SQL).unwrap();
+            inline(&databases, id).is_some_and(|rows| rows == br#"[{"n":1}]"#)
+        });
+        let statements = databases.statements(id);
+        let counted = statements.iter().find(|known| known.sql == SQL).unwrap();
+        assert_eq!(counted.runs, runs.unwrap() + 1);
+    }
+
+    databases.fence(&fenced, "by a test").unwrap();
+    assert_eq!(inline(&databases, &fenced), None);
+    databases.remove(&removed, 9).unwrap();
+    assert_eq!(inline(&databases, &removed), None);
+
+    // A connection that is in use when its database is fenced returns to the pool.
+    let slot = databases.table.get(&busy).unwrap();
+    let lent = databases.readers.lend_idle(&slot).unwrap();
+    databases.fence(&busy, "by a test").unwrap();
+    lent.give_back();
+    assert_eq!(inline(&databases, &busy), None);
+}
