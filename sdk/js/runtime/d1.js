@@ -1,11 +1,13 @@
 // The binding `env.DB`: the namespace's database with the API of Cloudflare D1, including the wording of its errors.
 import { system } from "orama:native";
 import { bytesOf, isBinary } from "./bytes.js";
-import { READ, READ_ALONE, STATEMENTS, WRITE, sendSql } from "./sql-queue.js";
+import { READ, READ_ALONE, STATEMENTS, WRITE, joined, sendSql } from "./sql-queue.js";
 
 /** Text that certainly does not write. The host decides about the rest. */
 const SINGLE_SELECT = /^\s*select\b[^;]*(;\s*)?$/i;
 const SCHEMA_CHANGE = /^\s*(create|alter|drop)\b/i;
+/** How many texts are remembered, and up to which length. */
+const [TEXTS_MAX, TEXT_MAX_LENGTH] = [100, 2000];
 /** The names that D1 appends to a message. */
 const SQLITE_CODES = {
   CONSTRAINT_VIOLATION: "SQLITE_CONSTRAINT",
@@ -59,53 +61,83 @@ function toObject(columns, row) {
   return object;
 }
 
-/** @typedef {{ columns: string[], rows: any[][], meta: import("orama").D1Meta }} Table */
+/** @type {Map<string, { json: string, onlyReads: boolean }>} Examining a text costs as much as a point read. */
+const texts = new Map();
+
+/** @param {D1PreparedStatement} prepared */
+function textOf(prepared) {
+  const sql = `${prepared.statement}`;
+  let text = texts.get(sql);
+  if (text) return text;
+  text = { json: JSON.stringify(sql.toWellFormed()), onlyReads: SINGLE_SELECT.test(sql) };
+  if (texts.size === TEXTS_MAX) texts.clear();
+  if (sql.length <= TEXT_MAX_LENGTH) texts.set(sql, text);
+  return text;
+}
 
 /** @type {(statement: D1PreparedStatement) => string} */
-let jsonOf;
+let argumentsOf;
 
 /**
  * Runs statements as one transaction, or on one snapshot if none of them writes.
  * @param {D1PreparedStatement[]} statements
- * @param {(message: string, index: number) => Error} errorOf
- * @returns {Promise<Table[]>}
  */
-async function execute(statements, errorOf = (message) => d1Error("D1_ERROR", message)) {
+function send(statements) {
   if (statements.length === 0) throw d1Error("D1_ERROR", "No SQL statements detected.");
-  const onlyReads = statements.every(({ statement }) => SINGLE_SELECT.test(statement));
-  const access = !onlyReads ? WRITE : statements.length === 1 ? READ : READ_ALONE;
-  const began = system.now();
-  const envelope = await sendSql(STATEMENTS, statements.map(jsonOf).join(), access);
+  let access = statements.length === 1 ? READ : READ_ALONE;
+  const ops = joined(statements, (prepared) => {
+    const { json, onlyReads } = textOf(prepared);
+    if (!onlyReads) access = WRITE;
+    return `{"sql":${json},"args":[${argumentsOf(prepared)}]}`;
+  });
+  return sendSql(STATEMENTS, ops, access);
+}
+
+/** @typedef {(message: string, index: number) => Error} ErrorOf */
+
+/** @type {ErrorOf} */
+const queryError = (message) => d1Error("D1_ERROR", message);
+
+/** Returns the result of one statement, or throws the error of that statement or of the whole request. */
+function resultAt(envelope, index, errorOf = queryError) {
   if (envelope.error) throw errorOf(messageOf(envelope), envelope.failed_index ?? 0);
+  const result = envelope.results[index];
+  if (result.error) throw errorOf(messageOf(result), index);
+  if (result.rows_cut) throw d1Error("D1_ERROR", "the write is committed, but its rows do not fit into memory");
+  result.columns ??= [];
+  result.rows ??= [];
+  if (result.blobs) decodeBlobs(result.rows);
+  return result;
+}
+
+/**
+ * @param {D1PreparedStatement[]} statements
+ * @param {ErrorOf} [errorOf]
+ * @returns {Promise<import("orama").D1Result<any>[]>}
+ */
+async function execute(statements, errorOf) {
+  const began = system.now();
+  const envelope = await send(statements);
   const duration = (system.now() - began) / statements.length;
-  return envelope.results.map((result, index) => {
-    if (result.error) throw errorOf(messageOf(result), index);
-    if (result.rows_cut) throw d1Error("D1_ERROR", "the write is committed, but its rows do not fit into memory");
-    const { columns = [], rows = [], rows_affected: changes = 0, last_insert_id = 0 } = result;
-    if (result.blobs) decodeBlobs(rows);
+  const results = [];
+  for (let index = 0; index < statements.length; index++) {
+    const { columns, rows, rows_affected: changes = 0, last_insert_id = 0 } = resultAt(envelope, index, errorOf);
+    for (let at = 0; at < rows.length; at++) rows[at] = toObject(columns, rows[at]);
+    const prepared = statements[index];
     const meta = {
       served_by: "orama",
       duration,
       changes,
       last_row_id: last_insert_id,
-      changed_db: changes > 0 || (!onlyReads && SCHEMA_CHANGE.test(statements[index].statement)),
+      changed_db: changes > 0 || (!textOf(prepared).onlyReads && SCHEMA_CHANGE.test(prepared.statement)),
       size_after: 0,
       rows_read: rows.length,
       rows_written: changes,
     };
-    return { columns, rows, meta };
-  });
+    results.push({ success: true, meta, results: rows });
+  }
+  return results;
 }
-
-/**
- * @param {Table} table
- * @returns {import("orama").D1Result<any>}
- */
-const toResult = ({ columns, rows, meta }) => ({
-  success: true,
-  meta,
-  results: rows.map((row) => toObject(columns, row)),
-});
 
 class D1PreparedStatement {
   #args;
@@ -114,12 +146,11 @@ class D1PreparedStatement {
   constructor(statement, params = []) {
     this.statement = statement;
     this.params = params;
-    this.#args = params.map(argument).join();
+    this.#args = joined(params, argument);
   }
 
   static {
-    jsonOf = (prepared) =>
-      `{"sql":${JSON.stringify(`${prepared.statement}`.toWellFormed())},"args":[${prepared.#args}]}`;
+    argumentsOf = (prepared) => prepared.#args;
   }
 
   bind(...values) {
@@ -128,7 +159,7 @@ class D1PreparedStatement {
 
   /** @returns {Promise<any>} */
   async first(column) {
-    const [{ columns, rows }] = await execute([this]);
+    const { columns, rows } = resultAt(await send([this]), 0);
     if (rows.length === 0) return null;
     if (column === undefined) return toObject(columns, rows[0]);
     const at = columns.lastIndexOf(column);
@@ -137,7 +168,7 @@ class D1PreparedStatement {
   }
 
   async all() {
-    return toResult((await execute([this]))[0]);
+    return (await execute([this]))[0];
   }
 
   run() {
@@ -146,13 +177,13 @@ class D1PreparedStatement {
 
   /** @returns {Promise<any>} */
   async raw(options) {
-    const [{ columns, rows }] = await execute([this]);
+    const { columns, rows } = resultAt(await send([this]), 0);
     return options?.columnNames ? [columns].concat(rows) : rows;
   }
 }
 
 const prepare = (query) => new D1PreparedStatement(query);
-const batch = async (statements) => (await execute([...statements])).map(toResult);
+const batch = async (statements) => execute([...statements]);
 
 /** @type {import("orama").D1Database} */
 export const d1 = {
@@ -163,11 +194,11 @@ export const d1 = {
   async exec(query) {
     const lines = query.trim().split("\n");
     const numbers = lines.flatMap((line, number) => (/^\s*(--|$)/.test(line) ? [] : [number]));
-    const tables = await execute(
+    const results = await execute(
       numbers.map((number) => prepare(lines[number])),
       (message, at) => d1Error("D1_EXEC_ERROR", `Error in line ${numbers[at] + 1}: ${lines[numbers[at]]}: ${message}`),
     );
-    return { count: tables.length, duration: tables.reduce((sum, { meta }) => sum + meta.duration, 0) };
+    return { count: results.length, duration: results.reduce((sum, { meta }) => sum + meta.duration, 0) };
   },
 
   // Every read is linearizable, which satisfies any constraint or bookmark.

@@ -3,22 +3,24 @@ import { host } from "orama:native";
 import { bytesOf, isBinary } from "./bytes.js";
 import { isWorkers } from "./loop.js";
 import { OramaError, parsed, payload } from "./platform.js";
-import { QUERIES, READ, READ_ALONE, TRANSACTION, WRITE, finishStatements, sendSql } from "./sql-queue.js";
+import { QUERIES, READ, READ_ALONE, TRANSACTION, WRITE, finishStatements, joined, sendSql } from "./sql-queue.js";
 
 /** Builds a statement with bound arguments. In a tagged template, each `${…}` becomes an argument. */
-export const sql = (text, ...args) => ({ sql: Array.isArray(text) ? text.join("?") : text, args });
+export const sql = (text, ...args) => bound(text, args);
 
-const statementOf = (first, args) => (typeof first?.sql === "string" ? first : sql(first, ...args));
+const bound = (text, args) => ({ sql: Array.isArray(text) ? text.join("?") : text, args });
+
+const statementOf = (first, args) => (typeof first?.sql === "string" ? first : bound(first, args));
 
 /** Serializes an argument as JSON. */
 function argument(value, at) {
-  if (value === undefined || typeof value === "function" || (typeof value === "number" && !Number.isFinite(value))) {
+  if (Number.isFinite(value) || typeof value === "bigint") return `${value}`;
+  if (value === undefined || typeof value === "function" || typeof value === "number") {
     throw new OramaError(
       `args[${at}] is ${typeof value === "function" ? "a function" : value}, which cannot be stored`,
       "INVALID_ARGUMENT",
     );
   }
-  if (typeof value === "bigint") return `${value}`;
   if (typeof value === "string") return JSON.stringify(value.toWellFormed());
   if (typeof value !== "object" || value === null) return JSON.stringify(value);
   if (isBinary(value)) return `{"blob":"${bytesOf(value).toBase64()}"}`;
@@ -31,7 +33,7 @@ function argument(value, at) {
   return JSON.stringify(JSON.stringify(value));
 }
 
-const argumentsOf = ({ args = [] }) => `[${args.map(argument)}]`;
+const argumentsOf = ({ args = [] }) => `[${joined(args, argument)}]`;
 
 const operation = (statement, kind) =>
   `{"kind":"${kind}","sql":${JSON.stringify(statement.sql)},"args":${argumentsOf(statement)}}`;
@@ -54,21 +56,20 @@ function result({ rows = [], rows_affected = 0, last_insert_id = 0, rows_cut }) 
 
 const runBlocking = (call, statement) => asked(call(statement.sql, argumentsOf(statement)));
 
-async function queuedRows(statement) {
-  return checked(checked(await sendSql(QUERIES, operation(statement, "query"), READ)).results[0]).rows;
-}
+const queued = (statement) => sendSql(QUERIES, operation(statement, "query"), READ);
+const rowsOf = (envelope) => checked(checked(envelope).results[0]).rows;
 
 // Blocking calls do not `await`, so that the stack of their errors shows the caller.
 /** @type {typeof import("orama").db} */
 export const db = {
   async query(first, ...args) {
     const statement = statementOf(first, args);
-    return isWorkers() ? await queuedRows(statement) : runBlocking(host.db_query_v2, statement).rows;
+    return isWorkers() ? rowsOf(await queued(statement)) : runBlocking(host.db_query_v2, statement).rows;
   },
 
   async first(first, ...args) {
     const statement = statementOf(first, args);
-    return (isWorkers() ? await queuedRows(statement) : runBlocking(host.db_query_v2, statement).rows)[0];
+    return (isWorkers() ? rowsOf(await queued(statement)) : runBlocking(host.db_query_v2, statement).rows)[0];
   },
 
   async exec(first, ...args) {

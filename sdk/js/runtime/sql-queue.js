@@ -13,6 +13,8 @@ export const [QUERIES, TRANSACTION, STATEMENTS] = [0, 1, 2];
 const BLOCKING = ["db_query_batch", "db_transaction", "db_statements"];
 /** What a request does: one read, which may be combined with others; reads that stay apart; or possibly a write. */
 export const [READ, READ_ALONE, WRITE] = [0, 1, 2];
+/** What `db_start` returns in place of a descriptor if the result is ready. */
+const ENDED = 1;
 /** A longer queue blocks the script. Sizes are in characters. */
 const [QUEUED_MAX, QUEUED_SIZE_MAX] = [1000, 4 << 20];
 const [COMBINED_MAX, COMBINED_SIZE_MAX] = [100, 256 << 10];
@@ -25,6 +27,21 @@ let queuedSize = 0;
 let queuedWrites = 0;
 /** @type {{ count: number, operation: Operation } | undefined} */
 let running;
+
+const resolved = Promise.resolve();
+
+/**
+ * Like `items.map(toText).join()`, which costs the interpreter several times as much. So do `for…of` and array
+ * destructuring, which the path of a single read avoids too.
+ * @template T
+ * @param {readonly T[]} items
+ * @param {(item: T, index: number) => string} toText
+ */
+export function joined(items, toText) {
+  let text = items.length > 0 ? toText(items[0], 0) : "";
+  for (let at = 1; at < items.length; at++) text += `,${toText(items[at], at)}`;
+  return text;
+}
 
 const callBlocking = (kind, ops) => host[BLOCKING[kind]](`{"ops":[${ops}]}`);
 
@@ -46,18 +63,18 @@ export function sendSql(kind, ops, access) {
   }
   if (access !== READ) startNext();
   // The other reads of a `Promise.all` are queued by then.
-  else if (queue.length === 1) Promise.resolve().then(startNext);
+  else if (queue.length === 1) resolved.then(startNext);
   return envelope;
 }
 
 /** How many requests from the head of the queue go into the next call. */
 function combinable() {
   const { kind } = queue[0];
-  let [count, size] = [0, 0];
-  for (const request of queue) {
+  let count = 0;
+  for (let size = 0; count < queue.length && count < COMBINED_MAX; count++) {
+    const request = queue[count];
     size += request.ops.length;
-    if (request.access !== READ || request.kind !== kind || count === COMBINED_MAX || size > COMBINED_SIZE_MAX) break;
-    count++;
+    if (request.access !== READ || request.kind !== kind || size > COMBINED_SIZE_MAX) break;
   }
   return count || 1;
 }
@@ -70,8 +87,12 @@ function startNext() {
     for (let at = 1; at < count; at++) ops += `,${queue[at].ops}`;
     const descriptor = tryStart(kind, ops);
     if (!descriptor) {
-      // The blocking function explains what is wrong with a request, and needs no descriptor.
+      // The blocking function explains what is wrong with a request.
       settle(count, () => callBlocking(kind, ops));
+      continue;
+    }
+    if (descriptor === ENDED) {
+      settle(count, host.db_finish);
       continue;
     }
     const started = (running = { count, operation: new Operation(descriptor) });
@@ -110,34 +131,33 @@ function settle(count, response) {
   try {
     envelope = parsed("the statement", response());
   } catch (error) {
-    for (const request of dequeue(count)) request.reject(error);
+    while (count-- > 0) dequeue().reject(error);
     return;
   }
   if (count === 1 || envelope.code === "UNAVAILABLE") {
-    for (const request of dequeue(count)) request.resolve(envelope);
+    while (count-- > 0) dequeue().resolve(envelope);
     return;
   }
-  // Combined reads share their limits and their validation. A read that may have failed for this reason runs again.
-  const isFinal = (result, at) =>
-    result &&
-    (!result.error || result.code === "INVALID_ARGUMENT" || (at === 0 && result.code === "DEADLINE_EXCEEDED"));
   const again = [];
-  dequeue(count).forEach((request, at) => {
+  for (let at = 0; at < count; at++) {
+    const request = dequeue();
     const result = envelope.results[at];
     if (isFinal(result, at)) request.resolve({ results: [result] });
     else again.push({ ...request, access: READ_ALONE });
-  });
+  }
   for (const { ops } of again) queuedSize += ops.length;
   queue.unshift(...again);
 }
 
-function dequeue(count) {
-  const requests = queue.splice(0, count);
-  for (const { ops, access } of requests) {
-    queuedSize -= ops.length;
-    if (access === WRITE) queuedWrites--;
-  }
-  return requests;
+/** Combined reads share their limits and their validation. A read that may have failed for this reason runs again. */
+const isFinal = (result, at) =>
+  result && (!result.error || result.code === "INVALID_ARGUMENT" || (at === 0 && result.code === "DEADLINE_EXCEEDED"));
+
+function dequeue() {
+  const request = /** @type {Queued} */ (queue.shift());
+  queuedSize -= request.ops.length;
+  if (request.access === WRITE) queuedWrites--;
+  return request;
 }
 
 function blockUntil(isDone) {

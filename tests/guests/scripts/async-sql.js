@@ -31,6 +31,27 @@ const cases = {
     return [await (await fetch(url)).text(), ended];
   },
 
+  // Cheap reads end at once, and must still let a timer fire.
+  async polling(DB) {
+    const read = () => DB.prepare("SELECT 1 AS n").first("n");
+    for (let run = 0; run < 100; run++) await read();
+    let fired = false;
+    setTimeout(() => (fired = true), 5);
+    while (!fired) await read();
+    return fired;
+  },
+
+  // A write runs exactly once although no descriptor is free.
+  async crowded(_DB, url) {
+    await db.exec("CREATE TABLE once(n)");
+    const controller = new AbortController();
+    const fetches = Array.from({ length: 1001 }, () => fetch(url, { signal: controller.signal }).catch((e) => e.name));
+    const tooMany = await fetches.at(-1);
+    await db.exec("INSERT INTO once VALUES(1)");
+    controller.abort();
+    return [tooMany, await db.query("SELECT n FROM once")];
+  },
+
   // More reads than the queue holds.
   async many(DB) {
     const reads = Array.from({ length: 1200 }, (_, n) => DB.prepare("SELECT ? AS n").bind(n).first("n"));

@@ -3,8 +3,10 @@
 //! `db_start` runs a request as an operation without frames, and `db_finish` returns its envelope. An invocation has
 //! one such request at a time: the guest keeps the queue, and with it the order of its statements.
 
+use std::task::Poll;
 use std::time::Instant;
 
+use futures::future::{FutureExt, OptionFuture, poll_fn};
 use orama_cluster::{QueryResponse, Written};
 use orama_proto::sql::{OpKind, ReadOptions, SqlCode, SqlError};
 use tokio::sync::oneshot;
@@ -21,6 +23,12 @@ use crate::database::{
 use crate::hostfn::CallerContext;
 use crate::runtime::guest::Guest;
 use crate::runtime::{operations, slices};
+
+/// The result of `db_start` for a request that has already ended. No operation has this descriptor.
+const ENDED: u32 = 1;
+/// Every this many requests, one is an operation even if it could end at once. A script that queries in a loop thus
+/// returns to its event loop, where its timers and other operations continue.
+const OPERATION_EVERY: u32 = 32;
 
 /// The first argument of `db_start`.
 #[derive(Clone, Copy)]
@@ -46,6 +54,10 @@ enum Response {
 /// The request that was started and not finished. Its task sends the response and when it arrived.
 #[derive(Default)]
 struct Started(Option<(Kind, oneshot::Receiver<(Response, Instant)>)>);
+
+/// How many requests `db_start` has accepted.
+#[derive(Default)]
+struct Starts(u32);
 
 impl Kind {
     fn failed(self, error: SqlError) -> Response {
@@ -202,17 +214,29 @@ pub(super) async fn start(
     let at_least = guest.notes.of::<DatabaseUse>().written;
     let sql = request.shown();
     let (sender, receiver) = oneshot::channel();
-    let descriptor = operations::start(guest, |_| async move {
+    let mut task = Box::pin(async move {
         let response = request.run(&*store, &context, at_least).await;
         // The invocation may have ended.
         let _ = sender.send((response, Instant::now()));
-        Ok(())
     });
-    if descriptor != 0 {
-        guest.notes.of::<Started>().0 = Some((kind, receiver));
-        begin_wait(guest, sql);
+    guest.notes.of::<Started>().0 = Some((kind, receiver));
+    begin_wait(guest, sql);
+    let starts = &mut guest.notes.of::<Starts>().0;
+    *starts = (*starts + 1) % OPERATION_EVERY;
+    // A cheap read on a single node waits for nothing, and an operation would cost more than the read.
+    if *starts != 0 && poll_fn(|cx| Poll::Ready(task.as_mut().poll(cx).is_ready())).await {
+        return Ok(ENDED);
     }
-    Ok(descriptor)
+    let mut unspawned = Some(task);
+    let descriptor = operations::start(caller.data_mut(), |_| {
+        OptionFuture::from(unspawned.take()).map(|_| Ok(()))
+    });
+    let Some(task) = unspawned else {
+        return Ok(descriptor);
+    };
+    // No descriptor is free, and the request may already have begun.
+    slices::wait(&mut caller, task).await;
+    Ok(ENDED)
 }
 
 /// Waits for the request if its operation has not ended. Returns 0 if none was started.

@@ -49,6 +49,17 @@ pub async fn statements_keep_their_order_and_block_nothing(node: &Node, tenant: 
         json!([1, "INVALID_ARGUMENT", 10_001, 2])
     );
 
+    assert_eq!(run("polling").await.json(), true);
+    let metrics = node.metrics_text().await;
+    let inline = metrics
+        .lines()
+        .find_map(|line| line.strip_prefix("orama_sql_inline_reads_total "));
+    assert!(inline.unwrap().parse::<f64>().unwrap() > 0.0);
+    assert_eq!(
+        run("crowded").await.json(),
+        json!(["RangeError", [{"n": 1}]])
+    );
+
     let (reads, writes) = (
         sql_calls(node, "read").await,
         sql_calls(node, "write").await,
