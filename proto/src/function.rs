@@ -13,8 +13,8 @@ use crate::journal::FunctionCalls;
 use crate::limits::{self, MIB};
 use crate::trigger::TriggerSource;
 use crate::{ContentId, FunctionName, Namespace, Timestamp};
-pub use settings::{Compatibility, KnownOptions};
 use settings::Range;
+pub use settings::{Compatibility, KnownOptions};
 
 /// The immutable settings of one version.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

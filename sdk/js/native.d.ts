@@ -24,6 +24,11 @@ declare module "orama:native" {
     /** From engine/async_context.c: the stores of `AsyncLocalStorage`. */
     context(): Map<object, unknown> | undefined;
     setContext(context: Map<object, unknown> | undefined): void;
+    /** From engine/http.c. Undefined if the head has to be parsed as JSON. */
+    requestLine(head: Uint8Array): { method: string; url: string } | undefined;
+    /** Returns an HTTP token in lower case, and undefined for any other text. */
+    lowerToken(text: string): string | undefined;
+    isHeaderValue(text: string): boolean;
     /** From engine/operations.c. Null at the end, and undefined if no frame has arrived. */
     readFrame(descriptor: number): { kind: number; data: Uint8Array<ArrayBuffer> } | null | undefined;
     /** Waits until a descriptor is readable or the time is up, and returns the readable ones. */

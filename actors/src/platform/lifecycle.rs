@@ -28,11 +28,14 @@ impl Platform {
         let credentials = auth::credentials::follow(Arc::downgrade(&services.auth));
         let receipts = push::api::follow_receipts(Arc::clone(&services.push));
         let (quotas, metering) = (self.quotas().clone(), self.metering().clone());
+        let meta = services.cluster.meta().clone();
+        let idle_instances = services.invoker.runtime.sweep_idle(meta);
         let mut tasks = services.tasks.lock();
         tasks.extend([
             tokio::spawn(namespaces).abort_handle(),
             tokio::spawn(credentials).abort_handle(),
             tokio::spawn(receipts).abort_handle(),
+            tokio::spawn(idle_instances).abort_handle(),
             tokio::spawn(Arc::clone(&services.audit).run()).abort_handle(),
             tokio::spawn(quotas.run(services.cluster.clone(), metering)).abort_handle(),
             services.events.start(),

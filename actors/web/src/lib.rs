@@ -1,10 +1,10 @@
 //! The algorithms behind the Web APIs of JavaScript functions. They have no I/O and know no tenant. See OVERVIEW.md.
 
 mod call;
-pub mod crypto;
-mod intl;
 mod compression;
+pub mod crypto;
 mod encoding;
+mod intl;
 mod url;
 
 pub use call::{Error, Request};

@@ -6,13 +6,14 @@ mod disk;
 mod endings;
 mod engine;
 mod example;
-mod lifetime;
 mod fetch;
+mod lifetime;
 mod like_node;
 mod npm;
 mod own_auth;
 mod platform;
 mod projects;
+mod reuse;
 mod web_apis;
 
 use orama_tests::{Deploy, Node, guests};

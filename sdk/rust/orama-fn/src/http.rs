@@ -1,5 +1,5 @@
 use crate::host::{self, call, done, taken};
-use crate::{Error, Json, Result, base64};
+use crate::{base64, Error, Json, Result};
 
 /// An outbound HTTP request for [`fetch`]. `Request { url: "https://…", ..Default::default() }` is a GET.
 #[derive(Debug, Clone, Copy, Default)]

@@ -3,7 +3,7 @@
 use std::io::{self, Read};
 
 use crate::host::call;
-use crate::{Error, Json, Request, Result, object};
+use crate::{object, Error, Json, Request, Result};
 
 /// The kind of frame that holds the message of a failure.
 const FAILURE: u8 = 0;

@@ -46,7 +46,11 @@ pub async fn mistakes_are_shown_with_their_lines(tenant: &Tenant) {
         ("build", "import fs from 'node:fs'", "--save-dev esbuild"),
         ("build", "import { z } from 'zod'", "through a bundler"),
         ("deploy", "let a;\nlet a;", "function.ts:2:"),
-        ("deploy", "import { nothing } from 'orama'", "'nothing'"),
+        (
+            "deploy",
+            "import { nothing } from 'orama'; nothing()",
+            "'nothing'",
+        ),
         ("deploy", "export const a = 1", "the default export must be"),
     ] {
         let dir = project(&orama, &[("function.ts", source.as_bytes())]);
