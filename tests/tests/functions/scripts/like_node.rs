@@ -125,10 +125,7 @@ fn blanks_leave_what_esbuild_makes_of_real_typescript() {
                         .unwrap();
                     files.push(json!([path, typed, blanked]));
                 }
-                Err(error) => assert!(
-                    error.to_string().contains("more than a type"),
-                    "{path:?}: {error}"
-                ),
+                Err(error) => assert!(error.needs_bundler(), "{path:?}: {error}"),
             }
         }
     }
