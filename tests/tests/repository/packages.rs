@@ -24,6 +24,9 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ("on_open", "`Socket::open` in Rust"),
     ("on_frame", "`Socket::handle` in Rust"),
     ("on_close", "`Socket::close` in Rust"),
+    ("fetch_stream", "the package `httpclient` in Go"),
+    ("serve", "`Run` serves many invocations in Go"),
+    ("serve_json", "`Handle` serves many invocations in Go"),
     ("subject", "a field of what `Caller` answers in Go"),
 ];
 
