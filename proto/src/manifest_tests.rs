@@ -220,9 +220,11 @@ fn every_option_survives_the_deploy_form_and_keeps_its_stored_text() {
         r#""site":true,"stream":true,"own_cors":true,"#,
         r#""invocable_by":["router"],"#,
         r#""spa":true,"asset_rules":true,"#,
-        r#""rate_limit":{"per_caller":{"requests":5,"window_seconds":60},"per_ip":{"requests":2,"window_seconds":1}}}"#
+        r#""rate_limit":{"per_caller":{"requests":5,"window_seconds":60},"per_ip":{"requests":2,"window_seconds":1}},"#,
+        r#""compatibility":"workers","own_auth":true,"reuse":true}"#
     );
-    let manifest = Manifest::parse(&stored.replacen('{', r#"{"name":"f","#, 1)).unwrap();
+    let yaml = stored.replacen('{', r#"{"name":"f","public":true,"#, 1);
+    let manifest = Manifest::parse(&yaml).unwrap();
     assert_eq!(manifest.spec.options.text(), stored);
     let entries = manifest.spec.options.entries();
     assert!(entries.iter().all(|(_, _, is_default)| !is_default));
