@@ -33,7 +33,7 @@ struct Client {
     http: Arc<HttpExchange>,
     /// Until it has ended or has its own task.
     invocation: Option<Invocation>,
-    /// The namespace whose suspension stops that task.
+    /// The namespace whose suspension stops the invocation.
     tenant: Option<(Platform, Namespace)>,
 }
 
@@ -54,6 +54,7 @@ impl Client {
             biased;
             ended = invocation => Some(ended),
             () = http.begun() => None,
+            error = suspension(self.tenant.as_ref()) => Some(Err(error)),
         };
         let Some(ended) = ended else {
             self.detach();
@@ -72,20 +73,12 @@ impl Client {
         };
         let (http, tenant) = (Arc::clone(&self.http), self.tenant.take());
         background::spawn(async move {
-            let suspended = async {
-                match &tenant {
-                    Some((platform, name)) => {
-                        platform.quotas().until_suspended(name.as_str()).await
-                    }
-                    None => std::future::pending().await,
-                }
-            };
             let is_complete = tokio::select! {
                 biased;
                 () = http.abandoned() => false,
                 // The panic hook logs the cause.
                 ended = AssertUnwindSafe(invocation).catch_unwind() => matches!(ended, Ok(Ok(_))),
-                _ = suspended => false,
+                _ = suspension(tenant.as_ref()) => false,
             };
             http.end(is_complete);
         });
@@ -103,6 +96,14 @@ impl Client {
                 Err(broken())
             }
         }
+    }
+}
+
+/// Resolves when the tenant's namespace is suspended.
+async fn suspension(tenant: Option<&(Platform, Namespace)>) -> ApiError {
+    match tenant {
+        Some((platform, name)) => platform.quotas().until_suspended(name.as_str()).await,
+        None => std::future::pending().await,
     }
 }
 
