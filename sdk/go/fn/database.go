@@ -1,7 +1,6 @@
 package fn
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -112,19 +111,24 @@ type Freshness struct {
 	Strict bool
 }
 
+// options returns the argument of operations, which is never nil.
+func (f Freshness) options() []byte {
+	options := []byte{}
+	if f.Consistency != "" {
+		options = appendQuoted(append(options, `,"consistency":`...), f.Consistency)
+	}
+	if f.MaxAge > 0 {
+		options = appendQuoted(append(options, `,"freshness":`...), f.MaxAge.String())
+	}
+	if f.Strict {
+		options = append(options, `,"freshness_strict":true`...)
+	}
+	return options
+}
+
 // Snapshot runs queries against one consistent snapshot of the database.
 func (Database) Snapshot(freshness Freshness, queries ...Statement) error {
-	options := map[string]any{}
-	if freshness.Consistency != "" {
-		options["consistency"] = freshness.Consistency
-	}
-	if freshness.MaxAge > 0 {
-		options["freshness"] = freshness.MaxAge.String()
-	}
-	if freshness.Strict {
-		options["freshness_strict"] = true
-	}
-	ops, err := operations("snapshot", queries, options)
+	ops, err := operations("snapshot", queries, freshness.options())
 	if err != nil {
 		return err
 	}
@@ -137,17 +141,52 @@ func (Database) Snapshot(freshness Freshness, queries ...Statement) error {
 
 // reply is the response to any database host function.
 type reply struct {
-	Rows         json.RawMessage `json:"rows"`
-	RowsAffected int64           `json:"rows_affected"`
-	LastInsertID int64           `json:"last_insert_id"`
-	RowsCut      bool            `json:"rows_cut"`
-	Results      []reply         `json:"results"`
-	FailedIndex  *int            `json:"failed_index"`
-	Error        string          `json:"error"`
-	Code         string          `json:"code"`
-	Unknown      bool            `json:"outcome_unknown"`
-	Seq          int64           `json:"seq"`
-	PublishError string          `json:"publish_error"`
+	Rows         []byte
+	RowsAffected int64
+	LastInsertID int64
+	RowsCut      bool
+	Results      []reply
+	FailedIndex  *int
+	Error        string
+	Code         string
+	Unknown      bool
+	Seq          int64
+	PublishError string
+}
+
+func (r *reply) read(in *jsonReader) {
+	for ok := in.enter('{'); ok && in.more(); {
+		switch in.text() {
+		case "rows":
+			r.Rows = in.raw()
+		case "rows_affected":
+			r.RowsAffected = in.integer()
+		case "last_insert_id":
+			r.LastInsertID = in.integer()
+		case "rows_cut":
+			r.RowsCut = string(in.raw()) == "true"
+		case "results":
+			for ok := in.enter('['); ok && in.more(); {
+				r.Results = append(r.Results, reply{})
+				r.Results[len(r.Results)-1].read(in)
+			}
+		case "failed_index":
+			index := int(in.integer())
+			r.FailedIndex = &index
+		case "error":
+			r.Error = in.text()
+		case "code":
+			r.Code = in.text()
+		case "outcome_unknown":
+			r.Unknown = string(in.raw()) == "true"
+		case "seq":
+			r.Seq = in.integer()
+		case "publish_error":
+			r.PublishError = in.text()
+		default:
+			in.raw()
+		}
+	}
 }
 
 func envelope(call string, answer []byte) (*reply, error) {
@@ -155,8 +194,9 @@ func envelope(call string, answer []byte) (*reply, error) {
 		return nil, &Error{Call: call, Message: "the platform returned no response"}
 	}
 	var out reply
-	if err := json.Unmarshal(answer, &out); err != nil {
-		return nil, &Error{Call: call, Message: "invalid platform response: " + err.Error()}
+	in := jsonReader{data: answer}
+	if out.read(&in); in.broken {
+		return nil, &Error{Call: call, Message: "invalid platform response: not the expected JSON"}
 	}
 	if out.Error != "" {
 		if out.FailedIndex != nil {
@@ -184,13 +224,12 @@ func (r *reply) into(rows any) error {
 
 func (r *reply) rowsOf(statements []Statement) error {
 	for i := range r.Results {
-		call := fmt.Sprintf("statement %d", i+1)
 		if r.Results[i].Error != "" {
-			return r.Results[i].refused(call)
+			return r.Results[i].refused(fmt.Sprintf("statement %d", i+1))
 		}
 		if i < len(statements) && statements[i].rows != nil {
 			if err := r.Results[i].into(statements[i].rows); err != nil {
-				return fmt.Errorf("%s: %w", call, err)
+				return fmt.Errorf("statement %d: %w", i+1, err)
 			}
 		}
 	}
@@ -208,29 +247,21 @@ func (r *reply) committed(statements []Statement) ([]Result, error) {
 	return results, nil
 }
 
-// operations is a request with several statements.
-func operations(call string, statements []Statement, request map[string]any) (string, error) {
-	type op struct {
-		Kind string          `json:"kind,omitempty"`
-		SQL  string          `json:"sql"`
-		Args json.RawMessage `json:"args,omitempty"`
-	}
-	ops := make([]op, len(statements))
+// operations is a request with several statements. Only queries have options: JSON members, each after a comma.
+func operations(call string, statements []Statement, options []byte) (_ string, err error) {
+	out := append(make([]byte, 0, 128*len(statements)), `{"ops":[`...)
 	for i, statement := range statements {
-		args, err := arguments(statement.args)
-		if err != nil {
-			return "", invalid(fmt.Sprintf("%s, statement %d", call, i+1), err)
+		out = appendQuoted(append(separated(out), `{"sql":`...), statement.sql)
+		if options == nil {
+			// Reading or writing: an exec may do both.
+			out = append(out, `,"kind":"exec"`...)
 		}
-		ops[i] = op{SQL: statement.sql, Args: json.RawMessage(args)}
-	}
-	if request == nil {
-		// Reading or writing: an exec may do both.
-		for i := range ops {
-			ops[i].Kind = "exec"
+		if len(statement.args) > 0 {
+			if out, err = appendArguments(append(out, `,"args":`...), statement.args); err != nil {
+				return "", invalid(fmt.Sprintf("%s, statement %d", call, i+1), err)
+			}
 		}
-		request = map[string]any{}
+		out = append(out, '}')
 	}
-	request["ops"] = ops
-	encoded, err := json.Marshal(request)
-	return string(encoded), err
+	return view(append(append(append(out, ']'), options...), '}')), nil
 }

@@ -83,6 +83,9 @@ func run(in io.Reader, out io.Writer, handler func([]byte) ([]byte, error)) erro
 	if err != nil {
 		return err
 	}
+	if len(output) == 0 {
+		return nil
+	}
 	if _, err := out.Write(output); err != nil {
 		return fmt.Errorf("writing the output: %w", err)
 	}

@@ -2,6 +2,7 @@ package fn
 
 import (
 	"encoding/json"
+	"sort"
 	"strings"
 )
 
@@ -97,7 +98,7 @@ func SetResponseHeaders(status int, headers map[string][]string, body any) error
 // data is sent immediately, and Stream blocks while the client is not reading.
 func Stream(data []byte) error { return done("stream", streamHTTPResponse(raw(data))) }
 
-func setResponse[Value any](status int, headers map[string]Value, body any) error {
+func setResponse[Value string | []string](status int, headers map[string]Value, body any) error {
 	list, content, err := message(headers, body)
 	if err != nil {
 		return invalid("set response", err)
@@ -108,29 +109,54 @@ func setResponse[Value any](status int, headers map[string]Value, body any) erro
 }
 
 // message encodes the headers, as a JSON object, and the body.
-func message[Value any](headers map[string]Value, body any) ([]byte, []byte, error) {
-	var content []byte
-	all := make(map[string]any, len(headers)+1)
+func message[Value string | []string](headers map[string]Value, body any) (list, content []byte, err error) {
+	isJSON := false
 	if body != nil {
-		var err error
 		if content, err = encoded(body); err != nil {
 			return nil, nil, err
 		}
 		switch body.(type) {
 		case []byte, string:
 		default:
-			all["Content-Type"] = "application/json"
+			isJSON = true
 		}
 	}
-	for name, value := range headers {
-		if strings.EqualFold(name, "Content-Type") {
-			name = "Content-Type"
-		}
-		all[name] = value
-	}
-	if len(all) == 0 {
+	if len(headers) == 0 && !isJSON {
 		return nil, content, nil
 	}
-	list, err := json.Marshal(all)
-	return list, content, err
+	names := make([]string, 0, len(headers))
+	for name := range headers {
+		names = append(names, name)
+	}
+	sort.Strings(names)
+	list = append(make([]byte, 0, 128), '{')
+	hasType := false
+	for _, name := range names {
+		value := headers[name]
+		if strings.EqualFold(name, "Content-Type") {
+			if hasType {
+				continue
+			}
+			name, hasType = "Content-Type", true
+		}
+		list = append(appendQuoted(separated(list), name), ':')
+		switch value := any(value).(type) {
+		case string:
+			list = appendQuoted(list, value)
+		case []string:
+			if value == nil {
+				list = append(list, "null"...)
+				break
+			}
+			list = append(list, '[')
+			for _, one := range value {
+				list = appendQuoted(separated(list), one)
+			}
+			list = append(list, ']')
+		}
+	}
+	if isJSON && !hasType {
+		list = append(separated(list), `"Content-Type":"application/json"`...)
+	}
+	return append(list, '}'), content, nil
 }

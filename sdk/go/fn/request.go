@@ -1,7 +1,6 @@
 package fn
 
 import (
-	"encoding/json"
 	"net/url"
 	"strings"
 )
@@ -30,9 +29,40 @@ type IncomingRequest struct {
 //	request, _ := fn.Incoming()
 //	if request.Path == "/items" && request.Method == "GET" { … }
 func Incoming() (IncomingRequest, bool) {
-	var request IncomingRequest
-	told := taken(turn(), getHTTPRequest())
-	if len(told) == 0 || json.Unmarshal(told, &request) != nil {
+	return incoming(taken(turn(), getHTTPRequest()))
+}
+
+// incoming decodes the result of get_http_request.
+func incoming(told []byte) (request IncomingRequest, ok bool) {
+	in := jsonReader{data: told}
+	for ok := in.enter('{'); ok && in.more(); {
+		switch in.text() {
+		case "method":
+			request.Method = in.text()
+		case "host":
+			request.Host = in.text()
+		case "path":
+			request.Path = in.text()
+		case "prefix":
+			request.Prefix = in.text()
+		case "query":
+			request.Query = in.text()
+		case "client":
+			request.Client = in.text()
+		case "headers":
+			request.Headers = map[string][]string{}
+			for ok := in.enter('{'); ok && in.more(); {
+				name, values := in.text(), []string{}
+				for ok := in.enter('['); ok && in.more(); {
+					values = append(values, in.text())
+				}
+				request.Headers[name] = values
+			}
+		default:
+			in.raw()
+		}
+	}
+	if in.broken {
 		return IncomingRequest{}, false
 	}
 	return request, true

@@ -1,12 +1,13 @@
 package fn
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
+	"strconv"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -18,99 +19,148 @@ func fill(into any, rows []byte) error {
 	}
 	target := pointer.Elem()
 	_, isOne := into.(scanner)
-	reader := rowReader{decoder: json.NewDecoder(bytes.NewReader(rows))}
-	reader.decoder.UseNumber()
-	reader.token() // [
+	reader := rowReader{jsonReader: jsonReader{data: rows}}
+	isList := reader.enter('[')
 	if isOne || target.Kind() != reflect.Slice || target.Type().Elem().Kind() == reflect.Uint8 {
-		if !reader.decoder.More() {
+		if !isList || !reader.more() {
 			return ErrNoRows
 		}
+		reader.layout = layoutOf(target.Type())
 		return reader.row(target)
 	}
+	reader.layout = layoutOf(target.Type().Elem())
 	list := reflect.MakeSlice(target.Type(), 0, 0)
-	for reader.decoder.More() {
-		item := reflect.New(target.Type().Elem()).Elem()
-		if err := reader.row(item); err != nil {
+	count := 0
+	for ; isList && reader.more(); count++ {
+		if count == list.Len() {
+			longer := reflect.MakeSlice(target.Type(), 2*count+1, 2*count+1)
+			reflect.Copy(longer, list)
+			list = longer
+		}
+		if err := reader.row(list.Index(count)); err != nil {
 			return err
 		}
-		list = reflect.Append(list, item)
 	}
-	target.Set(list)
+	target.Set(list.Slice(0, count))
 	return nil
 }
 
-// rowReader reads one row after the other. All have the same columns.
-type rowReader struct {
-	decoder *json.Decoder
-	// Where a column's field is in the struct; nil for none.
-	fields map[string][]int
+// layout is how rows go into a type.
+type layout struct {
+	of reflect.Type
+	// record is true for a struct whose fields are columns, and for a pointer to one.
+	record  bool
+	columns []column
 }
 
-// token returns the next JSON token. It cannot fail: the JSON was validated when the response was decoded.
-func (r *rowReader) token() any {
-	token, _ := r.decoder.Token()
-	return token
+type column struct {
+	name string
+	// at is where the column's field is in the struct; nil for none.
+	at []int
+	// integer is true for a field of the type int or int64.
+	integer bool
+}
+
+// layouts has the layout of each type, with the columns of its latest query.
+var layouts sync.Map
+
+func layoutOf(t reflect.Type) *layout {
+	if known, ok := layouts.Load(t); ok {
+		return known.(*layout)
+	}
+	found := &layout{of: t, record: isRecord(t) || t.Kind() == reflect.Ptr && isRecord(t.Elem())}
+	layouts.Store(t, found)
+	return found
+}
+
+// rowReader reads one row after the other.
+type rowReader struct {
+	jsonReader
+	*layout
+	// changed tells that the layout is a new one, which is not yet in layouts.
+	changed bool
 }
 
 // row reads a row into a variable.
-func (r *rowReader) row(target reflect.Value) error {
-	if target.Kind() == reflect.Ptr && isRecord(target.Type().Elem()) {
+func (r *rowReader) row(target reflect.Value) (err error) {
+	var all *map[string]any
+	if !r.record {
+		if all, _ = target.Addr().Interface().(*map[string]any); all != nil {
+			*all = map[string]any{}
+		}
+	} else if target.Kind() == reflect.Ptr {
 		target.Set(reflect.New(target.Type().Elem()))
 		target = target.Elem()
 	}
-	put := r.only(target)
-	if isRecord(target.Type()) {
-		put = r.field(target)
-	} else if record, isMap := target.Addr().Interface().(*map[string]any); isMap {
-		*record = map[string]any{}
-		put = func(column string, value any) error {
-			(*record)[column] = plain(value)
-			return nil
+	for i, ok := 0, r.enter('{'); ok && r.more(); i++ {
+		name := r.text()
+		switch {
+		case r.record:
+			err = r.field(target, i, name)
+		case all != nil:
+			(*all)[strings.Clone(name)] = plain(r.value())
+		case i == 0:
+			err = set(target, r.value())
+		default:
+			err = fmt.Errorf("%s takes one column", target.Type())
+		}
+		if err != nil {
+			return fmt.Errorf("query: column %s: %w", name, err)
 		}
 	}
-	r.token() // {
-	for r.decoder.More() {
-		column, _ := r.token().(string)
-		if err := put(column, r.token()); err != nil {
-			return fmt.Errorf("query: column %s: %w", column, err)
-		}
+	if r.changed {
+		layouts.Store(r.of, r.layout)
+		r.changed = false
 	}
-	r.token() // }
 	return nil
 }
 
-// only takes a row's only column.
-func (r *rowReader) only(target reflect.Value) func(string, any) error {
-	taken := false
-	return func(_ string, value any) error {
-		if taken {
-			return fmt.Errorf("%s takes one column", target.Type())
-		}
-		taken = true
-		return set(target, value)
+// value returns the next value for set. It is a copy, so that keeping it does not keep all rows in memory.
+func (r *rowReader) value() any {
+	if r.peek() == '"' {
+		return strings.Clone(r.text())
 	}
+	if number := r.raw(); string(number) != "null" {
+		return json.Number(number)
+	}
+	return nil
 }
 
-// field takes the columns that a struct has fields for.
-func (r *rowReader) field(target reflect.Value) func(string, any) error {
-	return func(column string, value any) error {
-		at, known := r.fields[column]
-		if !known {
-			if r.fields == nil {
-				r.fields = map[string][]int{}
-			}
-			at = fieldOf(target.Type(), simple(column))
-			r.fields[column] = at
+// field reads the value of column i into its field, if the struct has one.
+func (r *rowReader) field(target reflect.Value, i int, name string) error {
+	if i >= len(r.columns) || r.columns[i].name != name {
+		found := column{name: strings.Clone(name), at: fieldOf(target.Type(), simple(name))}
+		if found.at != nil {
+			t := fieldAt(target, found.at).Type()
+			found.integer = t == reflect.TypeOf(0) || t == reflect.TypeOf(int64(0))
 		}
-		if at == nil {
+		if !r.changed {
+			// Other goroutines may be using the old layout.
+			r.layout, r.changed = &layout{r.of, true, r.columns[:i:i]}, true
+		}
+		r.columns = append(r.columns, found)
+	}
+	column := &r.columns[i]
+	if column.at == nil {
+		r.raw()
+		return nil
+	}
+	field := fieldAt(target, column.at)
+	if start := r.at; column.integer {
+		if whole, err := strconv.Atoi(view(r.raw())); err == nil {
+			field.SetInt(int64(whole))
 			return nil
 		}
-		field := target
-		for _, index := range at {
-			field = field.Field(index)
-		}
-		return set(field, value)
+		r.at = start
 	}
+	return set(field, r.value())
+}
+
+func fieldAt(record reflect.Value, at []int) reflect.Value {
+	for _, index := range at {
+		record = record.Field(index)
+	}
+	return record
 }
 
 // isRecord tells structs whose fields are columns from those that are one value.

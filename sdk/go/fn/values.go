@@ -23,17 +23,18 @@ func arguments(args []any) (string, error) {
 	if len(args) == 0 {
 		return "", nil
 	}
-	out := []byte{'['}
+	out, err := appendArguments(make([]byte, 0, 32), args)
+	return view(out), err
+}
+
+func appendArguments(out []byte, args []any) (_ []byte, err error) {
+	out = append(out, '[')
 	for i, arg := range args {
-		if i > 0 {
-			out = append(out, ',')
-		}
-		var err error
-		if out, err = appendArgument(out, arg); err != nil {
-			return "", fmt.Errorf("args[%d]: %w", i, err)
+		if out, err = appendArgument(separated(out), arg); err != nil {
+			return nil, fmt.Errorf("args[%d]: %w", i, err)
 		}
 	}
-	return string(append(out, ']')), nil
+	return append(out, ']'), nil
 }
 
 func appendArgument(out []byte, arg any) ([]byte, error) {
@@ -107,8 +108,7 @@ func appendText(out []byte, text string) ([]byte, error) {
 	if !utf8.ValidString(text) {
 		return nil, errors.New("the text is not UTF-8; store it as a []byte")
 	}
-	encoded, err := json.Marshal(text)
-	return append(out, encoded...), err
+	return appendQuoted(out, text), nil
 }
 
 // scanner is a type that reads itself from a column, such as sql.NullString.

@@ -120,7 +120,7 @@ const GO: Template = Template {
     sdk: sdk_files!("go/fn":
         "cache.go" "context.go" "database.go" "errors.go" "fn.go" "go.mod" "host_node.go" "host_other.go"
         "host_wasm.go" "http.go" "httpclient/host_other.go" "httpclient/host_wasm.go" "httpclient/httpclient.go"
-        "invoke.go" "memory.go" "memory_go.go" "memory_tinygo.go"
+        "invoke.go" "json.go" "memory.go" "memory_go.go" "memory_tinygo.go"
         "messages.go" "payload.go" "people.go" "prepare.go" "push.go" "request.go" "rows.go" "sockets.go"
         "sockets_wasm.go" "storage.go" "values.go" "web/web.go"),
     shown: &[

@@ -51,15 +51,13 @@ func asRequest(told fn.IncomingRequest, body []byte) (*http.Request, error) {
 	if err != nil {
 		return nil, err
 	}
-	headers := http.Header{}
-	for name, values := range told.Headers {
-		for _, value := range values {
-			headers.Add(name, value)
-		}
+	headers := told.Headers
+	if headers == nil {
+		headers = http.Header{}
 	}
 	// As in net/http, these describe the request itself and are not in its headers.
-	headers.Del("Host")
-	headers.Del("Transfer-Encoding")
+	delete(headers, "Host")
+	delete(headers, "Transfer-Encoding")
 	var content io.ReadCloser = http.NoBody
 	if len(body) > 0 {
 		content = io.NopCloser(bytes.NewReader(body))
@@ -161,6 +159,9 @@ func (r *response) finalHeaders() http.Header {
 	if location := r.sent.Get("Location"); isOwnPath(location) {
 		r.sent.Set("Location", r.prefix+location)
 	}
+	if isPlain(r.sent) {
+		return r.sent
+	}
 	// Write drops invalid names and headers without a value, and replaces line breaks. The platform rejects all three.
 	var text strings.Builder
 	r.sent.Write(&text)
@@ -171,6 +172,27 @@ func (r *response) finalHeaders() http.Header {
 		}
 	}
 	return headers
+}
+
+// isPlain reports whether writing the headers and reading them again would change nothing.
+func isPlain(headers http.Header) bool {
+	for name, values := range headers {
+		if name == "" || len(values) == 0 {
+			return false
+		}
+		for i := 0; i < len(name); i++ {
+			c, isFirst := name[i], i == 0 || name[i-1] == '-'
+			if !(isFirst && 'A' <= c && c <= 'Z' || !isFirst && 'a' <= c && c <= 'z' || c == '-') {
+				return false
+			}
+		}
+		for _, value := range values {
+			if strings.TrimSpace(value) != value || strings.Contains(value, "\r") || strings.Contains(value, "\n") {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // isOwnPath reports whether a redirect points at a path of the handler, not at another host, function or stored file.

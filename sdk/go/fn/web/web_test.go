@@ -78,6 +78,9 @@ func TestHandlersRespondAsWithNetHTTP(t *testing.T) {
 			fmt.Fprint(w, "text")
 			w.Header().Set("X-Late", "x")
 		},
+		"/lower-case": func(w http.ResponseWriter, _ *http.Request) { w.Header()["x-low"] = []string{"a"} },
+		"/padded":     func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("X-Padded", " a\t") },
+		"/two-lines":  func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("X-Lines", "a\nb") },
 		"/request": func(w http.ResponseWriter, r *http.Request) {
 			host, _, err := net.SplitHostPort(r.RemoteAddr)
 			fmt.Fprintln(w, host, err, r.Header["Host"], r.Body == http.NoBody)
