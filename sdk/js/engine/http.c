@@ -1,5 +1,8 @@
-// The parts of `Request` and `Headers` that every invocation uses, and that are slow in JavaScript.
+// The parts of `Request`, `Response` and `Headers` that every invocation uses, and that are slow in JavaScript.
 #include "engine.h"
+
+static JSClassID plain_class;
+static JSAtom content_type[2];
 
 // The start of a JSON text's value, by a key such as `"path":"`. Returns NULL if there is none.
 static const char *value_of(const Bytes *json, const char *key, size_t length) {
@@ -87,7 +90,44 @@ FUNCTION(is_header_value) {
     return JS_NewBool(js, is_valid);
 }
 
+static bool is_plain_object(JSContext *js, JSValueConst value) {
+    if (JS_GetClassID(value) != plain_class) return false;
+    JSValue prototype = JS_GetPrototype(js, value), expected = JS_GetClassProto(js, plain_class);
+    bool is_plain = JS_IsStrictEqual(js, prototype, expected);
+    JS_FreeValue(js, prototype);
+    JS_FreeValue(js, expected);
+    return is_plain;
+}
+
+// onlyContentType(headers): the value if they are a plain object with a valid content type and nothing else. It runs
+// no getter or other code of the script.
+FUNCTION(only_content_type) {
+    if (!is_plain_object(js, arguments[0])) return JS_UNDEFINED;
+    JSPropertyEnum *names;
+    uint32_t length;
+    int kinds = JS_GPN_STRING_MASK | JS_GPN_SYMBOL_MASK;
+    if (JS_GetOwnPropertyNames(js, &names, &length, arguments[0], kinds)) return JS_EXCEPTION;
+    JSValue type = JS_UNDEFINED;
+    JSPropertyDescriptor found;
+    if (length == 1 && (names->atom == content_type[0] || names->atom == content_type[1]) &&
+        JS_GetOwnProperty(js, &found, arguments[0], names->atom) > 0) {
+        bool is_text = JS_IsString(found.value) && found.flags & JS_PROP_ENUMERABLE;
+        JSValue is_valid = is_text ? is_header_value(js, this, 1, &found.value) : JS_FALSE;
+        if (JS_IsException(is_valid)) type = JS_EXCEPTION;
+        else if (JS_ToBool(js, is_valid)) type = JS_DupValue(js, found.value);
+        JS_FreeValue(js, found.value);
+        JS_FreeValue(js, found.getter);
+        JS_FreeValue(js, found.setter);
+    }
+    JS_FreePropertyEnum(js, names, length);
+    return type;
+}
+
 void add_http_functions(JSContext *js, JSValueConst object) {
+    plain_class = JS_GetClassID(object);
+    content_type[0] = JS_NewAtom(js, "Content-Type");
+    content_type[1] = JS_NewAtom(js, "content-type");
+    JS_SetPropertyStr(js, object, "onlyContentType", JS_NewCFunction(js, only_content_type, "onlyContentType", 1));
     JS_SetPropertyStr(js, object, "requestLine", JS_NewCFunction(js, request_line, "requestLine", 1));
     JS_SetPropertyStr(js, object, "lowerToken", JS_NewCFunction(js, lower_token, "lowerToken", 1));
     JS_SetPropertyStr(js, object, "isHeaderValue", JS_NewCFunction(js, is_header_value, "isHeaderValue", 1));

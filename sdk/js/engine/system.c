@@ -189,6 +189,25 @@ FUNCTION(result_of) {
     return state == JS_PROMISE_REJECTED ? JS_Throw(js, result) : result;
 }
 
+// toObject(names, values): like `Object.fromEntries` of their pairs.
+FUNCTION(to_object) {
+    int64_t length;
+    if (JS_GetLength(js, arguments[0], &length)) return JS_EXCEPTION;
+    JSValue object = JS_NewObject(js);
+    for (uint32_t i = 0; i < length && !JS_IsException(object); i++) {
+        JSValue name = JS_GetPropertyUint32(js, arguments[0], i);
+        JSAtom key = JS_ValueToAtom(js, name);
+        if (key == JS_ATOM_NULL ||
+            JS_DefinePropertyValue(js, object, key, JS_GetPropertyUint32(js, arguments[1], i), JS_PROP_C_W_E) < 0) {
+            JS_FreeValue(js, object);
+            object = JS_EXCEPTION;
+        }
+        JS_FreeAtom(js, key);
+        JS_FreeValue(js, name);
+    }
+    return object;
+}
+
 void add_system_functions(JSContext *js, JSValueConst object) {
     static const struct {
         const char *name;
@@ -198,7 +217,7 @@ void add_system_functions(JSContext *js, JSValueConst object) {
         {"decode", 2, decode}, {"encode", 1, encode}, {"write", 2, write_to},
         {"exit", 1, exit_with}, {"now", 0, now},       {"sleep", 1, sleep_for},
         {"fill", 1, fill},     {"random", 0, random_number}, {"runJobs", 0, run_jobs},
-        {"resultOf", 2, result_of}, {"atTopLevel", 0, is_at_top_level},
+        {"resultOf", 2, result_of}, {"atTopLevel", 0, is_at_top_level}, {"toObject", 2, to_object},
     };
     for (size_t i = 0; i < COUNT(functions); i++) {
         JSValue function = JS_NewCFunction(js, functions[i].function, functions[i].name, functions[i].arguments);

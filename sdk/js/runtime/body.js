@@ -71,6 +71,8 @@ export let takeContent;
 export let copyContent;
 /** Reads the body. Returns a string or bytes, or a promise of bytes if the body is a stream. */
 export let consume;
+/** Like `consume` for an unread string. Returns undefined for any other body. */
+export let takeText;
 /** Whether the body is a stream that is still open. */
 export let isUnfinished;
 
@@ -93,6 +95,11 @@ export class Body {
       const [own, copy] = tee(stateOf(body.#content), true);
       body.#content = new ReadableStream(own);
       return new ReadableStream(copy);
+    };
+    takeText = (body) => {
+      if (typeof body.#content !== "string" || body.#isUsed) return;
+      body.#isUsed = true;
+      return body.#content;
     };
     isUnfinished = (body) => isStream(body.#content) && stateOf(body.#content).isOpen;
     consume = (body) => {

@@ -3,6 +3,8 @@ import { system } from "orama:native";
 import { bytesOf, isBinary } from "./bytes.js";
 import { READ, READ_ALONE, STATEMENTS, WRITE, joined, sendSql } from "./sql-queue.js";
 
+const { toObject } = system;
+
 /** Text that certainly does not write. The host decides about the rest. */
 const SINGLE_SELECT = /^\s*select\b[^;]*(;\s*)?$/i;
 const SCHEMA_CHANGE = /^\s*(create|alter|drop)\b/i;
@@ -32,6 +34,7 @@ const isByte = (item) => typeof item === "number" && item >= 0 && item < 256;
 
 /** Serializes a bound value as JSON. */
 function argument(value) {
+  if (Number.isSafeInteger(value)) return `${value}`;
   if (typeof value === "string") return JSON.stringify(value.toWellFormed());
   if (typeof value === "number") {
     if (!Number.isFinite(value)) return "null";
@@ -51,16 +54,6 @@ function decodeBlobs(rows) {
       if (typeof row[at] === "object" && row[at]) row[at] = Array.from(Uint8Array.fromBase64(row[at].blob));
 }
 
-function toObject(columns, row) {
-  const object = {};
-  for (let at = 0; at < columns.length; at++) {
-    // Assigning `__proto__` would set the prototype.
-    if (columns[at] === "__proto__") return Object.fromEntries(columns.map((name, index) => [name, row[index]]));
-    object[columns[at]] = row[at];
-  }
-  return object;
-}
-
 /** @type {Map<string, { json: string, onlyReads: boolean }>} Examining a text costs as much as a point read. */
 const texts = new Map();
 
@@ -77,6 +70,12 @@ function textOf(prepared) {
 
 /** @type {(statement: D1PreparedStatement) => string} */
 let argumentsOf;
+
+/** @param {D1PreparedStatement} prepared */
+function sendOne(prepared) {
+  const { json, onlyReads } = textOf(prepared);
+  return sendSql(STATEMENTS, `{"sql":${json},"args":[${argumentsOf(prepared)}]}`, onlyReads ? READ : WRITE);
+}
 
 /**
  * Runs statements as one transaction, or on one snapshot if none of them writes.
@@ -111,32 +110,33 @@ function resultAt(envelope, index, errorOf = queryError) {
 }
 
 /**
+ * @param {D1PreparedStatement} prepared
+ * @returns {import("orama").D1Result<any>}
+ */
+function withMeta(prepared, { columns, rows, rows_affected: changes = 0, last_insert_id = 0 }, duration) {
+  for (let at = 0; at < rows.length; at++) rows[at] = toObject(columns, rows[at]);
+  const meta = {
+    served_by: "orama",
+    duration,
+    changes,
+    last_row_id: last_insert_id,
+    changed_db: changes > 0 || (!textOf(prepared).onlyReads && SCHEMA_CHANGE.test(prepared.statement)),
+    size_after: 0,
+    rows_read: rows.length,
+    rows_written: changes,
+  };
+  return { success: true, meta, results: rows };
+}
+
+/**
  * @param {D1PreparedStatement[]} statements
  * @param {ErrorOf} [errorOf]
- * @returns {Promise<import("orama").D1Result<any>[]>}
  */
 async function execute(statements, errorOf) {
   const began = system.now();
   const envelope = await send(statements);
   const duration = (system.now() - began) / statements.length;
-  const results = [];
-  for (let index = 0; index < statements.length; index++) {
-    const { columns, rows, rows_affected: changes = 0, last_insert_id = 0 } = resultAt(envelope, index, errorOf);
-    for (let at = 0; at < rows.length; at++) rows[at] = toObject(columns, rows[at]);
-    const prepared = statements[index];
-    const meta = {
-      served_by: "orama",
-      duration,
-      changes,
-      last_row_id: last_insert_id,
-      changed_db: changes > 0 || (!textOf(prepared).onlyReads && SCHEMA_CHANGE.test(prepared.statement)),
-      size_after: 0,
-      rows_read: rows.length,
-      rows_written: changes,
-    };
-    results.push({ success: true, meta, results: rows });
-  }
-  return results;
+  return statements.map((prepared, index) => withMeta(prepared, resultAt(envelope, index, errorOf), duration));
 }
 
 class D1PreparedStatement {
@@ -146,7 +146,7 @@ class D1PreparedStatement {
   constructor(statement, params = []) {
     this.statement = statement;
     this.params = params;
-    this.#args = joined(params, argument);
+    this.#args = params.length === 0 ? "" : joined(params, argument);
   }
 
   static {
@@ -159,7 +159,7 @@ class D1PreparedStatement {
 
   /** @returns {Promise<any>} */
   async first(column) {
-    const { columns, rows } = resultAt(await send([this]), 0);
+    const { columns, rows } = resultAt(await sendOne(this), 0);
     if (rows.length === 0) return null;
     if (column === undefined) return toObject(columns, rows[0]);
     const at = columns.lastIndexOf(column);
@@ -168,7 +168,9 @@ class D1PreparedStatement {
   }
 
   async all() {
-    return (await execute([this]))[0];
+    const began = system.now();
+    const result = resultAt(await sendOne(this), 0);
+    return withMeta(this, result, system.now() - began);
   }
 
   run() {
@@ -177,7 +179,7 @@ class D1PreparedStatement {
 
   /** @returns {Promise<any>} */
   async raw(options) {
-    const { columns, rows } = resultAt(await send([this]), 0);
+    const { columns, rows } = resultAt(await sendOne(this), 0);
     return options?.columnNames ? [columns].concat(rows) : rows;
   }
 }

@@ -29,7 +29,7 @@ const unhandled = new Map();
 /** When the current turn set its first timer. Timers of one turn fire in order of delay, however long it runs. */
 let turnBegan;
 let nextPoll = 0;
-/** The promises of `waitUntil` and `finishBeforeEnd` that have not settled. */
+/** The promises of `waitUntil` that have not settled, and the work of `keepRunning`. */
 const awaited = new Set();
 /** @type {{ reason: unknown } | undefined} The first rejection of a promise of `waitUntil` that was only logged. */
 let backgroundFailure;
@@ -105,12 +105,9 @@ export function waitUntil(promise) {
   });
 }
 
-/** Like `waitUntil`, for the runtime's own work. It handles the promise's rejection, so give the script another. */
-export function finishBeforeEnd(promise) {
-  const done = () => awaited.delete(promise);
-  awaited.add(promise);
-  promise.then(done, done);
-}
+/** Like `waitUntil`, for the runtime's own work: the invocation does not end before `finished(work)`. */
+export const keepRunning = (work) => awaited.add(work);
+export const finished = (work) => awaited.delete(work);
 
 /** Fails the invocation for an exception that nothing catches, or with `compatibility: workers` only logs it. */
 function uncaught(what, error) {
@@ -192,7 +189,7 @@ export function outlivesResponse() {
 /** Like `runUntil`, but then waits for the background work, and drops the remaining timers and operations. */
 export function settle(value) {
   value = runUntil(value);
-  for (runJobs(); awaited.size > 0; runJobs()) {
+  while (!endIfIdle()) {
     if (turn()) continue;
     if (!isWorkers()) throw new Error(STUCK);
     backgroundFailure ??= { reason: new Error(STUCK) };
@@ -200,11 +197,18 @@ export function settle(value) {
     awaited.clear();
     isDamaged = true;
   }
+  return value;
+}
+
+/** Drops the remaining timers and operations, unless there is background work. Returns whether it did. */
+export function endIfIdle() {
+  runJobs();
+  if (awaited.size > 0) return false;
   if (timers.first) dropTimers();
   forgetOperations();
   forgetStatements();
   turnBegan = undefined;
-  return value;
+  return true;
 }
 
 /** Like `settle`, but a failure of the background work is thrown in either mode. */
@@ -236,7 +240,7 @@ export function isReusable() {
 
 /** Discards the pending work of an invocation, so that the instance can be reused. */
 export function reset() {
-  timers.takeAll();
+  if (timers.first) timers.takeAll();
   unhandled.clear();
   forgetOperations();
   forgetStatements();

@@ -8,12 +8,31 @@ const FAILURE = 0;
 
 /** @typedef {{ kind: number, data: Uint8Array<ArrayBuffer> }} Frame */
 
-/** @type {Map<number, { operation: Operation, resolve: Function, reject: Function }>} Calls of `next`, by descriptor. */
+/** @type {Map<number, () => void>} What `poll` calls when a descriptor is readable. */
 const waiting = new Map();
+/** The descriptor in `waiting` that does not keep the invocation alive, if there is one. */
+let passive;
+
+/**
+ * Has `poll` call back when an operation without frames has ended. This is much cheaper than an `Operation`.
+ * @param {number} descriptor
+ * @param {() => void} callback
+ */
+export function onEnd(descriptor, callback, keepsAlive = true) {
+  waiting.set(descriptor, callback);
+  if (!keepsAlive) passive = descriptor;
+}
+
+/** Stops an operation, and the wait for it. */
+export function close(descriptor) {
+  system.close(descriptor);
+  waiting.delete(descriptor);
+  if (descriptor === passive) passive = undefined;
+}
 
 export class Operation {
-  /** Whether `hasPending` counts a call of `next`. */
-  keepsAlive = true;
+  /** @type {((frame: undefined) => void) | undefined} Resolves the latest call of `next`. */
+  #resolve;
   /** 0 once it is closed. */
   descriptor;
 
@@ -33,8 +52,15 @@ export class Operation {
    */
   next() {
     return new Promise((resolve, reject) => {
-      if (this.descriptor) waiting.set(this.descriptor, { operation: this, resolve, reject });
-      else resolve(undefined);
+      if (!this.descriptor) return resolve(undefined);
+      this.#resolve = resolve;
+      waiting.set(this.descriptor, () => {
+        try {
+          resolve(this.nextSync());
+        } catch (error) {
+          reject(error);
+        }
+      });
     });
   }
 
@@ -60,19 +86,14 @@ export class Operation {
   /** Stops the operation and closes its descriptor, which also happens at its end and when it fails. */
   cancel() {
     if (!this.descriptor) return;
-    system.close(this.descriptor);
-    waiting.get(this.descriptor)?.resolve(undefined);
-    waiting.delete(this.descriptor);
+    if (waiting.has(this.descriptor)) this.#resolve?.(undefined);
+    close(this.descriptor);
     this.descriptor = 0;
   }
 }
 
 /** Whether something waits for an operation that keeps the invocation alive. */
-export function hasPending() {
-  if (waiting.size === 0) return false;
-  for (const { operation } of waiting.values()) if (operation.keepsAlive) return true;
-  return false;
-}
+export const hasPending = () => waiting.size > (waiting.has(passive) ? 1 : 0);
 
 /** Whether something waits for any operation, so that `poll` may settle a promise. */
 export const isWaiting = () => waiting.size > 0;
@@ -84,14 +105,10 @@ export const isWaiting = () => waiting.size > 0;
  */
 export function poll(timeout = Infinity) {
   const ready = system.poll([...waiting.keys()], timeout);
-  for (const descriptor of ready) {
-    const call = waiting.get(descriptor);
-    waiting.delete(descriptor);
-    try {
-      call?.resolve(call.operation.nextSync());
-    } catch (error) {
-      call?.reject(error);
-    }
+  for (let at = 0; at < ready.length; at++) {
+    const callback = waiting.get(ready[at]);
+    waiting.delete(ready[at]);
+    callback?.();
   }
   return ready.length > 0;
 }

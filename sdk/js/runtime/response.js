@@ -1,4 +1,5 @@
 // `Response`.
+import { system } from "orama:native";
 import { Body, PLAIN_TEXT, copyContent, extract, setContent } from "./body.js";
 import { tag } from "./bytes.js";
 import { Headers, guarded, headersFrom, listsOf } from "./headers.js";
@@ -61,16 +62,18 @@ export class Response extends Body {
         this.#details = { ...DEFAULT_DETAILS, statusText: `${statusText}` };
         if (!STATUS_TEXT.test(statusText) && isWorkers()) throw new TypeError("statusText has an invalid character");
       }
-      if (headers !== undefined) this.#headers = new Headers(headers);
+      if (headers !== undefined && !(this.#contentType = system.onlyContentType(headers)))
+        this.#headers = new Headers(headers);
     }
     if (typeof body === "string") this.#fill(body, PLAIN_TEXT);
     else if (body !== undefined && body !== null) this.#fill(...extract(body));
   }
 
   #fill(content, type) {
-    if (hasNoBody(this.#status)) throw new TypeError(`a response with the status ${this.#status} cannot have a body`);
+    if (this.#status !== 200 && hasNoBody(this.#status))
+      throw new TypeError(`a response with the status ${this.#status} cannot have a body`);
     setContent(this, content);
-    this.#contentType = type;
+    this.#contentType ||= type;
     if (type && this.#headers) listsOf(this.#headers)["content-type"] ??= [type];
   }
 

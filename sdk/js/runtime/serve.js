@@ -1,15 +1,16 @@
 // The HTTP side of an invocation: passes the request to `fetch`, sends the response, and notices a disconnect.
 import { host, system } from "orama:native";
-import { consume, eachChunk, isUnfinished, takeContent } from "./body.js";
+import { consume, eachChunk, isUnfinished, takeContent, takeText } from "./body.js";
 import { bytesOf, decode, encode, isBinary } from "./bytes.js";
 import { abort } from "./events.js";
 import { inspect } from "./inspect.js";
-import { interrupt, isWorkers, outlivesResponse, runUntil, settle, waitUntil } from "./loop.js";
-import { Operation, forgetOperations } from "./operations.js";
+import { endIfIdle, interrupt, isWorkers, outlivesResponse, runUntil, settle, waitUntil } from "./loop.js";
+import { Operation, close, onEnd } from "./operations.js";
 import { incomingRequest } from "./request.js";
 import { Response, headersAsJson } from "./response.js";
 
 const STDOUT = 1;
+const resolved = Promise.resolve();
 /** `stream_http_response` takes this much without blocking once `http_writable_start` has found room. */
 const PIECE_BYTES = 32 * 1024;
 
@@ -22,10 +23,8 @@ export function forgetRequest() {
 
 /** Closes the operation of `watchClient`. The host discards an instance that leaves one open. */
 export function stopWatching() {
-  if (!watcher) return;
-  // Otherwise `cancel` would settle its promise, as a disconnect does.
-  forgetOperations();
-  watcher.cancel();
+  if (watcher) close(watcher);
+  watcher = undefined;
 }
 
 /** Whether the error only says that the client has disconnected. */
@@ -34,12 +33,14 @@ export const isDisconnect = (error) => disconnect !== undefined && error === dis
 /** Starts listening for a disconnect. It is called only before a wait, so that other invocations do not pay for it. */
 export function watchClient() {
   if (isWatching || !isWorkers()) return;
-  const descriptor = host.http_disconnect_start();
+  watcher = host.http_disconnect_start();
   isWatching = true;
-  if (!descriptor) return;
-  watcher = new Operation(descriptor);
-  watcher.keepsAlive = false;
-  watcher.next().then(() => {
+  if (watcher) onEnd(watcher, disconnected, false);
+}
+
+function disconnected() {
+  stopWatching();
+  resolved.then(() => {
     disconnect = new DOMException("The client has disconnected", "AbortError");
     interrupt(disconnect);
     if (request) abort(request.signal, disconnect);
@@ -99,8 +100,14 @@ export function serve(input, handler) {
   const response = runUntil(handler(request));
   if (!(response instanceof Response))
     throw new TypeError(`the handler \`fetch\` must answer a Response, not ${inspect(response)}`);
+  const text = takeText(response);
+  if (head && text !== undefined && endIfIdle()) respond(response, text);
+  else finishResponse(head, response, text);
+}
+
+function finishResponse(head, response, text) {
   // Timers are dropped only after this, because they may still write to the body.
-  finish(head && isUnfinished(response) ? stream(response) : consume(response), (body) => {
+  finish(text ?? (head && isUnfinished(response) ? stream(response) : consume(response)), (body) => {
     if (head) {
       if (body !== undefined) respond(response, body);
     } else if (response.status >= 400) {

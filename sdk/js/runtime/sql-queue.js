@@ -1,8 +1,8 @@
 // Sends SQL to the host. With `compatibility: workers`, requests wait in a queue and run one at a time, so they keep
 // their order. Single reads that are next to each other in the queue travel together.
 import { host } from "orama:native";
-import { finishBeforeEnd, isWorkers } from "./loop.js";
-import { Operation } from "./operations.js";
+import { finished, isWorkers, keepRunning } from "./loop.js";
+import { close, onEnd } from "./operations.js";
 import { parsed } from "./platform.js";
 
 // biome-ignore lint/suspicious/noShadowRestrictedNames: a script may replace the global.
@@ -25,7 +25,7 @@ const [COMBINED_MAX, COMBINED_SIZE_MAX] = [100, 256 << 10];
 const queue = [];
 let queuedSize = 0;
 let queuedWrites = 0;
-/** @type {{ count: number, operation: Operation } | undefined} */
+/** @type {{ count: number, descriptor: number } | undefined} */
 let running;
 
 const resolved = Promise.resolve();
@@ -57,10 +57,7 @@ export function sendSql(kind, ops, access) {
     blockUntil(() => queue.length < QUEUED_MAX && queuedSize <= QUEUED_SIZE_MAX);
   const envelope = new Promise((resolve, reject) => queue.push({ kind, ops, access, resolve, reject }));
   queuedSize += ops.length;
-  if (access === WRITE) {
-    queuedWrites++;
-    finishBeforeEnd(envelope);
-  }
+  if (access === WRITE && queuedWrites++ === 0) keepRunning(queue);
   if (access !== READ) startNext();
   // The other reads of a `Promise.all` are queued by then.
   else if (queue.length === 1) resolved.then(startNext);
@@ -81,7 +78,7 @@ function combinable() {
 
 function startNext() {
   while (!running && queue.length > 0) {
-    const count = combinable();
+    const count = queue.length === 1 ? 1 : combinable();
     const { kind } = queue[0];
     let { ops } = queue[0];
     for (let at = 1; at < count; at++) ops += `,${queue[at].ops}`;
@@ -95,13 +92,14 @@ function startNext() {
       settle(count, host.db_finish);
       continue;
     }
-    const started = (running = { count, operation: new Operation(descriptor) });
-    const ended = () => {
-      if (running === started) finishRunning();
-      startNext();
-    };
-    started.operation.next().then(ended, ended);
+    running = { count, descriptor };
+    onEnd(descriptor, advance);
   }
+}
+
+function advance() {
+  finishRunning();
+  startNext();
 }
 
 function tryStart(kind, ops) {
@@ -115,10 +113,10 @@ function tryStart(kind, ops) {
 /** Blocks if the operation has not ended. */
 function finishRunning() {
   if (!running) return;
-  const { count, operation } = running;
+  const { count, descriptor } = running;
   running = undefined;
   settle(count, host.db_finish);
-  operation.cancel();
+  close(descriptor);
 }
 
 /**
@@ -145,6 +143,7 @@ function settle(count, response) {
     if (isFinal(result, at)) request.resolve({ results: [result] });
     else again.push({ ...request, access: READ_ALONE });
   }
+  if (again.length === 0) return;
   for (const { ops } of again) queuedSize += ops.length;
   queue.unshift(...again);
 }
@@ -156,7 +155,7 @@ const isFinal = (result, at) =>
 function dequeue() {
   const request = /** @type {Queued} */ (queue.shift());
   queuedSize -= request.ops.length;
-  if (request.access === WRITE) queuedWrites--;
+  if (request.access === WRITE && --queuedWrites === 0) finished(queue);
   return request;
 }
 

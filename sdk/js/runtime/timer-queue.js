@@ -11,16 +11,14 @@ export class TimerQueue {
   /** @type {Map<number, Timer>} */
   #byId = new Map();
   #added = 0;
-
-  /** @returns {Timer | undefined} The timer with the lowest `order`, and of several the one that was added first. */
-  get first() {
-    return this.#heap[0];
-  }
+  /** @type {Timer | undefined} The timer with the lowest `order`, and of several the one that was added first. */
+  first;
 
   add(timer) {
     timer.sequence = this.#added++;
     this.#byId.set(timer.id, timer);
     this.#place(timer, this.#heap.length);
+    this.first = this.#heap[0];
   }
 
   remove(id) {
@@ -29,11 +27,13 @@ export class TimerQueue {
     this.#byId.delete(id);
     const last = /** @type {Timer} */ (this.#heap.pop());
     if (last !== timer) this.#place(last, timer.index);
+    this.first = this.#heap[0];
   }
 
   /** Removes all timers and returns them. */
   takeAll() {
     this.#byId.clear();
+    this.first = undefined;
     return this.#heap.splice(0);
   }
 
