@@ -9,9 +9,14 @@
 //! `src/raw.rs` asks for every option before the first database is opened. What libsqlite3-sys compiles is
 //! not used by a node, and so not optimised in a debug build (Cargo.toml of the workspace).
 
+use std::fs;
 use std::path::Path;
 
 include!("sqlite_options.rs");
+
+/// SQLite's planner refines its estimates with integer arguments, as in `LIMIT ?`, and therefore compiles such a
+/// statement again for every run. We remove that. Writes never reach it (QPSG), so replicas are not affected.
+const READS_INTEGER_ARGUMENT: &str = "if( p->op==TK_VARIABLE && pParse!=0 ){";
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     // Told by libsqlite3-sys, because this crate depends on it directly.
@@ -20,11 +25,16 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     })?;
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rerun-if-changed=sqlite_options.rs");
+    let source = fs::read_to_string(Path::new(&dir).join("sqlite3.c"))?;
+    if source.matches(READS_INTEGER_ARGUMENT).count() != 1 {
+        return Err(
+            "the patch of `sqlite3ExprIsInteger` does not fit this version of SQLite".into(),
+        );
+    }
+    let patched = Path::new(&std::env::var("OUT_DIR")?).join("sqlite3.c");
+    fs::write(&patched, source.replace(READS_INTEGER_ARGUMENT, "if( 0 ){"))?;
     let mut build = cc::Build::new();
-    build
-        .file(Path::new(&dir).join("sqlite3.c"))
-        .warnings(false)
-        .debug(false);
+    build.file(patched).warnings(false).debug(false);
     for option in OPTIONS {
         let (name, value) = option.split_once('=').unwrap_or((option, "1"));
         build.define(name, value);

@@ -47,7 +47,7 @@ pub(super) struct Verdicts(HashMap<Box<str>, Verdict>);
 impl Connection {
     /// Learns from a query that has just succeeded on a reader thread.
     pub(crate) fn learn(&self, sql: &str, statement: &Statement<'_>, took: Duration) {
-        // SQLite compiles a statement for every run if its plan depends on an argument, as with `LIMIT ?`.
+        // SQLite compiles a statement for every run if its plan depends on an argument, as for a partial index.
         let is_fast = statement.reset_status(StatementStatus::RePrepare) == 0 && took < FAST;
         let verdict = match (self.verdict(sql), is_fast) {
             (Some(Verdict::Slow), true) => Verdict::Fast,

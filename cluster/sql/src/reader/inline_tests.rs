@@ -81,9 +81,9 @@ fn only_known_statements_with_bounded_programs_run_inline() {
         ("SELECT matches FROM t WHERE id = ?", false),
         ("SELECT typeof(r) FROM lucky WHERE id = ?", false),
         ("SELECT value FROM json_each(?)", false),
-        // SQLite compiles these two again for every run.
-        ("SELECT v FROM t LIMIT ?", false),
-        ("SELECT 1 FROM t a JOIN t b USING (id) WHERE id = ?", false),
+        // Without the patch in build.rs, SQLite compiles these two again for every run.
+        ("SELECT v FROM t LIMIT ?", true),
+        ("SELECT 1 FROM t a JOIN t b USING (id) WHERE id = ?", true),
         (long.as_str(), false),
     ] {
         assert_eq!(db.learns(sql), qualifies, "{sql}");
