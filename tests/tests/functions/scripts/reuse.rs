@@ -281,13 +281,20 @@ async fn idle_instances_give_way_when_memory_or_slots_are_needed() {
         let node = Node::builder().env(setting.0, setting.1).start().await;
         let (tenant, module) = (node.tenant("shop").await, guests::wat(module));
         // The node has memory or slots for fewer of them.
-        for number in 0..36 {
-            let name = format!("f{number}");
-            tenant.deploy(reusing(&name, &module)).await;
-            tenant.invoke(&name, "").await.expect(200);
+        let names: Vec<_> = (0..36).map(|number| format!("f{number}")).collect();
+        for name in &names {
+            // A snapshot's compiler would evict the idle instances at any moment.
+            let deploy = reusing(name, &module).metadata("snapshot", json!(false));
+            tenant.deploy(deploy).await;
         }
-        let (idle, evicted) = (node.metric(IDLE).await, discarded(&node, reason).await);
-        assert!(idle > 1.0 && evicted > 0.0, "{reason}: {idle}, {evicted}");
+        until(reason, async || {
+            let before = discarded(&node, reason).await;
+            for name in &names {
+                tenant.invoke(name, "").await.expect(200);
+            }
+            node.metric(IDLE).await > 1.0 && discarded(&node, reason).await > before
+        })
+        .await;
 
         // A compiler, a body and an isolated instance need room too.
         tenant.deploy(Deploy::new("echo", &guests::echo())).await;
