@@ -19,6 +19,8 @@ declare module "orama:native" {
     fill(bytes: Uint8Array): void;
     random(): number;
     runJobs(): void;
+    /** Like `Object.fromEntries` of the pairs of names and values. */
+    toObject(names: string[], values: unknown[]): Record<string, unknown>;
     /** Whether the top level is running for the snapshot, and not in an instance. */
     atTopLevel(): boolean;
     /** From engine/async_context.c: the stores of `AsyncLocalStorage`. */
@@ -29,6 +31,8 @@ declare module "orama:native" {
     /** Returns an HTTP token in lower case, and undefined for any other text. */
     lowerToken(text: string): string | undefined;
     isHeaderValue(text: string): boolean;
+    /** The content type, if the headers are a plain object that has a valid one and nothing else. */
+    onlyContentType(headers: unknown): string | undefined;
     /** From engine/operations.c. Null at the end, and undefined if no frame has arrived. */
     readFrame(descriptor: number): { kind: number; data: Uint8Array<ArrayBuffer> } | null | undefined;
     /** Waits until a descriptor is readable or the time is up, and returns the readable ones. */

@@ -211,7 +211,7 @@ impl PreparedModule {
             let remedy = match self.script {
                 Some(_) => "build the script with `orama` 0.2.13 or later",
                 None => {
-                    "it must be a command that calls `next_invocation`, as `fn.Run` in Go and `serve` in Rust do since SDK 0.2.13"
+                    "use SDK 0.2.13 or later, and in Rust `serve_json` or `serve` instead of `handle` or `run`; other languages call `next_invocation`"
                 }
             };
             return Err(ModuleError::Invalid(format!(
