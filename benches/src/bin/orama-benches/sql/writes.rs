@@ -99,7 +99,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     let alone = tokio::task::spawn_blocking(move || sqlite_writes(1, VALUE, length)).await??;
     // One after the other: they would share cores and disk.
     let etcd = Etcd::start().await?;
-    let (mut ahead, mut per_sync) = (None, 0.0);
+    let (mut lowest, mut per_sync) = (None, 0.0);
     for row in rows.drain(..) {
         write!(
             text,
@@ -117,7 +117,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         etcd.puts(row.clients, VALUE, length / 4).await?;
         let peer = etcd.puts(row.clients, VALUE, length).await?;
         let ratio = row.measured.per_second / peer.per_second;
-        ahead = Some(ratio);
+        lowest = Some(lowest.map_or(ratio, |lowest: f64| lowest.min(ratio)));
         writeln!(text, " {} | **{ratio:.2}** |", peer.columns(),)?;
     }
     writeln!(
@@ -140,10 +140,10 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         &format!("at least 20 inserts per fsync with 256 clients ({per_sync:.1})"),
         per_sync >= 20.0,
     ));
-    if let Some(ratio) = ahead {
+    if let Some(ratio) = lowest {
         text.push_str(&goal(
-            &format!("faster than etcd with 256 clients ({ratio:.2})"),
-            ratio > 1.0,
+            &format!("as fast as etcd with any number of clients (lowest: {ratio:.2})"),
+            ratio >= 1.0,
         ));
     }
     Ok(text)
