@@ -160,15 +160,18 @@ pub enum SqlRules {
     CallUsage,
     /// A statement may ask for [`RowFormat::Arrays`]. Since release 0.2.13.
     ArrayRows,
+    /// Full-text tables, vector functions, and entries that restore or scrub a database. Since release 0.2.14.
+    Search,
 }
 
 impl SqlRules {
     /// The newest rules that this binary knows.
-    pub const NEWEST: Self = Self::ArrayRows;
+    pub const NEWEST: Self = Self::Search;
 
     /// The newest rules that a binary of this version knows. An unknown version gets [`Self::First`].
     pub fn known_by(version: &str) -> Self {
         match Release::of(version) {
+            release if release >= Release::DATABASE_HISTORY => Self::Search,
             release if release >= Release::ASYNC_IO => Self::ArrayRows,
             release if release >= Release::RESULT_QUOTAS => Self::CallUsage,
             release if release >= Release::LARGE_SORTS => Self::LargeSorts,
@@ -414,7 +417,8 @@ mod tests {
             ("0.2.7", SqlRules::LargeSorts),
             ("0.2.10", SqlRules::LargeSorts),
             ("0.2.12", SqlRules::CallUsage),
-            ("1.0.0", SqlRules::ArrayRows),
+            ("0.2.13", SqlRules::ArrayRows),
+            ("1.0.0", SqlRules::Search),
             ("dev", SqlRules::First),
             ("", SqlRules::First),
         ] {

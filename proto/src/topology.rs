@@ -127,6 +127,10 @@ impl Release {
     pub const OWN_AUTH: Self = Self(0, 2, 13);
     /// Introduced `reuse: true` and the host function `next_invocation`.
     pub const REUSE: Self = Self(0, 2, 13);
+    /// Introduced database history, point-in-time recovery, full-text search and vector functions.
+    pub const DATABASE_HISTORY: Self = Self(0, 2, 14);
+    /// Erases deleted data from all files, and reports whether that is overdue.
+    pub const ERASURE: Self = Self(0, 2, 14);
 
     /// The release of a version. An unknown version counts as the first release.
     pub fn of(version: &str) -> Self {

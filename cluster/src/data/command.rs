@@ -36,6 +36,8 @@ const VERSION_LARGE_SORTS: u8 = 8;
 const VERSION_CALL_USAGE: u8 = 9;
 /// Version of transactions under [`SqlRules::ArrayRows`].
 const VERSION_ARRAY_ROWS: u8 = 10;
+/// Version of transactions under [`SqlRules::Search`].
+const VERSION_SEARCH: u8 = 11;
 /// Version of a reply.
 const REPLY_VERSION: u8 = 2;
 const KIND_REGISTER: u8 = 1;
@@ -70,7 +72,7 @@ pub(super) enum Command {
 pub(super) enum CommandError {
     #[error("it is shorter than a command")]
     Short,
-    #[error("it has version {0}, this binary reads {VERSION} to {VERSION_ARRAY_ROWS}")]
+    #[error("it has version {0}, this binary reads {VERSION} to {VERSION_SEARCH}")]
     Version(u8),
     #[error("it is of the unknown kind {0}")]
     Kind(u8),
@@ -110,6 +112,7 @@ impl Command {
             VERSION_LARGE_SORTS => SqlRules::LargeSorts,
             VERSION_CALL_USAGE => SqlRules::CallUsage,
             VERSION_ARRAY_ROWS => SqlRules::ArrayRows,
+            VERSION_SEARCH => SqlRules::Search,
             other => return Err(CommandError::Version(other)),
         };
         let command = match head[1] {
@@ -217,6 +220,7 @@ impl Stamper {
                 SqlRules::LargeSorts => VERSION_LARGE_SORTS,
                 SqlRules::CallUsage => VERSION_CALL_USAGE,
                 SqlRules::ArrayRows => VERSION_ARRAY_ROWS,
+                SqlRules::Search => VERSION_SEARCH,
             };
         }
     }
