@@ -16,7 +16,7 @@ const PATCH_WORK_MAX: usize = 256 << 20;
 /// Arrays and objects in each other, as in SQLite.
 const DEPTH_MAX: usize = 1000;
 /// How SQLite marks a text that is JSON.
-const JSON_SUBTYPE: u32 = 74;
+pub(super) const JSON_SUBTYPE: u32 = 74;
 
 pub(super) fn install(sqlite: &Connection, originals: &Arc<Originals>) -> rusqlite::Result<()> {
     let own = Arc::clone(originals);

@@ -10,6 +10,8 @@
 //!
 //! But for random numbers the answers are exactly SQLite's: tests compare them. All are as innocuous and
 //! deterministic as those they replace: indexes, CHECKs and generated columns may use them.
+//!
+//! [`vector`] adds functions that SQLite does not have.
 
 mod json;
 mod originals;
@@ -18,6 +20,7 @@ mod random;
 mod tests;
 mod text;
 mod trim;
+pub(crate) mod vector;
 
 use std::sync::Arc;
 
@@ -41,7 +44,8 @@ pub(super) fn install(
     random::install(sqlite, generator)?;
     let originals = Arc::new(Originals::default());
     text::install(sqlite, &originals)?;
-    json::install(sqlite, &originals)
+    json::install(sqlite, &originals)?;
+    vector::install(sqlite)
 }
 
 /// The flags of SQLite's own functions.
