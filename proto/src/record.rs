@@ -39,10 +39,21 @@ fn config() -> impl bincode::config::Config {
 
 /// Writes a version byte and the value.
 pub fn encode<T: Serialize>(version: u8, value: &T) -> Result<Vec<u8>, RecordError> {
-    let mut out = vec![version];
-    bincode::serde::encode_into_std_write(value, &mut out, config())
-        .map_err(|e| RecordError::Encode(e.to_string()))?;
+    let mut out = Vec::new();
+    encode_into(version, value, &mut out)?;
     Ok(out)
+}
+
+/// Appends what [`encode`] returns to a buffer.
+pub fn encode_into<T: Serialize>(
+    version: u8,
+    value: &T,
+    out: &mut Vec<u8>,
+) -> Result<(), RecordError> {
+    out.push(version);
+    bincode::serde::encode_into_std_write(value, out, config())
+        .map(drop)
+        .map_err(|e| RecordError::Encode(e.to_string()))
 }
 
 /// Reads a value that [`encode`] wrote with the same `version`.

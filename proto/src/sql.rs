@@ -138,8 +138,9 @@ pub struct Stamp {
 
 /// The rules for transactions: which statements are accepted, what they do and cost, and what goes into the
 /// hash by which replicas are compared. Nodes of two releases may have replicas of one database, so a change to
-/// any of this adds a value here, and the older ones keep their meaning.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+/// any of this adds a value here, and the older ones keep their meaning. A database's history stores a value
+/// by its position.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 pub enum SqlRules {
     /// The rules of release 0.1.
     #[default]

@@ -27,15 +27,20 @@ pub(super) struct Ran {
 
 impl Ran {
     pub(super) fn new(sql: &str, took: Duration, scanned: u64) -> Self {
-        let looked_at = sql.get(..sql.floor_char_boundary(LOOKED_AT_BYTES));
-        let mut text = without_literals(looked_at.unwrap_or_default());
-        text.truncate(text.floor_char_boundary(TEXT_MAX_BYTES));
         Self {
-            text,
+            text: without_values(sql),
             took,
             scanned,
         }
     }
+}
+
+/// The beginning of a statement, with a `?` for every value.
+pub(super) fn without_values(sql: &str) -> String {
+    let looked_at = sql.get(..sql.floor_char_boundary(LOOKED_AT_BYTES));
+    let mut text = without_literals(looked_at.unwrap_or_default());
+    text.truncate(text.floor_char_boundary(TEXT_MAX_BYTES));
+    text
 }
 
 /// The statements of one database, by their texts.

@@ -83,7 +83,7 @@ impl Databases {
             return Err(self.fence_slot(slot, work, "its rebuild did not end")?);
         }
         let writer = self.writer(slot, work)?;
-        let applied = writer.apply(items);
+        let applied = self.apply_and_record(slot, writer, items);
         let mark = writer.mark();
         let notes = writer.take_notes();
         if !notes.is_empty() {
@@ -298,6 +298,7 @@ impl Databases {
     ) -> Result<(), EngineFault> {
         self.handles.close(work);
         self.readers.forget(slot);
+        self.discard_history(slot);
         self.table.take_out(slot);
         let done = match aside {
             true => layout::set_aside(&self.dir, &slot.path)

@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use orama_proto::Timestamp;
+
 use super::super::EngineFault;
 use super::group_db::Durable;
 use super::metrics::Timed;
@@ -18,6 +20,8 @@ pub(super) const LOG_BYTES: u64 = 8 << 20;
 const LOG_LONG_BYTES: u64 = 64 << 20;
 /// How long applying waits for readers to end.
 const READERS_TIMEOUT: Duration = Duration::from_millis(250);
+/// How long emptying a log waits for a running entry. The other databases' logs grow meanwhile.
+const WRITER_TIMEOUT: Duration = Duration::from_secs(2);
 /// A log that is longer than this is worth a warning, and another one whenever it has doubled.
 const LOG_WARN_BYTES: u64 = 256 << 20;
 /// Databases that are checkpointed at the same time when the floor is raised.
@@ -94,6 +98,8 @@ impl Databases {
         if mark.applied == 0 {
             return Ok(());
         }
+        // The log will not replay these entries again.
+        self.sync_history(slot);
         let _timed = Timed::new(&self.metrics.checkpoint_seconds);
         let synced = self
             .handles
@@ -136,7 +142,7 @@ impl Databases {
         }
     }
 
-    fn measure(&self, slot: &Slot) -> u64 {
+    pub(super) fn measure(&self, slot: &Slot) -> u64 {
         let (bytes, log_bytes) = files::sizes(&slot.path);
         self.table.change(slot, |info| {
             (info.bytes, info.log_bytes) = (bytes + log_bytes, log_bytes);
@@ -153,6 +159,7 @@ impl Databases {
             return Ok(());
         };
         self.check_open()?;
+        self.maintain_history(Timestamp::now());
         self.table.group_db(|group_db| group_db.checkpoint())?;
         for slot in self.table.dirty() {
             let long = {
@@ -182,7 +189,9 @@ impl Databases {
             Duration::ZERO
         };
         let emptied = {
-            let _work = slot.work.lock();
+            let Some(_work) = slot.work.try_lock_for(WRITER_TIMEOUT) else {
+                return Ok(());
+            };
             if slot.gone() {
                 return Ok(());
             }

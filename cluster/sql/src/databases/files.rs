@@ -27,7 +27,7 @@ const BESIDE: [&str; 3] = ["-wal", "-shm", "-journal"];
 
 /// Turns an error of SQLite about a statement of this engine into a fault, because the statement is
 /// never to blame.
-pub(super) fn fault(error: &rusqlite::Error) -> EngineFault {
+pub(crate) fn fault(error: &rusqlite::Error) -> EngineFault {
     let no_room = raw::take_disk_full();
     let code = error.sqlite_error().map(|e| e.extended_code & 0xff);
     match code {
@@ -202,7 +202,9 @@ pub(super) struct Copied {
 /// the file is synced; its directory is the caller's.
 pub(super) fn copy_database(from: &Path, to: &Path, durable: bool) -> Result<Copied, SaveFault> {
     remove(to)?;
-    let mark = copy_pages(from, to)?;
+    let (source, mark) = begin_read(from)?;
+    copy_pages(&source, to)?;
+    drop(source);
     if durable {
         File::open(to)?.sync_all()?;
     }
@@ -210,20 +212,25 @@ pub(super) fn copy_database(from: &Path, to: &Path, durable: bool) -> Result<Cop
     Ok(Copied { mark, bytes, sum })
 }
 
-fn copy_pages(from: &Path, to: &Path) -> Result<Mark, EngineFault> {
-    let source = open(from, false)?;
+/// Opens a read transaction, which sees the database at the returned mark until it is dropped.
+pub(super) fn begin_read(path: &Path) -> Result<(Connection, Mark), EngineFault> {
+    let conn = open(path, false)?;
+    conn.execute_batch("BEGIN").map_err(|e| fault(&e))?;
+    let mark = read_mark(&conn)?;
+    Ok((conn, mark))
+}
+
+/// Copies what a read transaction sees to a new file.
+pub(super) fn copy_pages(source: &Connection, to: &Path) -> Result<(), EngineFault> {
     let sql = |e: rusqlite::Error| fault(&e);
-    // One moment for the mark and the pages.
-    source.execute_batch("BEGIN").map_err(sql)?;
-    let mark = read_mark(&source)?;
     let mut target = create(to)?;
     let settings = "PRAGMA synchronous=OFF; PRAGMA journal_mode=OFF;";
     target.execute_batch(settings).map_err(sql)?;
-    let copied = Copying::new(&source, &mut target)
+    let copied = Copying::new(source, &mut target)
         .and_then(|copying| copying.step(-1))
         .map_err(sql)?;
     match copied {
-        StepResult::Done => Ok(mark),
+        StepResult::Done => Ok(()),
         other => Err(EngineFault::Io(format!(
             "the copy did not finish: {other:?}"
         ))),

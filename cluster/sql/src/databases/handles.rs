@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use rustix::process::{Resource, getrlimit};
 
 use super::super::{EngineFault, Writer};
+use super::history::HistoryOptions;
 use super::metrics::Metrics;
 use super::readers::Pool;
 use super::slot::{Slot, Work};
@@ -33,6 +34,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 #[derive(Clone)]
 pub struct DatabasesOptions {
     pub(super) node: Arc<Node>,
+    pub(super) history: HistoryOptions,
 }
 
 /// The open writers of a node.
@@ -65,7 +67,13 @@ impl DatabasesOptions {
                 readers: Pool::default(),
                 warned: Mutex::default(),
             }),
+            history: HistoryOptions::default(),
         }
+    }
+
+    /// Sets how much history each database keeps.
+    pub fn with_history(self, history: HistoryOptions) -> Self {
+        Self { history, ..self }
     }
 }
 

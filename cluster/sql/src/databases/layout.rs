@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use orama_proto::Namespace;
+use orama_proto::sql::DatabaseId;
 
 use super::files;
 use crate::disk::{make_dir, sync_dir};
@@ -31,6 +32,13 @@ pub(super) fn live(dir: &Path) -> PathBuf {
 pub(super) fn backups(dir: &Path) -> PathBuf {
     dir.join("backups")
 }
+pub(super) fn history(dir: &Path) -> PathBuf {
+    dir.join("history")
+}
+/// A history belongs to one file: a replaced database starts a new one.
+pub(super) fn history_name(id: &DatabaseId, generation: u64) -> String {
+    format!("{}.{}.{generation}", id.namespace, id.born.0)
+}
 /// Files that are to replace others, until they do.
 pub(super) fn staged(dir: &Path) -> PathBuf {
     dir.join("staged")
@@ -40,7 +48,7 @@ pub(super) fn staged_name() -> String {
     static NEXT: AtomicU64 = AtomicU64::new(0);
     format!("{}.db", NEXT.fetch_add(1, Ordering::Relaxed))
 }
-fn quarantine(dir: &Path) -> PathBuf {
+pub(super) fn quarantine(dir: &Path) -> PathBuf {
     dir.join("damaged")
 }
 /// The name of an erased group's directory while its files are being deleted.

@@ -28,6 +28,8 @@ pub struct Metrics {
     pub(super) backups: IntCounter,
     pub(super) backup_bytes: IntCounter,
     pub(super) backup_seconds: Histogram,
+    pub(super) history_bytes: IntGauge,
+    pub(super) history_lost: IntCounter,
 }
 
 impl Metrics {
@@ -128,6 +130,14 @@ impl Metrics {
             backup_bytes: counter(
                 "orama_sql_backup_bytes_total",
                 "Bytes of database copies written for Raft snapshots.",
+            )?,
+            history_bytes: gauge(
+                "orama_sql_history_bytes",
+                "Size of the databases' histories for point-in-time recovery on this node, in bytes.",
+            )?,
+            history_lost: counter(
+                "orama_sql_history_lost_total",
+                "Times a database's history was discarded because of low disk space, an I/O error or missing entries.",
             )?,
             backup_seconds: seconds(
                 "orama_sql_backup_seconds",

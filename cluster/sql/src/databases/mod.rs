@@ -5,7 +5,9 @@
 //! DIR/group.db              registers, the floor, which databases there are and in which file
 //! DIR/live/NAME.GEN.db      a database; GEN changes when the file is replaced as a whole
 //! DIR/backups/NAME-INDEX.N.db  a copy that a local snapshot names; never written again
+//! DIR/history/NAME.BORN.GEN/   base copies and entries, for point-in-time recovery
 //! DIR/damaged/              files that were set aside, the last few
+//! DIR/restores/             past copies that restore entries need
 //! DIR/staged/               files that are to replace others; none of them outlives the process
 //! ```
 
@@ -17,13 +19,16 @@ mod files;
 mod golden_tests;
 mod group_db;
 mod handles;
+mod history;
 mod layout;
 mod manifest;
 mod metrics;
 mod points;
 mod read;
 mod readers;
+mod remains;
 mod replace;
+mod restores;
 mod slot;
 mod snapshot_stream;
 mod table;
@@ -42,12 +47,16 @@ use orama_proto::sql::DatabaseId;
 use parking_lot::Mutex;
 
 use self::backups::Backups;
+pub(crate) use self::files::fault as sqlite_fault;
 use self::group_db::{Durable, GroupDb, State};
 pub use self::handles::DatabasesOptions;
 use self::handles::Handles;
+use self::history::Histories;
+pub use self::history::{HistoryOptions, PastError};
 pub use self::metrics::Metrics;
 use self::readers::Readers;
 pub use self::replace::{Exchanged, Staged};
+pub(crate) use self::restores::claim_restore_file;
 use self::slot::{Info, Slot};
 use self::table::{Registers, Table};
 use self::template::Template;
@@ -111,14 +120,15 @@ pub enum SaveFault {
     Engine(#[from] EngineFault),
 }
 
-/// The databases of one group. Shared by who applies (one at a time: the methods that
-/// change take `&self` and a lock inside), readers and maintenance. Everything here blocks.
+/// The databases of one group. Shared by who applies (one thread per database: the methods
+/// that change take `&self` and a lock inside), readers and maintenance. Everything here blocks.
 pub struct Databases {
     dir: PathBuf,
     table: Table,
     handles: Handles,
     readers: Readers,
     template: Template,
+    histories: Histories,
     backups: Mutex<Backups>,
     /// Held while the floor is raised and while files are exchanged. After `backups`.
     floor: Mutex<()>,
@@ -193,6 +203,7 @@ impl Databases {
             readers: Readers::new(&handles, metrics),
             handles,
             template: Template::default(),
+            histories: Histories::new(options.history, metrics),
             backups: Mutex::new(Backups::new(&there, saved.max().unwrap_or(0))),
             floor: Mutex::new(()),
             generation: Mutex::new(state.generation.max(highest.unwrap_or(0))),
@@ -214,6 +225,7 @@ impl Databases {
                 .table
                 .put(&databases.slot(id, row.generation, info));
         }
+        databases.sweep_history();
         let count = databases.table.all().len();
         tracing::info!(%group, databases = count, unclean, swept, "databases are open");
         Ok(Ok(databases))

@@ -314,6 +314,8 @@ impl Databases {
         }
         sync_dir(dir)?;
         layout::sweep(dir, &std::collections::BTreeSet::new())?;
+        // Generations start again, so an old history would be taken for a new file's.
+        disk::remove_dir(&layout::history(dir))?;
         let mut state = State::new();
         let rows = place_all(dir, &manifest, || {
             state.generation += 1;

@@ -13,6 +13,7 @@ use super::super::statements::Statements;
 use super::super::{Applied, Mark, Writer};
 use super::DatabaseInfo;
 use super::group_db::{Row, Saved};
+use super::history::History;
 
 /// How many entries' effect hashes are remembered.
 const RECENT: usize = 64;
@@ -37,6 +38,7 @@ pub(super) struct Slot {
     pub(super) info: Mutex<Info>,
     /// What its statements took. Held briefly, while no other lock is taken.
     pub(super) statements: Mutex<Statements>,
+    pub(super) history: History,
 }
 
 /// State that belongs to whoever has the file for itself.
@@ -84,6 +86,7 @@ impl Slot {
             id,
             generation,
             path,
+            history: History::new(info.safe.applied),
             work: Mutex::default(),
             info: Mutex::new(info),
             statements: Mutex::default(),

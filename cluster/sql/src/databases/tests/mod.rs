@@ -3,6 +3,7 @@
 mod bounds;
 mod damage;
 mod handles;
+mod history;
 mod inline;
 mod kill;
 mod snapshot_stream;

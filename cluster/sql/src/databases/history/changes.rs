@@ -1,0 +1,135 @@
+//! The bounded list of statements that someone may want to undo.
+
+use orama_proto::Timestamp;
+use orama_proto::sql::{OpKind, RowFormat, SqlOutcome, SqlTransaction};
+use orama_proto::sql_history::{ChangeKind, HistoryChange};
+use serde::{Deserialize, Serialize};
+
+use crate::dump::first_word;
+use crate::statements::without_values;
+use crate::tokens::Tokens;
+
+/// Changes that are listed per database.
+const CHANGES_MAX: usize = 200;
+/// Changes with the same text, so that an application's routine statements leave room for the others.
+const REPEATS_MAX: usize = 10;
+/// An INSERT is listed from this many rows.
+const INSERTED_ROWS_MIN: u64 = 100;
+/// The smallest change is evicted first. A sweeping one counts as at least this many rows.
+const SWEEPING_ROWS: u64 = 1000;
+
+/// Oldest first.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Changes(Vec<Listed>);
+
+#[derive(Serialize, Deserialize)]
+struct Listed {
+    /// The entry, and the statement's position in it.
+    place: (u64, usize),
+    /// Whether it changed the schema or a whole table, and is listed however few rows that were.
+    sweeping: bool,
+    change: HistoryChange,
+}
+
+impl Changes {
+    /// Lists the notable statements of an entry, and returns whether there were any. A replayed entry has no outcome.
+    pub(super) fn note(
+        &mut self,
+        index: u64,
+        at: Timestamp,
+        transaction: &SqlTransaction,
+        outcome: Option<&SqlOutcome>,
+    ) -> bool {
+        let done = match outcome {
+            Some(SqlOutcome::RolledBack { .. }) => return false,
+            Some(SqlOutcome::Committed(done)) => Some(done),
+            None => None,
+        };
+        let listed = |position, kind, sweeping, rows_affected, statement| Listed {
+            place: (index, position),
+            sweeping,
+            change: HistoryChange {
+                at,
+                kind,
+                rows_affected,
+                statement,
+            },
+        };
+        if crate::restores(transaction) {
+            return self.add(listed(0, ChangeKind::Restore, true, 0, "RESTORE".into()));
+        }
+        let (mut position, mut any) = (0, false);
+        // A statement that is repeated with other arguments counts as one.
+        for ops in transaction.ops.chunk_by(|a, b| a.sql == b.sql) {
+            let rows = done.map(|done| {
+                let results = done.iter().skip(position).take(ops.len());
+                results.map(|op| op.rows_affected).sum::<u64>()
+            });
+            let sql = RowFormat::of(&ops[0].sql).1;
+            if ops[0].kind == OpKind::Exec
+                && let Some((kind, sweeping)) = classify(sql, rows)
+            {
+                let rows = rows.unwrap_or(0);
+                any |= self.add(listed(position, kind, sweeping, rows, without_values(sql)));
+            }
+            position += ops.len();
+        }
+        any
+    }
+
+    fn add(&mut self, new: Listed) -> bool {
+        // The list may be ahead of the segments after a crash.
+        if self.0.last().is_some_and(|last| last.place >= new.place) {
+            return false;
+        }
+        let same = |old: &Listed| old.change.statement == new.change.statement;
+        let repeated = self.0.iter().filter(|old| same(old)).count() >= REPEATS_MAX;
+        if repeated || self.0.len() >= CHANGES_MAX {
+            let candidates = self.0.iter().enumerate();
+            // Of equal ones, the first and so the oldest.
+            let least = candidates
+                .filter(|(_, old)| !repeated || same(old))
+                .min_by_key(|(_, old)| match old.sweeping {
+                    true => old.change.rows_affected.max(SWEEPING_ROWS),
+                    false => old.change.rows_affected,
+                });
+            if let Some((position, _)) = least {
+                self.0.remove(position);
+            }
+        }
+        self.0.push(new);
+        true
+    }
+
+    /// Removes the changes before a time, and returns whether there were any.
+    pub(super) fn expire(&mut self, since: Timestamp) -> bool {
+        let expired = self.0.partition_point(|listed| listed.change.at < since);
+        self.0.drain(..expired);
+        expired > 0
+    }
+
+    /// The changes that can still be undone, newest first.
+    pub(super) fn since(&self, since: Timestamp) -> Vec<HistoryChange> {
+        let changes = self.0.iter().rev().map(|listed| &listed.change);
+        changes.filter(|c| c.at >= since).cloned().collect()
+    }
+}
+
+/// The kind of a statement that is to be listed, and whether it is sweeping.
+fn classify(sql: &str, rows: Option<u64>) -> Option<(ChangeKind, bool)> {
+    let word = first_word(sql);
+    let among = |words: &[&str]| words.iter().any(|w| w.eq_ignore_ascii_case(word));
+    if among(&["create", "alter", "drop"]) {
+        return Some((ChangeKind::Schema, true));
+    }
+    if rows == Some(0) {
+        return None;
+    }
+    let sweeping =
+        among(&["update", "delete"]) && !Tokens(sql.as_bytes()).any(|token| token.is(b"where"));
+    let least = match among(&["insert"]) {
+        true => INSERTED_ROWS_MIN,
+        false => 2,
+    };
+    (sweeping || rows >= Some(least)).then_some((ChangeKind::Rows, sweeping))
+}

@@ -1,0 +1,318 @@
+//! Point-in-time recovery: base copies of a database and the entries after them, kept by each replica.
+//!
+//! History is secondary to the database. No failure here reaches a write: the history is deleted, and starts again
+//! with a later write. The crate's `OVERVIEW.md` explains the files and what happens in a crash.
+
+mod changes;
+mod past;
+mod record;
+mod segment;
+mod store;
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+use std::{fs, io};
+
+use orama_proto::Timestamp;
+use orama_proto::sql::DatabaseId;
+use orama_proto::sql_history::DatabaseHistory;
+use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
+
+pub use self::past::PastError;
+use self::store::Store;
+use super::metrics::{Metrics, Share};
+use super::slot::Slot;
+use super::{Databases, files, layout};
+use crate::disk;
+
+/// After a failure, a database has no history for this long.
+const RETRY_AFTER: Duration = Duration::from_secs(10);
+/// File times come from a coarse clock, which lags by up to this many microseconds.
+const FILE_TIME_LAG: u64 = 10_000;
+
+/// How much history each database keeps. Zero in either field turns history off.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct HistoryOptions {
+    /// How far back a database can be restored.
+    pub max_age: Duration,
+    /// The size limit per database. Its three largest base copies do not count.
+    pub max_bytes: u64,
+}
+
+impl Default for HistoryOptions {
+    fn default() -> Self {
+        Self {
+            max_age: Duration::from_secs(24 * 3600),
+            max_bytes: 1 << 30,
+        }
+    }
+}
+
+impl HistoryOptions {
+    fn is_on(&self) -> bool {
+        self.max_bytes > 0 && !self.max_age.is_zero()
+    }
+    fn max_age_micros(&self) -> u64 {
+        u64::try_from(self.max_age.as_micros()).unwrap_or(u64::MAX)
+    }
+    /// The earliest time that is retained at `now`.
+    fn horizon(&self, now: Timestamp) -> Timestamp {
+        Timestamp(now.0.saturating_sub(self.max_age_micros()))
+    }
+}
+
+/// What the histories of one group share.
+pub(super) struct Histories {
+    options: HistoryOptions,
+    /// Has one more reference for each base copy that waits to be written.
+    pins: Arc<()>,
+    /// Whether there may be directories that belong to no database.
+    unswept: AtomicBool,
+    bytes: Share,
+}
+
+impl Histories {
+    pub(super) fn new(options: HistoryOptions, metrics: &Metrics) -> Self {
+        Self {
+            options,
+            pins: Arc::default(),
+            unswept: AtomicBool::new(true),
+            bytes: Share::new(&metrics.history_bytes),
+        }
+    }
+}
+
+/// The history of one slot. Lock order: the slot's `work`, `syncing`, `store`, the slot's `info`.
+pub(super) struct History {
+    /// The database's last durable entry when the slot was created. Every later entry is applied or replayed.
+    start: u64,
+    /// Held during slow file operations, so that writes need not wait for them.
+    syncing: Mutex<()>,
+    /// Loaded on first use.
+    store: Mutex<Option<Box<Store>>>,
+}
+
+impl History {
+    pub(super) fn new(start: u64) -> Self {
+        Self {
+            start,
+            syncing: Mutex::new(()),
+            store: Mutex::new(None),
+        }
+    }
+}
+
+impl Databases {
+    /// How far back this replica can restore a database, and its notable changes.
+    pub fn history(&self, id: &DatabaseId) -> io::Result<DatabaseHistory> {
+        self.check_open().map_err(super::io_error)?;
+        if !self.keeps_history(id) || self.is_fenced(id) {
+            return Ok(DatabaseHistory::default());
+        }
+        let horizon = self.histories.options.horizon(Timestamp::now());
+        let Some(slot) = self.table.get(id) else {
+            return Ok(DatabaseHistory {
+                since: Some(id.born.max(horizon)),
+                ..DatabaseHistory::default()
+            });
+        };
+        let store = self.store(&slot);
+        let since = store.since().max(horizon);
+        Ok(DatabaseHistory {
+            since: Some(since),
+            bytes: store.bytes(),
+            changes: store.changes.since(since),
+        })
+    }
+
+    /// Deletes everything that shows a database as it was before the entry `index`.
+    pub fn forget_history(&self, id: &DatabaseId, index: u64) {
+        if let Some(slot) = self.table.get(id).filter(|_| self.keeps_history(id)) {
+            self.with_store(&slot, |store| store.forget(index));
+        }
+    }
+
+    fn keeps_history(&self, id: &DatabaseId) -> bool {
+        self.histories.options.is_on() && !id.is_platform()
+    }
+
+    fn history_dir(&self, slot: &Slot) -> PathBuf {
+        layout::history(&self.dir).join(layout::history_name(&slot.id, slot.generation))
+    }
+
+    fn store<'a>(&self, slot: &'a Slot) -> MappedMutexGuard<'a, Store> {
+        MutexGuard::map(slot.history.store.lock(), |store| {
+            &mut **store.get_or_insert_with(|| {
+                let start = slot.history.start;
+                let since = match start {
+                    0 => slot.id.born,
+                    _ => unchanged_since(&slot.path),
+                };
+                let mut store = Box::new(Store::new(self.history_dir(slot), start, since));
+                if let Err(error) = store.load() {
+                    self.give_up(slot, &mut store, &error);
+                }
+                store
+            })
+        })
+    }
+
+    /// Changes a history, and gives it up if that fails.
+    fn with_store<T>(
+        &self,
+        slot: &Slot,
+        change: impl FnOnce(&mut Store) -> io::Result<T>,
+    ) -> Option<T> {
+        let mut store = self.store(slot);
+        let changed = change(&mut store).inspect_err(|error| {
+            self.give_up(slot, &mut store, error);
+            store.paused_until = Some(Instant::now() + RETRY_AFTER);
+        });
+        changed.ok()
+    }
+
+    fn give_up(&self, slot: &Slot, store: &mut Store, error: &io::Error) {
+        if store.paused_until.is_none() && !slot.gone() {
+            self.metrics.history_lost.inc();
+            tracing::warn!(database = %slot.id, %error, "a database's history was discarded; this node cannot restore it to an earlier time");
+        }
+        // The store remembers a failure, and maintenance tries again.
+        let _ = store.clear();
+    }
+
+    /// Makes durable what was recorded, including base copies that wait to be written.
+    pub(super) fn sync_history(&self, slot: &Slot) {
+        if !self.keeps_history(&slot.id) {
+            return;
+        }
+        let _syncing = slot.history.syncing.lock();
+        if let Err(error) = self.write_bases(slot).and_then(|()| self.sync_store(slot)) {
+            self.with_store(slot, |_| Err::<(), _>(error));
+        }
+    }
+
+    fn sync_store(&self, slot: &Slot) -> io::Result<()> {
+        let unsynced = self.with_store(slot, |store| {
+            store.flush()?;
+            Ok(std::mem::take(&mut store.unsynced))
+        });
+        for path in unsynced.unwrap_or_default() {
+            match fs::File::open(path) {
+                // It has expired.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                file => file?.sync_all()?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes the base copies for which a read transaction is held open.
+    fn write_bases(&self, slot: &Slot) -> io::Result<()> {
+        loop {
+            let Some((index, pin)) = self.store(slot).take_pin() else {
+                return Ok(());
+            };
+            let staged = layout::staged(&self.dir);
+            disk::make_dir(&staged)?;
+            let part = staged.join(layout::staged_name());
+            let written = pin.write(&part).map(|(bytes, sum)| {
+                self.with_store(slot, |store| store.place_base(index, &part, bytes, sum));
+            });
+            files::remove(&part)?;
+            written?;
+        }
+    }
+
+    /// Writes buffered entries and pending base copies, and deletes what is too old or too much.
+    pub(super) fn maintain_history(&self, now: Timestamp) {
+        self.sweep_history();
+        let options = self.histories.options;
+        let mut total = 0;
+        let mut largest: Option<(u64, Arc<Slot>)> = None;
+        for slot in self.table.all() {
+            if !self.keeps_history(&slot.id) {
+                continue;
+            }
+            if self.store(&slot).has_pin() {
+                self.sync_history(&slot);
+            }
+            let expired = self.with_store(&slot, |store| {
+                store.flush()?;
+                store.expire(&options, now)
+            });
+            // Without the lock, because deleting large files is slow.
+            let mut expired = expired.iter().flatten();
+            if let Err(error) = expired.try_for_each(|path| files::remove_one(path)) {
+                self.with_store(&slot, |_| Err::<(), _>(error));
+            }
+            let bytes = self.store(&slot).bytes();
+            total += bytes;
+            if bytes > largest.as_ref().map_or(0, |(most, _)| *most) {
+                largest = Some((bytes, slot));
+            }
+        }
+        let total = usize::try_from(total).unwrap_or(usize::MAX);
+        self.histories.bytes.set(total);
+        // History makes room for data, one database at a time.
+        if let Some((_, slot)) = largest
+            && !disk::has_space_for_files(&self.dir, 0)
+        {
+            self.with_store(&slot, |_| Err::<(), _>(no_space()));
+        }
+    }
+
+    /// Deletes the history of a slot that is gone.
+    pub(super) fn discard_history(&self, slot: &Slot) {
+        let empty = Store::new(self.history_dir(slot), 0, Timestamp::now());
+        let mut store = slot.history.store.lock();
+        if store.insert(Box::new(empty)).clear().is_err() {
+            self.histories.unswept.store(true, Ordering::Release);
+        }
+    }
+
+    /// Deletes the directories of databases that were dropped or replaced, or all if history is off.
+    pub(super) fn sweep_history(&self) {
+        if !self.histories.unswept.swap(false, Ordering::AcqRel) {
+            return;
+        }
+        let dir = layout::history(&self.dir);
+        // Listed before the slots, so that a database that is created meanwhile keeps its directory.
+        let swept = layout::names(&dir).and_then(|names| {
+            let slots = self.table.all().into_iter();
+            let kept: BTreeSet<_> = slots
+                .filter(|slot| self.keeps_history(&slot.id))
+                .map(|slot| layout::history_name(&slot.id, slot.generation))
+                .collect();
+            let mut orphans = names.iter().filter(|name| !kept.contains(*name));
+            orphans.try_for_each(|name| fs::remove_dir_all(dir.join(name)))
+        });
+        if let Err(error) = swept {
+            self.histories.unswept.store(true, Ordering::Release);
+            tracing::debug!(%error, "cannot delete the history of a former database; will retry");
+        }
+    }
+}
+
+/// A time after the last write to a database.
+fn unchanged_since(path: &Path) -> Timestamp {
+    let modified = |path: &Path| {
+        // Opening a database creates an empty write-ahead log.
+        let file = fs::metadata(path).ok().filter(|file| file.len() > 0)?;
+        let time = file.modified().ok()?.duration_since(std::time::UNIX_EPOCH);
+        u64::try_from(time.ok()?.as_micros()).ok()
+    };
+    let last = modified(path).max(modified(&files::beside(path, "-wal")));
+    let after = last.map_or(u64::MAX, |last| last.saturating_add(FILE_TIME_LAG));
+    Timestamp(after).min(Timestamp::now())
+}
+
+fn no_space() -> io::Error {
+    io::Error::new(io::ErrorKind::StorageFull, "the disk is nearly full")
+}
+
+fn gap() -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, "entries are missing from it")
+}

@@ -1,0 +1,230 @@
+//! Builds a copy of a database as of an earlier time, by replaying recorded entries into a base copy.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use orama_proto::Timestamp;
+use orama_proto::sql::DatabaseId;
+
+use super::super::durability::LOG_BYTES;
+use super::super::slot::Slot;
+use super::super::{Databases, SaveFault, files, io_error};
+use super::segment::{self, Record};
+use super::store::Base;
+use super::{gap, no_space};
+use crate::{EngineFault, Mark, Writer, disk, restores};
+
+/// Entries that are replayed in one transaction, between two checks for cancellation.
+const BATCH: usize = 64;
+/// Attempts, each of which a concurrent write or expiry may spoil.
+const ATTEMPTS: usize = 3;
+
+/// Why a database's past state is not available from this replica.
+#[derive(Debug, thiserror::Error)]
+pub enum PastError {
+    /// The time is before the history, which begins at the given time if there is one.
+    #[error("the history does not reach that far back")]
+    Before(Option<Timestamp>),
+    /// Replaying this entry had another effect than applying it had.
+    #[error("entry {0} had a different effect when it was replayed")]
+    Diverged(u64),
+    #[error("it was cancelled")]
+    Cancelled,
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
+
+impl From<EngineFault> for PastError {
+    fn from(fault: EngineFault) -> Self {
+        Self::Io(io_error(fault))
+    }
+}
+
+/// The files that lead to a past state.
+struct Replay {
+    base: Base,
+    /// Open, so that it cannot expire.
+    file: File,
+    segments: Vec<PathBuf>,
+    /// The last entry in the segments.
+    last: u64,
+}
+
+impl Databases {
+    /// Writes the database as it was before the first entry at or after `at` to the file `to`, which is not synced.
+    /// It runs tenants' statements, so the thread needs a stack of [`crate::SQL_STACK_BYTES`].
+    pub fn past(
+        &self,
+        id: &DatabaseId,
+        at: Timestamp,
+        to: &Path,
+        cancelled: &AtomicBool,
+    ) -> Result<Mark, PastError> {
+        for _ in 0..ATTEMPTS {
+            let since = self.history(id)?.since;
+            if since.is_none_or(|since| at < since) {
+                return Err(PastError::Before(since));
+            }
+            let built = match self.table.get(id) {
+                Some(slot) => self.build_past(&slot, at, to, cancelled),
+                None => self.write_empty(to).map(Some),
+            };
+            if let Ok(Some(mark)) = built {
+                return Ok(mark);
+            }
+            files::remove(to)?;
+            built?;
+        }
+        Err(io::Error::other("the history is incomplete, or changed while it was read").into())
+    }
+
+    fn write_empty(&self, to: &Path) -> Result<Mark, PastError> {
+        drop(self.template.make(&self.dir, to)?);
+        files::settle(to)?;
+        Ok(Mark::default())
+    }
+
+    /// `None`: the history has changed meanwhile.
+    fn build_past(
+        &self,
+        slot: &Slot,
+        at: Timestamp,
+        to: &Path,
+        cancelled: &AtomicBool,
+    ) -> Result<Option<Mark>, PastError> {
+        self.sync_history(slot);
+        let mut store = self.store(slot);
+        if let Err(error) = store.flush() {
+            self.give_up(slot, &mut store, &error);
+        }
+        if at < store.since() {
+            return Ok(None);
+        }
+        let last = store.last;
+        let Some(base) = store.bases.iter().rfind(|base| base.since <= at).copied() else {
+            drop(store);
+            return self.copy_unchanged(slot, last, to);
+        };
+        if base.sum.is_none() {
+            return Ok(None);
+        }
+        let segments = store.segments.iter().filter(|s| s.after >= base.index);
+        let replay = Replay {
+            base,
+            file: File::open(base.path(&store.dir))?,
+            segments: segments.map(|s| s.path(&store.dir)).collect(),
+            last,
+        };
+        drop(store);
+        match self.replay(replay, at, to, cancelled) {
+            Err(PastError::Io(error)) if error.kind() == ErrorKind::NotFound => Ok(None),
+            built => built.map(Some),
+        }
+    }
+
+    /// Copies a database that has no history because it was not written to since the entry `last`.
+    fn copy_unchanged(&self, slot: &Slot, last: u64, to: &Path) -> Result<Option<Mark>, PastError> {
+        if !disk::has_space_for_bulk(&self.dir, slot.info.lock().bytes) {
+            return Err(no_space().into());
+        }
+        let mark = match self.backup(&slot.id, to) {
+            Ok(Some(backup)) => backup.mark,
+            Ok(None) => self.write_empty(to)?,
+            Err(SaveFault::Io(error)) => return Err(error.into()),
+            Err(SaveFault::Engine(fault)) => return Err(fault.into()),
+        };
+        Ok((mark.applied == last).then_some(mark))
+    }
+
+    fn replay(
+        &self,
+        mut replay: Replay,
+        at: Timestamp,
+        to: &Path,
+        cancelled: &AtomicBool,
+    ) -> Result<Mark, PastError> {
+        let base = replay.base;
+        if !disk::has_space_for_bulk(&self.dir, base.bytes) {
+            return Err(no_space().into());
+        }
+        if base.index == 0 {
+            self.write_empty(to)?;
+        } else {
+            files::remove(to)?;
+            io::copy(&mut replay.file, &mut File::create_new(to)?)?;
+            if Some(files::sum(to)?.1) != base.sum {
+                return Err(files::damaged(to, "the history's base copy is corrupt").into());
+            }
+        }
+        let mut writer = Writer::open(to, false)?;
+        let mut reached = false;
+        for path in &replay.segments {
+            let bytes = fs::read(path)?;
+            let mut rest = &bytes[..];
+            let mut records: Vec<Record<'_>> =
+                std::iter::from_fn(|| segment::read(&mut rest)).collect();
+            let before = records.partition_point(|record| record.at < at);
+            let next = records.drain(before..).next();
+            let plain = |record: &Record<'_>| !restores(&record.transaction);
+            let runs = records.chunk_by(|a, b| plain(a) && plain(b));
+            for batch in runs.flat_map(|run| run.chunks(BATCH)) {
+                if cancelled.load(Ordering::Relaxed) {
+                    return Err(PastError::Cancelled);
+                }
+                match batch {
+                    [restore] if !plain(restore) => writer = skip_failed(writer, restore, to)?,
+                    _ => apply_checked(&mut writer, batch)?,
+                }
+                if files::sizes(to).1 >= LOG_BYTES {
+                    files::checkpoint(to)?;
+                    if !disk::has_space_for_bulk(&self.dir, 0) {
+                        return Err(no_space().into());
+                    }
+                }
+            }
+            if let Some(next) = next {
+                reached = next.previous == writer.mark().applied;
+                break;
+            }
+        }
+        let mark = writer.mark();
+        if !reached && mark.applied < replay.last {
+            return Err(gap().into());
+        }
+        drop(writer);
+        files::settle(to)?;
+        Ok(mark)
+    }
+}
+
+/// Passes a restore that was rolled back, whose past copy is gone. One that succeeded is followed by a base.
+fn skip_failed(writer: Writer, restore: &Record<'_>, path: &Path) -> Result<Writer, PastError> {
+    let follows = restore.previous == writer.mark().applied;
+    let hash = restore.hash.filter(|_| restore.failed && follows);
+    let hash = hash.ok_or_else(gap)?.to_be_bytes();
+    drop(writer);
+    let sql = "UPDATE _orama_state SET applied = ?1, hash = ?2 WHERE id = 1";
+    let updated = files::open(path, true)?.execute(sql, (restore.index.cast_signed(), hash));
+    updated.map_err(|error| files::fault(&error))?;
+    Ok(Writer::open(path, false)?)
+}
+
+/// Applies entries that must follow each other, and compares the hashes with the recorded ones.
+fn apply_checked(writer: &mut Writer, records: &[Record<'_>]) -> Result<(), PastError> {
+    let mut previous = writer.mark().applied;
+    for record in records {
+        if record.previous != previous {
+            return Err(gap().into());
+        }
+        previous = record.index;
+    }
+    let items: Vec<_> = records.iter().map(Record::item).collect();
+    for (record, applied) in records.iter().zip(writer.apply(&items)?) {
+        if record.hash.is_some_and(|hash| hash != applied.hash) {
+            return Err(PastError::Diverged(record.index));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,169 @@
+//! Records entries while they are applied, and decides when a base copy is taken.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Instant;
+use std::{fs, io};
+
+use orama_proto::Timestamp;
+use orama_proto::sql::SqlOutcome;
+
+use super::super::slot::Slot;
+use super::super::{Databases, files, io_error};
+use super::store::{Source, Store};
+use super::{gap, no_space};
+use crate::{Applied, EngineFault, Item, Mark, Writer, disk, restores, scrubs};
+
+/// Base copies of a group that may wait to be written. Each holds a connection.
+const PINS_MAX: usize = 64;
+
+/// An open read transaction. It preserves the state before a write, which therefore need not wait for a copy.
+pub(super) struct Pin {
+    connection: rusqlite::Connection,
+    _counted: Arc<()>,
+}
+
+impl Pin {
+    /// Writes the copy and syncs it. Returns its length and checksum.
+    pub(super) fn write(self, to: &Path) -> io::Result<(u64, u128)> {
+        files::copy_pages(&self.connection, to).map_err(io_error)?;
+        drop(self);
+        fs::File::open(to)?.sync_all()?;
+        files::sum(to)
+    }
+}
+
+impl Databases {
+    /// Applies entries as [`Writer::apply`] does, and adds them to the history.
+    pub(in crate::databases) fn apply_and_record(
+        &self,
+        slot: &Slot,
+        writer: &mut Writer,
+        items: &[Item<'_>],
+    ) -> Result<Vec<Applied>, EngineFault> {
+        if !self.keeps_history(&slot.id) {
+            return writer.apply(items);
+        }
+        // A base copy may be needed after replayed entries, after a restore and after a scrub.
+        let replayed = writer.mark().applied;
+        let together = |a: &Item<'_>, b: &Item<'_>| {
+            (a.index <= replayed) == (b.index <= replayed)
+                && !restores(a.transaction)
+                && !scrubs(a.transaction)
+        };
+        let mut all = Vec::new();
+        for items in items.chunk_by(together) {
+            let (first, last) = (&items[0], &items[items.len() - 1]);
+            let before = writer.mark();
+            self.with_store(slot, |store| self.prepare(slot, store, before, first));
+            let applied = writer.apply(items)?;
+            let mark = writer.mark();
+            self.with_store(slot, |store| store.append(items, &applied, mark));
+            if scrubs(last.transaction) {
+                self.with_store(slot, |store| store.forget(last.index));
+            } else if restores(last.transaction) {
+                let outcome = applied.last().and_then(|done| done.outcome.as_ref());
+                if mark.applied == last.index
+                    && !matches!(outcome, Some(SqlOutcome::RolledBack { .. }))
+                {
+                    self.with_store(slot, |store| self.base_after_restore(slot, store, mark));
+                }
+                self.sync_history(slot);
+            }
+            match all.is_empty() {
+                true => all = applied,
+                false => all.extend(applied),
+            }
+        }
+        Ok(all)
+    }
+
+    /// Takes a base copy before `next` is applied to a database at `mark`, if one is needed or due.
+    fn prepare(
+        &self,
+        slot: &Slot,
+        store: &mut Store,
+        mark: Mark,
+        next: &Item<'_>,
+    ) -> io::Result<()> {
+        if next.index <= store.last {
+            return Ok(());
+        }
+        if next.index > mark.applied && store.last != mark.applied {
+            if store.is_recording() {
+                self.give_up(slot, store, &gap());
+            }
+            (store.last, store.next_at) = (mark.applied, next.stamp.clock);
+        }
+        if !store.is_recording() {
+            if store.paused_until.is_some_and(|end| Instant::now() < end) {
+                return Ok(());
+            }
+            // The file's time, or the clock of a node that catches up, may be later than the entry.
+            store.next_at = store.next_at.min(next.stamp.clock);
+            return self.add_base(slot, store, mark, next.stamp.clock);
+        }
+        let bytes = slot.info.lock().bytes;
+        if store.wants_base(&self.histories.options, next.stamp.clock, bytes)
+            && disk::has_space_for_files(&self.dir, bytes)
+        {
+            self.add_base(slot, store, mark, next.stamp.clock)?;
+        }
+        Ok(())
+    }
+
+    /// Adds a base copy as of the store's last entry, unless that state is not available.
+    fn add_base(
+        &self,
+        slot: &Slot,
+        store: &mut Store,
+        mark: Mark,
+        now: Timestamp,
+    ) -> io::Result<()> {
+        let (bytes, saved) = {
+            let info = slot.info.lock();
+            (info.bytes, info.saved.clone())
+        };
+        if !disk::has_space_for_files(&self.dir, bytes) {
+            return Err(no_space());
+        }
+        store.flush()?;
+        if store.last == 0 {
+            return store.add_base(Source::Empty, now);
+        }
+        if let Some(saved) = saved.filter(|saved| saved.applied == store.last) {
+            let path = self.backup_path(&slot.id, &saved);
+            // The backup may just have been deleted, or the file system may lack hard links.
+            if store.add_base(Source::Link(&path, &saved), now).is_ok() {
+                return Ok(());
+            }
+        }
+        if store.last == mark.applied && Arc::strong_count(&self.histories.pins) <= PINS_MAX {
+            store.add_base(Source::Pinned(self.pin(slot)?, bytes), now)?;
+        }
+        Ok(())
+    }
+
+    fn pin(&self, slot: &Slot) -> io::Result<Pin> {
+        let opened = self.handles.opening(|| files::begin_read(&slot.path));
+        Ok(Pin {
+            connection: opened.map_err(io_error)?.0,
+            _counted: Arc::clone(&self.histories.pins),
+        })
+    }
+
+    /// A restore cannot be replayed, so its result is copied before anything else is applied. After a crash in
+    /// between, the database is still at that entry when the log replays it.
+    fn base_after_restore(&self, slot: &Slot, store: &mut Store, mark: Mark) -> io::Result<()> {
+        if store.last != mark.applied || !store.lacks_base() {
+            return Ok(());
+        }
+        let (file, log) = files::sizes(&slot.path);
+        let (bytes, now) = (file.max(log), store.next_at);
+        if !disk::has_space_for_files(&self.dir, bytes) {
+            return Err(no_space());
+        }
+        store.flush()?;
+        store.add_base(Source::Pinned(self.pin(slot)?, bytes), now)
+    }
+}

@@ -1,0 +1,459 @@
+//! The files of one database's history.
+//!
+//! ```text
+//! INDEX.SINCE.SUM.base   the database after the entry INDEX, as it was from the time SINCE; empty if INDEX is 0
+//! INDEX.log              a segment: the entries that follow the entry INDEX; a new one begins at every base
+//! changes                the list of notable changes
+//! ```
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, ErrorKind, Write};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use orama_proto::Timestamp;
+use orama_proto::sql::SqlOutcome;
+
+use super::super::group_db::Saved;
+use super::super::{files, layout};
+use super::changes::Changes;
+use super::record::Pin;
+use super::segment::{self, Record};
+use super::{HistoryOptions, gap, no_space};
+use crate::{Applied, Item, Mark, disk};
+
+/// Entries are buffered until the next maintenance, or until they have this size.
+const BUFFER_BYTES: usize = 64 << 10;
+/// A segment is closed at this size.
+const SEGMENT_BYTES: u64 = 4 << 20;
+/// The largest bases do not count against the size limit, so that a large database has a history too.
+const UNCOUNTED_BASES: usize = 3;
+/// A base is taken when replaying from the last one would take this long.
+const REPLAY_TIME: Duration = Duration::from_secs(10);
+/// Bases are not taken for age or replay time beyond this number.
+const BASES_MAX: usize = 64;
+const CHANGES: &str = "changes";
+
+/// Where a new base comes from.
+pub(super) enum Source<'a> {
+    Empty,
+    /// A backup of a snapshot.
+    Link(&'a Path, &'a Saved),
+    /// A read transaction, and the expected size of its copy.
+    Pinned(Pin, u64),
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Base {
+    pub(super) index: u64,
+    pub(super) since: Timestamp,
+    pub(super) bytes: u64,
+    /// The file's checksum; `None` until the file is written.
+    pub(super) sum: Option<u128>,
+}
+
+impl Base {
+    fn parse(name: &str, bytes: u64) -> Option<Self> {
+        let mut parts = name.strip_suffix(".base")?.split('.');
+        Some(Self {
+            index: parts.next()?.parse().ok()?,
+            since: Timestamp(parts.next()?.parse().ok()?),
+            sum: Some(u128::from_str_radix(parts.next()?, 16).ok()?),
+            bytes,
+        })
+    }
+    pub(super) fn path(&self, dir: &Path) -> PathBuf {
+        let sum = self.sum.unwrap_or(0);
+        dir.join(format!("{}.{}.{sum:x}.base", self.index, self.since.0))
+    }
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Segment {
+    pub(super) after: u64,
+    bytes: u64,
+}
+
+impl Segment {
+    pub(super) fn path(&self, dir: &Path) -> PathBuf {
+        dir.join(format!("{}.log", self.after))
+    }
+}
+
+/// Without a base there are no files, and only the present state is known.
+#[derive(Default)]
+pub(super) struct Store {
+    pub(super) dir: PathBuf,
+    /// The last entry that was seen.
+    pub(super) last: u64,
+    /// The earliest time that is after that entry.
+    pub(super) next_at: Timestamp,
+    pub(super) bases: Vec<Base>,
+    pub(super) segments: Vec<Segment>,
+    pub(super) changes: Changes,
+    /// Files and directories that were changed since the last sync.
+    pub(super) unsynced: BTreeSet<PathBuf>,
+    /// Set from a failure until recording starts again.
+    pub(super) paused_until: Option<Instant>,
+    pins: Vec<(u64, Pin)>,
+    buffer: Vec<u8>,
+    /// The entry before those in the buffer.
+    written: u64,
+    changes_unwritten: bool,
+    /// When the newest base was taken, and how long the entries since then took.
+    based_at: Timestamp,
+    replay_time: Duration,
+    /// Whether files remain that could not be deleted.
+    uncleared: bool,
+}
+
+impl Store {
+    /// An empty history of a database that has been at the entry `last` since that time.
+    pub(super) fn new(dir: PathBuf, last: u64, since: Timestamp) -> Self {
+        Self {
+            dir,
+            last,
+            next_at: since,
+            ..Self::default()
+        }
+    }
+
+    /// Reads the files, and cuts off what a crash left incomplete. They must reach the entry given to [`Self::new`].
+    pub(super) fn load(&mut self) -> io::Result<()> {
+        let names = layout::names(&self.dir)?;
+        for name in &names {
+            let bytes = fs::metadata(self.dir.join(name))?.len();
+            self.bases.extend(Base::parse(name, bytes));
+            let after = name.strip_suffix(".log").and_then(|n| n.parse().ok());
+            self.segments
+                .extend(after.map(|after| Segment { after, bytes }));
+        }
+        self.bases.sort_by_key(|base| base.index);
+        self.segments.sort_by_key(|segment| segment.after);
+        // What precedes the durable entry was synced, and is not read.
+        let durable = self.last;
+        let base = self.bases.iter().rfind(|base| base.index <= durable);
+        let Some(base) = base.or(self.bases.first()).copied() else {
+            return match names.is_empty() {
+                true => Ok(()),
+                false => self.clear(),
+            };
+        };
+        let mut position = self.segments.partition_point(|s| s.after < base.index);
+        let (mut last, mut next_at) = (base.index, base.since);
+        if let Some(later) = self.segments[position..]
+            .iter()
+            .rposition(|s| s.after < durable)
+        {
+            position += later;
+            last = self.segments[position].after;
+        }
+        while let Some(segment) = self.segments.get_mut(position).filter(|s| s.after == last) {
+            let path = segment.path(&self.dir);
+            let bytes = fs::read(&path)?;
+            let mut rest = &bytes[..];
+            while let Some(record) = segment::read::<Record<'_>>(&mut rest) {
+                (last, next_at) = (record.index, Timestamp(record.at.0.saturating_add(1)));
+            }
+            if !rest.is_empty() {
+                segment.bytes = (bytes.len() - rest.len()) as u64;
+                let file = OpenOptions::new().write(true).open(&path)?;
+                file.set_len(segment.bytes)?;
+            }
+            self.unsynced.insert(path);
+            position += 1;
+        }
+        if last < durable {
+            return Err(gap());
+        }
+        for segment in self.segments.drain(position..) {
+            files::remove_one(&segment.path(&self.dir))?;
+        }
+        let first = self.bases[0].index;
+        for segment in self.segments.extract_if(.., |s| s.after < first) {
+            files::remove_one(&segment.path(&self.dir))?;
+        }
+        let reached = self.bases.partition_point(|base| base.index <= last);
+        for base in self.bases.drain(reached..) {
+            files::remove_one(&base.path(&self.dir))?;
+        }
+        (self.last, self.written, self.next_at) = (last, last, next_at);
+        self.based_at = self.bases.last().map_or(next_at, |base| base.since);
+        let changes = fs::read(self.dir.join(CHANGES)).unwrap_or_default();
+        self.changes = segment::read(&mut &changes[..]).unwrap_or_default();
+        self.dir_changed();
+        Ok(())
+    }
+
+    pub(super) fn is_recording(&self) -> bool {
+        !self.bases.is_empty()
+    }
+
+    /// The earliest time whose state is known.
+    pub(super) fn since(&self) -> Timestamp {
+        self.bases.first().map_or(self.next_at, |base| base.since)
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        self.base_bytes() + self.log_bytes_after(0)
+    }
+
+    fn base_bytes(&self) -> u64 {
+        self.bases.iter().map(|base| base.bytes).sum()
+    }
+
+    fn log_bytes_after(&self, index: u64) -> u64 {
+        let later = self.segments.iter().rev().take_while(|s| s.after >= index);
+        later.map(|s| s.bytes).sum::<u64>() + self.buffer.len() as u64
+    }
+
+    /// The bytes that count against the size limit.
+    fn counted_bytes(&self) -> u64 {
+        let mut sizes: Vec<u64> = self.bases.iter().map(|base| base.bytes).collect();
+        sizes.sort_unstable();
+        self.bytes() - sizes.iter().rev().take(UNCOUNTED_BASES).sum::<u64>()
+    }
+
+    /// Adds the entries that are new. `mark` is the database's after all of them.
+    pub(super) fn append(
+        &mut self,
+        items: &[Item<'_>],
+        applied: &[Applied],
+        mark: Mark,
+    ) -> io::Result<()> {
+        let mut result = Ok(());
+        for (item, applied) in items.iter().zip(applied) {
+            if item.index <= self.last {
+                continue;
+            }
+            let at = self.next_at.max(item.stamp.clock);
+            let previous = std::mem::replace(&mut self.last, item.index);
+            self.next_at = Timestamp(at.0.saturating_add(1));
+            if !self.is_recording() || result.is_err() {
+                continue;
+            }
+            let outcome = applied.outcome.as_ref();
+            self.changes_unwritten |= self.changes.note(item.index, at, item.transaction, outcome);
+            self.replay_time += applied.took;
+            let record = Record {
+                previous,
+                index: item.index,
+                at,
+                stamp: (item.stamp.clock, item.stamp.seed, item.stamp.rules),
+                hash: (outcome.is_some() || item.index == mark.applied).then_some(applied.hash),
+                failed: matches!(outcome, Some(SqlOutcome::RolledBack { .. })),
+                transaction: Cow::Borrowed(item.transaction),
+            };
+            result = segment::write(&record, &mut self.buffer);
+            if result.is_ok() && self.buffer.len() >= BUFFER_BYTES {
+                result = self.write_buffer();
+            }
+        }
+        result
+    }
+
+    /// Writes what is buffered, without syncing it.
+    pub(super) fn flush(&mut self) -> io::Result<()> {
+        // First, because entries that are replayed after a crash have no row counts.
+        if std::mem::take(&mut self.changes_unwritten) {
+            let (path, mut bytes) = (self.dir.join(CHANGES), Vec::new());
+            segment::write(&self.changes, &mut bytes)?;
+            let part = path.with_extension("part");
+            fs::write(&part, bytes)?;
+            fs::rename(part, &path)?;
+            self.unsynced.extend([path, self.dir.clone()]);
+        }
+        self.write_buffer()?;
+        self.buffer = Vec::new();
+        Ok(())
+    }
+
+    fn write_buffer(&mut self) -> io::Result<()> {
+        if self.buffer.is_empty() {
+            return Ok(());
+        }
+        let bytes = self.buffer.len() as u64;
+        if !disk::leaves(&self.dir, bytes, 2 * disk::BULK_RESERVED_BYTES) {
+            return Err(no_space());
+        }
+        let base = self.bases.last().map_or(0, |base| base.index);
+        let open = |s: &mut Segment| s.after >= base && s.bytes < SEGMENT_BYTES;
+        let mut segment = self.segments.pop_if(open).unwrap_or_else(|| {
+            self.unsynced.insert(self.dir.clone());
+            Segment {
+                after: self.written,
+                bytes: 0,
+            }
+        });
+        let path = segment.path(&self.dir);
+        let mut options = OpenOptions::new();
+        let mut file = options
+            .append(true)
+            .create(segment.bytes == 0)
+            .open(&path)?;
+        file.write_all(&self.buffer)?;
+        segment.bytes += bytes;
+        self.segments.push(segment);
+        self.unsynced.insert(path);
+        self.buffer.clear();
+        self.written = self.last;
+        Ok(())
+    }
+
+    /// Whether another base of this size is due. History expires from one base to the next.
+    pub(super) fn wants_base(&self, options: &HistoryOptions, now: Timestamp, bytes: u64) -> bool {
+        let Some(newest) = self.bases.last() else {
+            return false;
+        };
+        if newest.index == self.last || newest.sum.is_none() {
+            return false;
+        }
+        let half = options.max_bytes / 2;
+        let old = now.0.saturating_sub(self.based_at.0) >= options.max_age_micros() / 4;
+        let fits = || self.bases.len() < BASES_MAX && self.base_bytes() + bytes <= half;
+        // A large database leaves one uncounted base for a restore, or for a log that outgrows the limit.
+        self.log_bytes_after(newest.index) >= half
+            || ((old || self.replay_time >= REPLAY_TIME)
+                && (self.bases.len() + 1 < UNCOUNTED_BASES || fits()))
+    }
+
+    /// Whether entries were recorded after the newest base.
+    pub(super) fn lacks_base(&self) -> bool {
+        self.bases.last().is_some_and(|base| base.index < self.last)
+    }
+
+    /// Adds a base as of the last entry. The buffer must have been flushed.
+    pub(super) fn add_base(&mut self, source: Source<'_>, now: Timestamp) -> io::Result<()> {
+        if !self.is_recording() {
+            self.clear()?;
+            disk::make_dir(&self.dir)?;
+        }
+        let mut base = Base {
+            index: self.last,
+            since: self.next_at,
+            bytes: 0,
+            sum: None,
+        };
+        match source {
+            Source::Empty => {
+                base.sum = Some(0);
+                File::create(base.path(&self.dir))?;
+            }
+            Source::Link(path, saved) => {
+                (base.bytes, base.sum) = (saved.bytes, Some(saved.sum));
+                fs::hard_link(path, base.path(&self.dir))?;
+            }
+            Source::Pinned(pin, bytes) => {
+                base.bytes = bytes;
+                self.pins.push((base.index, pin));
+            }
+        }
+        self.bases.push(base);
+        self.dir_changed();
+        (self.written, self.paused_until) = (self.last, None);
+        (self.based_at, self.replay_time) = (now, Duration::ZERO);
+        Ok(())
+    }
+
+    pub(super) fn has_pin(&self) -> bool {
+        !self.pins.is_empty()
+    }
+
+    pub(super) fn take_pin(&mut self) -> Option<(u64, Pin)> {
+        self.has_pin().then(|| self.pins.remove(0))
+    }
+
+    /// Moves the copy of a pinned base into place, unless that base was deleted meanwhile.
+    pub(super) fn place_base(
+        &mut self,
+        index: u64,
+        copy: &Path,
+        bytes: u64,
+        sum: u128,
+    ) -> io::Result<()> {
+        let mut pending = self.bases.iter_mut().filter(|base| base.sum.is_none());
+        if let Some(base) = pending.find(|base| base.index == index) {
+            (base.bytes, base.sum) = (bytes, Some(sum));
+            fs::rename(copy, base.path(&self.dir))?;
+            self.dir_changed();
+        }
+        Ok(())
+    }
+
+    /// Removes what is too old or too much. Returns the files that the caller is to delete, in order.
+    pub(super) fn expire(
+        &mut self,
+        options: &HistoryOptions,
+        now: Timestamp,
+    ) -> io::Result<Vec<PathBuf>> {
+        let (horizon, mut expired) = (options.horizon(now), Vec::new());
+        while let Some(second) = self.bases.get(1) {
+            if second.since > horizon && self.counted_bytes() <= options.max_bytes {
+                break;
+            }
+            if second.sum.is_none() {
+                return Ok(expired);
+            }
+            self.remove_oldest(&mut expired);
+        }
+        // An idle database needs no history: its present state is the state at every retained time.
+        let useless =
+            |store: &Self| store.next_at <= horizon || store.counted_bytes() > options.max_bytes;
+        if self.uncleared || (self.is_recording() && useless(self)) {
+            return self.clear().map(|()| Vec::new());
+        }
+        self.changes_unwritten |= self.changes.expire(self.since().max(horizon));
+        Ok(expired)
+    }
+
+    /// Deletes the states before the entry `index`.
+    pub(super) fn forget(&mut self, index: u64) -> io::Result<()> {
+        let older = self.bases.partition_point(|base| base.index < index);
+        if older == self.bases.len() {
+            return self.clear();
+        }
+        let mut forgotten = Vec::new();
+        for _ in 0..older {
+            self.remove_oldest(&mut forgotten);
+        }
+        self.changes_unwritten |= self.changes.expire(self.since());
+        self.dir_changed();
+        forgotten
+            .iter()
+            .try_for_each(|path| files::remove_one(path))
+    }
+
+    /// Removes the first of several bases, and the segments before the next.
+    fn remove_oldest(&mut self, paths: &mut Vec<PathBuf>) {
+        let base = self.bases.remove(0);
+        self.pins.retain(|(index, _)| *index != base.index);
+        paths.push(base.path(&self.dir));
+        let next = self.bases.first().map_or(u64::MAX, |base| base.index);
+        let older = self.segments.partition_point(|s| s.after < next);
+        paths.extend(self.segments.drain(..older).map(|s| s.path(&self.dir)));
+    }
+
+    /// Deletes all files.
+    pub(super) fn clear(&mut self) -> io::Result<()> {
+        *self = Self {
+            paused_until: self.paused_until,
+            unsynced: std::mem::take(&mut self.unsynced),
+            uncleared: true,
+            ..Self::new(std::mem::take(&mut self.dir), self.last, self.next_at)
+        };
+        match fs::remove_dir_all(&self.dir) {
+            Ok(()) => self.dir_changed(),
+            Err(error) if error.kind() == ErrorKind::NotFound => {}
+            Err(error) => return Err(error),
+        }
+        self.uncleared = false;
+        Ok(())
+    }
+
+    fn dir_changed(&mut self) {
+        let dirs = self.dir.ancestors().take(3);
+        self.unsynced.extend(dirs.map(Path::to_owned));
+    }
+}
