@@ -1,0 +1,327 @@
+//! Queries, which run on this node's replica or fail over to another node's.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use orama_proto::sql::{DatabaseId, ReadLevel, ReadOptions, Rows, SqlError, SqlValue};
+use orama_proto::{GroupId, NodeId, limits};
+use orama_sql::{EngineFault, Query};
+use serde::{Deserialize, Serialize};
+
+use super::wire::{Request, Response};
+use super::{DataError, DataGroups, Replica, share_of};
+
+/// How long a read may run on the caller's thread.
+const INLINE_TIMEOUT: Duration = Duration::from_micros(500);
+
+/// One query of a read.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub struct SqlQuery {
+    pub sql: String,
+    /// Positional arguments.
+    pub args: Vec<SqlValue>,
+}
+
+/// The response to a read: one result for each query, all from the same moment.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct QueryResponse {
+    /// In the order of the queries.
+    pub results: Vec<Result<Rows, SqlError>>,
+    /// The replica that answered.
+    pub node: NodeId,
+}
+
+/// Cancels a statement when its caller is gone.
+pub(super) struct CancelOnDrop(pub(super) Arc<AtomicBool>);
+
+impl Drop for CancelOnDrop {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+/// A read, on this node or another one.
+#[derive(Clone, Copy)]
+pub(super) struct Reading<'a> {
+    pub(super) database: &'a DatabaseId,
+    pub(super) queries: &'a [SqlQuery],
+    pub(super) read: ReadOptions,
+    /// Whether the platform asks, which may read its own tables.
+    pub(super) own: bool,
+}
+
+fn level(level: ReadLevel) -> &'static str {
+    match level {
+        ReadLevel::None => "none",
+        ReadLevel::Weak => "weak",
+        ReadLevel::Linearizable => "linearizable",
+    }
+}
+
+impl DataGroups {
+    /// Runs queries on one moment of a database.
+    ///
+    /// # Errors
+    /// A failure of a query itself is not an error here: it is part of the result.
+    pub async fn query(
+        &self,
+        database: &DatabaseId,
+        queries: Vec<SqlQuery>,
+        read: ReadOptions,
+        deadline: Instant,
+    ) -> Result<QueryResponse, DataError> {
+        self.query_as(database, queries, read, deadline, false)
+            .await
+    }
+
+    /// The same for the platform itself, which may read its own tables.
+    pub async fn query_own(
+        &self,
+        database: &DatabaseId,
+        queries: Vec<SqlQuery>,
+        read: ReadOptions,
+        deadline: Instant,
+    ) -> Result<QueryResponse, DataError> {
+        self.query_as(database, queries, read, deadline, true).await
+    }
+
+    async fn query_as(
+        &self,
+        database: &DatabaseId,
+        queries: Vec<SqlQuery>,
+        read: ReadOptions,
+        deadline: Instant,
+        own: bool,
+    ) -> Result<QueryResponse, DataError> {
+        let until = Instant::now() + Duration::from_secs(limits::SQL_READ_MAX_SECS);
+        let result = self.read_somewhere(database, queries, read, deadline.min(until), own);
+        let result = result.await;
+        self.0.metrics.read(level(read.level), &result);
+        result
+    }
+
+    async fn read_somewhere(
+        &self,
+        database: &DatabaseId,
+        queries: Vec<SqlQuery>,
+        read: ReadOptions,
+        deadline: Instant,
+        own: bool,
+    ) -> Result<QueryResponse, DataError> {
+        let group = self.group_of(&database.namespace);
+        let fallback = match self.replica(group) {
+            None => DataError::Unavailable(group),
+            Some(replica) => {
+                let of = Reading {
+                    database,
+                    queries: &queries,
+                    read,
+                    own,
+                };
+                let here = self.query_here(group, &replica, of, deadline);
+                match here.await {
+                    Ok(results) => {
+                        let node = self.0.node;
+                        return Ok(QueryResponse { results, node });
+                    }
+                    Err(error) => error,
+                }
+            }
+        };
+        let database = database.clone();
+        let request = match own {
+            true => Request::QueryOwn {
+                group,
+                database,
+                queries,
+                read,
+            },
+            false => Request::Query {
+                group,
+                database,
+                queries,
+                read,
+            },
+        };
+        // Boxed, because every local read would otherwise move its large state around.
+        match Box::pin(self.ask_read(group, &request, deadline, fallback)).await? {
+            (Response::Rows(results), node) => Ok(QueryResponse { results, node }),
+            _ => Err(DataError::Unavailable(group)),
+        }
+    }
+
+    /// Waits until this replica's copy of a database is as fresh as demanded.
+    pub(super) async fn freshen(
+        &self,
+        group: GroupId,
+        replica: &Replica,
+        database: &DatabaseId,
+        read: ReadOptions,
+        deadline: Instant,
+    ) -> Result<(), DataError> {
+        // If this node does not reach the leader another one may.
+        let until = share_of(deadline, self.tries());
+        let of_read = |fault| DataError::of_read(group, fault);
+        let (raft, queue) = (&replica.group, replica.keeper.queue_of(database));
+        match read.level {
+            ReadLevel::Linearizable => raft.confirm_in(queue, until).await.map_err(of_read)?,
+            ReadLevel::Weak => {
+                raft.weak_index_in(queue, until).await.map_err(of_read)?;
+            }
+            ReadLevel::None => {
+                if let Some(freshness) = read.freshness {
+                    match replica.group.since_leader_contact() {
+                        Some(ago) if ago <= freshness => {}
+                        Some(ago) => {
+                            let millis = ago.as_millis();
+                            return Err(DataError::Stale(format!(
+                                "it heard from its leader {millis} ms ago"
+                            )));
+                        }
+                        None => {
+                            let never = "it has not heard from its leader since it started";
+                            return Err(DataError::Stale(never.into()));
+                        }
+                    }
+                    let behind = if read.strict {
+                        raft.behind_in(queue)
+                    } else {
+                        0
+                    };
+                    if behind > 0 {
+                        return Err(DataError::Stale(format!(
+                            "it has yet to apply {behind} entries"
+                        )));
+                    }
+                }
+            }
+        }
+        if !raft.wait_applied_in(queue, read.at_least, until).await {
+            let entry = read.at_least;
+            return Err(DataError::Stale(format!(
+                "it has not applied entry {entry}"
+            )));
+        }
+        Ok(())
+    }
+
+    /// On this node's replica. Dropping the future ends the statement.
+    pub(super) async fn query_here(
+        &self,
+        group: GroupId,
+        replica: &Replica,
+        of: Reading<'_>,
+        deadline: Instant,
+    ) -> Result<Vec<Result<Rows, SqlError>>, DataError> {
+        let begun = Instant::now();
+        self.freshen(group, replica, of.database, of.read, deadline)
+            .await?;
+        let results = match self.query_inline(replica, of, deadline) {
+            Some(results) => results,
+            None => Box::pin(self.query_on_thread(group, replica, of, deadline)).await?,
+        };
+        let metrics = &self.0.metrics;
+        for rows in results.iter().flatten() {
+            metrics.rows.inc_by(rows.count);
+            metrics.bytes.inc_by(rows.json.len() as u64);
+        }
+        metrics.read_seconds.observe(begun.elapsed().as_secs_f64());
+        Ok(results)
+    }
+
+    /// Runs cheap queries at once. They need no concurrency slot, because they take neither a thread nor much memory.
+    fn query_inline(
+        &self,
+        replica: &Replica,
+        of: Reading<'_>,
+        deadline: Instant,
+    ) -> Option<Vec<Result<Rows, SqlError>>> {
+        let databases = replica.keeper.databases().filter(|_| !of.own)?;
+        let queries = of.queries.iter().map(|q| (&*q.sql, &*q.args));
+        let began = Instant::now();
+        let deadline = deadline.min(began + INLINE_TIMEOUT);
+        let results = databases.read_inline(of.database, queries, deadline)?;
+        if let Some(listener) = self.0.sql_time.get() {
+            listener(of.database, began.elapsed());
+        }
+        Some(results.into_iter().map(Ok).collect())
+    }
+
+    async fn query_on_thread(
+        &self,
+        group: GroupId,
+        replica: &Replica,
+        of: Reading<'_>,
+        deadline: Instant,
+    ) -> Result<Vec<Result<Rows, SqlError>>, DataError> {
+        let (database, queries, own) = (of.database, of.queries, of.own);
+        let unavailable = |_| DataError::Unavailable(group);
+        let turn = self.0.gate.turn(&database.namespace, deadline).await;
+        let turn = turn.map_err(unavailable)?;
+        let closed = || DataError::Unavailable(group);
+        let databases = replica.keeper.databases().ok_or_else(closed)?;
+        let queries: Vec<Query> = queries
+            .iter()
+            .map(|q| Query {
+                sql: q.sql.clone(),
+                args: q.args.clone(),
+                own,
+            })
+            .collect();
+        let cancelled = Arc::new(AtomicBool::new(false));
+        let _cancel = CancelOnDrop(Arc::clone(&cancelled));
+        let id = database.clone();
+        let sql_time = Arc::clone(&self.0.sql_time);
+        let work = self.0.threads.run(move || {
+            // Given back when SQLite is done, not when nobody waits any more.
+            let _turn = turn;
+            let rows = match queries.len() {
+                1 => limits::SQL_ROWS_ALONE_MAX,
+                _ => limits::SQL_ROWS_MAX,
+            };
+            let bytes = limits::SQL_RESULT_MAX_BYTES;
+            let began = Instant::now();
+            let read = databases.read(&id, &queries, rows, bytes, deadline, &cancelled);
+            if let Some(listener) = sql_time.get().filter(|_| !own) {
+                listener(&id, began.elapsed());
+            }
+            read
+        });
+        let broken = || {
+            Err(EngineFault::Io(
+                "no thread was available for the read".into(),
+            ))
+        };
+        match work.await.unwrap_or_else(broken) {
+            Ok(Ok(results)) => Ok(results),
+            Ok(Err(fenced)) => {
+                // It may be this read that found the damage.
+                replica.keeper.noticed(database);
+                Err(DataError::Fenced(fenced.why))
+            }
+            Err(fault) => Err(self.read_failed(group, replica, database, fault).await),
+        }
+    }
+
+    async fn read_failed(
+        &self,
+        group: GroupId,
+        replica: &Replica,
+        database: &DatabaseId,
+        fault: EngineFault,
+    ) -> DataError {
+        let why = fault.to_string();
+        if matches!(fault, EngineFault::Damaged(_)) {
+            tracing::error!(%group, %database, why, "a database is damaged; rebuilding it");
+            let (keeper, id, text) = (Arc::clone(&replica.keeper), database.clone(), why.clone());
+            let fenced = tokio::task::spawn_blocking(move || keeper.fence(&id, &text)).await;
+            if let Ok(Err(error)) = fenced {
+                tracing::error!(%group, %database, %error, "a damaged database cannot be fenced");
+            }
+            return DataError::Fenced(why);
+        }
+        tracing::warn!(%group, %database, why, "a database cannot be read");
+        DataError::Stopped { group, why }
+    }
+}

@@ -1,0 +1,126 @@
+//! Collects the state of databases, and the statistics of their statements, from all replicas.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use orama_proto::sql::{DatabaseId, StatementUse};
+use orama_proto::{GroupId, NodeId};
+use serde::{Deserialize, Serialize};
+
+use super::wire::{self, Request, Response};
+use super::{DataError, DataGroups};
+
+/// A database on one replica.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DatabaseStatus {
+    pub database: DatabaseId,
+    pub node: NodeId,
+    /// Index of the last entry applied to it.
+    pub applied: u64,
+    /// Hash of all effects up to there, in hexadecimal digits.
+    pub hash: String,
+    /// Bytes of its files.
+    pub bytes: u64,
+    /// Why it is fenced, if it is.
+    pub fenced: Option<String>,
+}
+
+impl DataGroups {
+    /// The databases of a group on every replica that answers within `wait`.
+    ///
+    /// # Errors
+    /// `NoGroup`.
+    pub async fn databases(
+        &self,
+        group: GroupId,
+        wait: Duration,
+    ) -> Result<Vec<DatabaseStatus>, DataError> {
+        self.check_group(group)?;
+        let mut all = self.databases_here(group).await.unwrap_or_default();
+        for response in self
+            .ask_all(group, &Request::Databases { group }, wait)
+            .await
+        {
+            if let Response::Databases(databases) = response {
+                all.extend(databases);
+            }
+        }
+        all.sort_by(|a, b| (&a.database, a.node).cmp(&(&b.database, b.node)));
+        Ok(all)
+    }
+
+    /// What the statements of a database took on all replicas that answer within `wait`, those that took most
+    /// first.
+    pub async fn statements(&self, database: &DatabaseId, wait: Duration) -> Vec<StatementUse> {
+        let group = self.group_of(&database.namespace);
+        let mut parts = self.statements_here(group, database).unwrap_or_default();
+        let request = Request::Statements {
+            group,
+            database: database.clone(),
+        };
+        for response in self.ask_all(group, &request, wait).await {
+            if let Response::Statements(statements) = response {
+                parts.extend(statements);
+            }
+        }
+        let mut all = BTreeMap::<String, StatementUse>::new();
+        for part in parts {
+            let known = all.entry(part.sql.clone()).or_default();
+            known.add(&part);
+            known.sql = part.sql;
+        }
+        let mut all: Vec<StatementUse> = all.into_values().collect();
+        all.sort_by_key(|one| std::cmp::Reverse(one.micros));
+        all
+    }
+
+    pub(super) fn statements_here(
+        &self,
+        group: GroupId,
+        database: &DatabaseId,
+    ) -> Option<Vec<StatementUse>> {
+        Some(
+            self.replica(group)?
+                .keeper
+                .databases()?
+                .statements(database),
+        )
+    }
+
+    /// Asks all other replicas at once; answers what came in time.
+    pub(super) async fn ask_all(
+        &self,
+        group: GroupId,
+        request: &Request,
+        wait: Duration,
+    ) -> Vec<Response> {
+        let deadline = Instant::now() + wait;
+        let Ok(body) = wire::encode(request) else {
+            return Vec::new();
+        };
+        let nodes = self.others_with(group).into_iter();
+        let asked = nodes.map(|node| self.ask_node(node, body.clone(), deadline));
+        let answers = futures::future::join_all(asked).await.into_iter();
+        answers
+            .filter_map(|answer| {
+                let silent = |error| tracing::debug!(%group, %error, "a replica did not respond");
+                answer.map_err(silent).ok()
+            })
+            .collect()
+    }
+
+    pub(super) async fn databases_here(&self, group: GroupId) -> Option<Vec<DatabaseStatus>> {
+        let databases = self.replica(group)?.keeper.databases()?;
+        let listed = tokio::task::spawn_blocking(move || databases.list()).await;
+        let node = self.0.node;
+        let status = listed.ok()?.into_iter().map(|info| DatabaseStatus {
+            database: info.id,
+            node,
+            applied: info.mark.applied,
+            hash: format!("{:032x}", info.mark.hash),
+            bytes: info.bytes,
+            fenced: info.fenced,
+        });
+        Some(status.collect())
+    }
+}
