@@ -21,10 +21,22 @@ const CACHE_KIB: i64 = 8192;
 pub(super) fn write_compact(from: &Path, to: &Path) -> rusqlite::Result<()> {
     let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
     let source = Sqlite::open_with_flags_and_vfs(from, flags, raw::VFS)?;
+    // VACUUM compiles the schema again, which may call them.
+    crate::functions::vector::install(&source)?;
     source.pragma_update(None, "cache_size", -CACHE_KIB)?;
     source.pragma_update(None, "synchronous", "OFF")?;
     source
         .execute("VACUUM INTO ?1", [to.to_string_lossy()])
+        .map(drop)
+}
+
+/// Writes the mark into a new file, so that it is taken over in the same transaction as the contents.
+pub(super) fn set_mark(path: &Path, mark: crate::Mark) -> rusqlite::Result<()> {
+    let file = Sqlite::open(path)?;
+    file.execute_batch("PRAGMA journal_mode=OFF; PRAGMA synchronous=OFF")?;
+    let hash = mark.hash.to_be_bytes();
+    let update = "UPDATE _orama_state SET applied = ?1, hash = ?2 WHERE id = 1";
+    file.execute(update, (mark.applied.cast_signed(), hash.as_slice()))
         .map(drop)
 }
 

@@ -1,0 +1,131 @@
+//! Keeps the past copies that restore entries need, for as long as an entry can be applied or replayed here.
+//!
+//! ```text
+//! DIR/restores/NAME.BORN.EXPIRES.SUM        waits for its entry
+//! DIR/restores/NAME.BORN.EXPIRES.SUM.INDEX  was used by the entry INDEX
+//! ```
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+
+use orama_proto::sql::{DatabaseId, SqlError};
+use orama_proto::{Namespace, Timestamp};
+
+use super::{Databases, files, layout};
+use crate::EngineFault;
+use crate::disk::{make_dir, sync_dir};
+use crate::restore::{RestoreError, RestoreFile, merge};
+
+const DIR: &str = "restores";
+/// An entry that was stamped just before its copy expired has this long to be committed.
+const COMMIT_MICROS: u64 = 60_000_000;
+
+fn name_of(id: &DatabaseId, file: RestoreFile) -> String {
+    let (born, expires) = (id.born.0, file.expires.0);
+    format!("{}.{born}.{expires}.{:032x}", id.namespace, file.sum)
+}
+
+/// The database, the expiry and the entry's index in a file name.
+fn parse(name: &str) -> Option<(DatabaseId, u64, Option<u64>)> {
+    let mut parts = name.split('.');
+    let id = DatabaseId {
+        namespace: Namespace::parse(parts.next()?).ok()?,
+        born: Timestamp(parts.next()?.parse().ok()?),
+    };
+    let expires = parts.next()?.parse().ok()?;
+    let index = parts.nth(1).and_then(|index| index.parse().ok());
+    Some((id, expires, index))
+}
+
+/// Finds and verifies the copy for the entry `index` of the live or staged file `database`. Without the copy this
+/// replica cannot follow the others, so the database counts as damaged.
+pub(crate) fn claim_restore_file(
+    database: &Path,
+    id: &DatabaseId,
+    file: RestoreFile,
+    index: u64,
+) -> Result<PathBuf, EngineFault> {
+    let dir = database.parent().unwrap_or(database).with_file_name(DIR);
+    let name = name_of(id, file);
+    let used = dir.join(format!("{name}.{index}"));
+    let renamed = match fs::rename(dir.join(name), &used) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        renamed => renamed.and_then(|()| sync_dir(&dir)),
+    };
+    let unusable = |why| EngineFault::Damaged(format!("the past copy for entry {index} is {why}"));
+    match renamed.and_then(|()| files::sum(&used)) {
+        Ok((_, sum)) if sum == file.sum => Ok(used),
+        Ok(_) => Err(unusable("corrupt")),
+        Err(error) if error.kind() == ErrorKind::NotFound => Err(unusable("missing")),
+        Err(error) => Err(files::io_fault(&used, &error)),
+    }
+}
+
+impl Databases {
+    /// Tries a restore from the copy `past` in the new file `scratch`, which the caller deletes. Returns the copy's
+    /// length and checksum.
+    pub fn rehearse_restore(
+        &self,
+        id: &DatabaseId,
+        past: &Path,
+        tables: &[String],
+        quota: u32,
+        scratch: &Path,
+    ) -> Result<(u64, u128), RestoreError> {
+        let unused = || SqlError::invalid("nothing was ever written to the database");
+        let slot = self.table.get(id).ok_or_else(unused)?;
+        let merged = merge(&slot.path, past, tables, quota, scratch);
+        if slot.gone() {
+            return Err(EngineFault::Io("the database was dropped or replaced".into()).into());
+        }
+        merged?;
+        Ok(files::sum(past).map_err(|error| files::io_fault(past, &error))?)
+    }
+
+    /// Durably moves the verified copy `from` to where its restore entry finds it.
+    pub fn keep_restore_file(
+        &self,
+        id: &DatabaseId,
+        file: RestoreFile,
+        from: &Path,
+    ) -> io::Result<()> {
+        let dir = self.dir.join(DIR);
+        make_dir(&dir)?;
+        File::open(from)?.sync_all()?;
+        fs::rename(from, dir.join(name_of(id, file)))?;
+        sync_dir(&dir)?;
+        sync_dir(&self.dir)
+    }
+
+    /// How many past copies of a database are kept.
+    pub fn restore_files_of(&self, id: &DatabaseId) -> io::Result<usize> {
+        let names = layout::names(&self.dir.join(DIR))?;
+        let owners = names.iter().filter_map(|name| parse(name));
+        Ok(owners.filter(|(owner, ..)| owner == id).count())
+    }
+
+    /// The past copies that no entry needs, if no replay starts before the entry `snapshot` and every entry that was
+    /// committed at `now` is applied.
+    pub fn unneeded_restore_files(
+        &self,
+        snapshot: u64,
+        now: Timestamp,
+    ) -> io::Result<Vec<PathBuf>> {
+        let dir = self.dir.join(DIR);
+        let unneeded = |name: &String| {
+            let Some((id, expires, index)) = parse(name) else {
+                return false;
+            };
+            match (self.find(&id), index) {
+                (None, _) => true,
+                // It skips its entries until it is rebuilt.
+                (Some(database), _) if database.fenced.is_some() => false,
+                (_, Some(index)) => index <= snapshot,
+                (_, None) => expires.saturating_add(COMMIT_MICROS) < now.0,
+            }
+        };
+        let names = layout::names(&dir)?.into_iter().filter(unneeded);
+        Ok(names.map(|name| dir.join(name)).collect())
+    }
+}
