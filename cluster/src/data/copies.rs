@@ -45,7 +45,7 @@ const PIECE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The directory for copies, and how many may be made at a time.
 pub(super) struct Copies {
     dir: PathBuf,
-    for_clients: Arc<ConcurrencyLimiter>,
+    pub(super) for_clients: Arc<ConcurrencyLimiter>,
     for_replicas: Arc<ConcurrencyLimiter>,
     next: AtomicU64,
 }
@@ -53,7 +53,7 @@ pub(super) struct Copies {
 /// A file that is deleted when this is dropped.
 pub(super) struct TempCopy {
     path: PathBuf,
-    room: Option<Permit>,
+    pub(super) room: Option<Permit>,
 }
 
 impl TempCopy {
@@ -293,7 +293,7 @@ impl DataGroups {
         }
     }
 
-    fn parcel(&self, group: GroupId, node: NodeId, token: u128, bytes: u64) -> Export {
+    pub(super) fn parcel(&self, group: GroupId, node: NodeId, token: u128, bytes: u64) -> Export {
         let groups = self.clone();
         Export {
             bytes,
@@ -321,7 +321,7 @@ impl DataGroups {
             });
         };
         let node = self.0.node;
-        let token = self.0.transfers.put(Source::File(made.copy), node);
+        let token = self.0.transfers.put(Source::File(made.copy.into()), node);
         let token = token.ok_or(DataError::Unavailable(group))?;
         Ok(self.parcel(group, node, token, made.backup.bytes))
     }
@@ -339,7 +339,8 @@ impl DataGroups {
         let begun = deadline.min(Instant::now() + BEGIN_TIMEOUT);
         match copy_for {
             CopyFor::Client | CopyFor::Backup => {
-                let confirmed = replica.group.confirm(begun).await;
+                let queue = replica.keeper.queue_of(id);
+                let confirmed = replica.group.confirm_in(queue, begun).await;
                 confirmed.map_err(|fault| DataError::of_read(group, fault))?;
             }
             CopyFor::Replica(index) => {
@@ -413,7 +414,7 @@ impl DataGroups {
             return Ok(Response::NoDatabase { at });
         };
         let Backup { bytes, sum, .. } = made.backup;
-        let token = self.0.transfers.put(Source::File(made.copy), to);
+        let token = self.0.transfers.put(Source::File(made.copy.into()), to);
         Ok(Response::Copied(Copied {
             token: token.ok_or_else(unavailable)?,
             bytes,

@@ -156,6 +156,7 @@ fn golden_entries() {
         (8, SqlRules::LargeSorts, "transaction-large-sorts"),
         (9, SqlRules::CallUsage, "transaction-call-usage"),
         (10, SqlRules::ArrayRows, "transaction-array-rows"),
+        (11, SqlRules::Search, "transaction-search"),
     ] {
         let mut transaction = transaction();
         transaction.ops[0].kind = OpKind::Own;
@@ -275,7 +276,39 @@ fn golden_questions_about_data() {
         group: GROUP,
         database: database(),
     };
+    let history = Request::History {
+        group: GROUP,
+        database: database(),
+    };
+    let past = |purpose| Request::Past {
+        group: GROUP,
+        database: database(),
+        at: Timestamp(300),
+        purpose,
+    };
+    let restore = wire::PastFor::Restore {
+        tables: vec!["t".into()],
+        limits: SqlLimits {
+            pages: 300,
+            steps: 301,
+        },
+    };
+    let fetch = Request::FetchRestoreFile {
+        group: GROUP,
+        database: database(),
+        file: orama_sql::RestoreFile {
+            sum: 1 << 99,
+            expires: Timestamp(300),
+        },
+        token: 1 << 100,
+        bytes: 8192,
+    };
     let asks = [
+        ("history", history),
+        ("past-export", past(wire::PastFor::Export)),
+        ("past-query", past(wire::PastFor::Query(Vec::new()))),
+        ("past-restore", past(restore)),
+        ("fetch-restore-file", fetch),
         ("query-own", own),
         ("statements", statements),
         ("get", get),
@@ -343,7 +376,21 @@ fn golden_answers_about_data() {
         token: 1 << 100,
         bytes: 8192,
     };
+    let history = orama_proto::sql_history::DatabaseHistory {
+        since: Some(Timestamp(300)),
+        bytes: 8192,
+        changes: vec![orama_proto::sql_history::HistoryChange {
+            at: Timestamp(301),
+            kind: orama_proto::sql_history::ChangeKind::Restore,
+            rows_affected: 302,
+            statement: "RESTORE".into(),
+        }],
+    };
     let answers = [
+        ("history", Response::History(history)),
+        ("before", Response::Before(Some(Timestamp(300)))),
+        ("rejected", Response::Rejected(error(SqlCode::Internal))),
+        ("restored", Response::Restored(Timestamp(300))),
         ("value", Response::Value(Some("v".into()))),
         ("done", Response::Done),
         ("differs", Response::Differs(None)),

@@ -10,20 +10,26 @@ mod compact;
 mod compare;
 mod copies;
 mod dropped;
+mod erasure;
 #[cfg(test)]
 mod golden_tests;
+mod history;
 mod limiter;
 mod maintenance;
 mod metrics;
 mod net;
+mod past;
+mod reads;
 mod rebuild;
 pub(crate) mod recovered;
 mod registers;
 mod repair;
+mod restore;
 mod scheduler;
 mod shape;
 mod sql;
 mod state_machine;
+mod status;
 #[cfg(test)]
 mod tests;
 mod threads;
@@ -61,8 +67,11 @@ use transfers::Transfers;
 use writes::Writes;
 
 pub use copies::Export;
+pub use history::{HistoryError, Restored};
+pub use reads::{QueryResponse, SqlQuery};
+pub use sql::Written;
 pub(crate) use sql::group_of;
-pub use sql::{DatabaseStatus, QueryResponse, SqlQuery, Written};
+pub use status::DatabaseStatus;
 
 /// A register or a database cannot be read or written.
 #[derive(Debug, thiserror::Error)]
@@ -98,7 +107,7 @@ pub enum DataError {
     /// The disk is full on the leader.
     #[error("group {0}: the leader's disk is full")]
     Full(GroupId),
-    /// The database's writes take more of its group's time than their share, or too many of them,
+    /// The database's writes arrive faster than they are applied, or too many of them,
     /// or of all databases of the leader's node, wait; nothing was proposed. When to try again.
     #[error("writes to this database are throttled because they are slow or too many are queued: try again in {} s", whole_seconds(.0))]
     Busy(Duration),
@@ -168,6 +177,8 @@ pub(crate) struct DataOptions {
     pub(crate) compare_every: Duration,
     /// How often databases with much free space are looked for.
     pub(crate) compact_every: Duration,
+    /// How much history each database keeps.
+    pub(crate) history: orama_sql::HistoryOptions,
 }
 
 impl DataOptions {
@@ -180,6 +191,7 @@ impl DataOptions {
             drop_every: Duration::from_secs(5),
             compare_every: Duration::from_secs(3),
             compact_every: Duration::from_secs(10),
+            history: orama_sql::HistoryOptions::default(),
         }
     }
 }
@@ -209,6 +221,7 @@ struct Inner {
     waiting: Arc<QueueBudget>,
     copies: Copies,
     transfers: Transfers,
+    past_cache: past::PastCache,
     /// Notified when a database was fenced.
     fenced: Arc<Notify>,
     own_writes: OwnWrites,
@@ -241,7 +254,7 @@ impl DataGroups {
             keepers: RwLock::default(),
             turn: AtomicUsize::new(0),
             counters: orama_sql::Metrics::register(registry)?,
-            databases: DatabasesOptions::default(),
+            databases: DatabasesOptions::default().with_history(options.history),
             gate: Arc::new(ConcurrencyLimiter::new(
                 limiter::READS,
                 metrics.reads_waiting.clone(),
@@ -251,6 +264,7 @@ impl DataGroups {
             waiting: QueueBudget::new(scheduler::WAITING_NODE_BYTES_MAX, &metrics),
             copies: Copies::new(&options.dir, &metrics.reads_waiting),
             transfers: Transfers::new(metrics.clone()),
+            past_cache: past::PastCache::default(),
             fenced: Arc::default(),
             own_writes: OwnWrites::default(),
             sql_time: SqlTime::default(),
@@ -258,6 +272,8 @@ impl DataGroups {
             options,
         });
         net::serve(&inner);
+        let sweep_every = inner.options.drop_every;
+        tokio::spawn(restore::sweep(Arc::downgrade(&inner), sweep_every));
         maintenance::spawn(&inner);
         Ok(Self(inner))
     }

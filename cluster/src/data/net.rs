@@ -8,9 +8,9 @@ use orama_proto::{GroupId, NodeId, limits};
 use serde_bytes::ByteBuf;
 
 use super::command::Command;
-use super::sql::Reading;
+use super::reads::Reading;
 use super::transfers::Source;
-use super::wire::{self, COMPARED_MAX, INLINE_MAX_BYTES, Request, Response};
+use super::wire::{self, COMPARED_MAX, Copied, INLINE_MAX_BYTES, Request, Response};
 use super::{DataError, DataGroups, Inner, registers, share_of};
 use orama_mesh::{BoxFuture, CallError, Declined, Handler, Incoming, Lane, Service};
 
@@ -154,6 +154,34 @@ impl DataGroups {
                 statements
                     .ok_or_else(|| no_replica(group))
                     .map(Response::Statements)
+            }
+            Request::History { group, database } => {
+                self.history_here(group, &database, deadline).await
+            }
+            Request::Past {
+                group,
+                database,
+                at,
+                purpose,
+            } => {
+                self.past_here(group, &database, at, &purpose, from, deadline)
+                    .await
+            }
+            Request::FetchRestoreFile {
+                group,
+                database,
+                file,
+                token,
+                bytes,
+            } => {
+                let copied = Copied {
+                    token,
+                    bytes,
+                    sum: file.sum,
+                    at: 0,
+                };
+                self.fetch_restore_file(group, &database, file, from, copied)
+                    .await
             }
             Request::Hashes { group, of } => {
                 if of.len() > COMPARED_MAX {

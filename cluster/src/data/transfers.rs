@@ -25,7 +25,7 @@ pub(super) enum Source {
     /// A long answer.
     Memory(Bytes),
     /// A copy of a database, for a client of this node or for another node.
-    File(TempCopy),
+    File(Arc<TempCopy>),
 }
 
 impl Source {

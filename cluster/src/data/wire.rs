@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use orama_proto::sql::{
-    DatabaseId, ReadOptions, Rows, SqlError, SqlOutcome, SqlTransaction, StatementUse,
+    DatabaseId, ReadOptions, Rows, SqlError, SqlLimits, SqlOutcome, SqlTransaction, StatementUse,
 };
-use orama_proto::{GroupId, record};
+use orama_proto::sql_history::DatabaseHistory;
+use orama_proto::{GroupId, Timestamp, record};
+use orama_sql::RestoreFile;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
@@ -32,6 +34,17 @@ pub(super) enum CopyFor {
     Replica(u64),
     /// For a backup: the same as for a client, with the platform's own tables. Since release 0.2.5.
     Backup,
+}
+
+/// What a replica does with a past copy of a database.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) enum PastFor {
+    Export,
+    Query(Vec<SqlQuery>),
+    Restore {
+        tables: Vec<String>,
+        limits: SqlLimits,
+    },
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -87,6 +100,26 @@ pub(super) enum Request {
     Statements {
         group: GroupId,
         database: DatabaseId,
+    },
+    /// The history of a database on the receiver. Since release 0.2.14, like the next two.
+    History {
+        group: GroupId,
+        database: DatabaseId,
+    },
+    /// Builds a copy of a database as of `at`, and uses it.
+    Past {
+        group: GroupId,
+        database: DatabaseId,
+        at: Timestamp,
+        purpose: PastFor,
+    },
+    /// Has the receiver fetch the past copy for a restore from the sender.
+    FetchRestoreFile {
+        group: GroupId,
+        database: DatabaseId,
+        file: RestoreFile,
+        token: u128,
+        bytes: u64,
     },
 }
 
@@ -145,6 +178,13 @@ pub(super) enum Response {
     /// again.
     Busy(Duration),
     Statements(Vec<StatementUse>),
+    History(DatabaseHistory),
+    /// The receiver's history only begins at this time, or it has none.
+    Before(Option<Timestamp>),
+    /// A restore was rejected, and changed nothing.
+    Rejected(SqlError),
+    /// A restore was applied at this time.
+    Restored(Timestamp),
 }
 
 pub(super) fn encode<T: Serialize>(value: &T) -> Result<Bytes, String> {

@@ -1,0 +1,215 @@
+//! Reads a database's history and its past states. Replicas record their histories independently, so a request tries
+//! them in turn until one reaches back far enough.
+
+use std::time::{Duration, Instant};
+
+use orama_proto::sql::{DatabaseId, ReadOptions, SqlError, SqlLimits};
+use orama_proto::sql_history::DatabaseHistory;
+use orama_proto::topology::Release;
+use orama_proto::{GroupId, NodeId, Timestamp};
+
+use super::wire::{self, PastFor, Request, Response};
+use super::{DataError, DataGroups, Export, QueryResponse, Replica, SqlQuery};
+
+/// How long a replica may take to catch up before another one is used.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The past of a database cannot be read or restored.
+#[derive(Debug, thiserror::Error)]
+pub enum HistoryError {
+    #[error("the time is in the future")]
+    Future,
+    /// No reachable replica has a history that old. Carries the earliest time that one has, if any.
+    #[error("the history does not reach back to that time")]
+    Before(Option<Timestamp>),
+    /// The restore is not possible as requested; nothing changed.
+    #[error(transparent)]
+    Rejected(SqlError),
+    #[error("some members run an older release that has no database history")]
+    Unsupported,
+    /// After `Unknown` a restore may have been applied. After any other error it was not.
+    #[error(transparent)]
+    Data(#[from] DataError),
+}
+
+/// A restore that is durable on a quorum.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Restored {
+    /// Restoring to this time undoes it.
+    pub undo_at: Timestamp,
+}
+
+impl DataGroups {
+    /// The history of the replica that reaches back furthest.
+    pub async fn history(
+        &self,
+        database: &DatabaseId,
+        deadline: Instant,
+    ) -> Result<DatabaseHistory, HistoryError> {
+        self.check_history_supported()?;
+        let group = self.group_of(&database.namespace);
+        let request = Request::History {
+            group,
+            database: database.clone(),
+        };
+        let wait = deadline.saturating_duration_since(Instant::now());
+        let (here, others) = tokio::join!(
+            self.history_here(group, database, deadline),
+            self.ask_all(group, &request, wait.min(CATCH_UP_TIMEOUT)),
+        );
+        let responses = here.into_iter().chain(others);
+        let histories = responses.filter_map(|response| match response {
+            Response::History(history) => Some(history),
+            _ => None,
+        });
+        let longest = histories.min_by_key(|history| (history.since.is_none(), history.since));
+        longest.ok_or(HistoryError::Data(DataError::Unavailable(group)))
+    }
+
+    /// Like [`Self::export`], as of the time `at`.
+    pub async fn export_at(
+        &self,
+        database: &DatabaseId,
+        at: Timestamp,
+        deadline: Instant,
+    ) -> Result<Export, HistoryError> {
+        let group = self.group_of(&database.namespace);
+        match self.past(database, at, PastFor::Export, deadline).await? {
+            (Response::Copied(copy), node) => Ok(self.parcel(group, node, copy.token, copy.bytes)),
+            _ => Err(DataError::Unavailable(group).into()),
+        }
+    }
+
+    /// Like [`Self::query`], as of the time `at`.
+    pub async fn query_at(
+        &self,
+        database: &DatabaseId,
+        at: Timestamp,
+        queries: Vec<SqlQuery>,
+        deadline: Instant,
+    ) -> Result<QueryResponse, HistoryError> {
+        let purpose = PastFor::Query(queries);
+        match self.past(database, at, purpose, deadline).await? {
+            (Response::Rows(results), node) => Ok(QueryResponse { results, node }),
+            _ => Err(DataError::Unavailable(self.group_of(&database.namespace)).into()),
+        }
+    }
+
+    /// Atomically returns `tables`, or the whole database if there are none, to their state at the time `at`. The
+    /// platform's tables stay current.
+    pub async fn restore(
+        &self,
+        database: &DatabaseId,
+        at: Timestamp,
+        tables: Vec<String>,
+        limits: SqlLimits,
+        deadline: Instant,
+    ) -> Result<Restored, HistoryError> {
+        let purpose = PastFor::Restore { tables, limits };
+        match self.past(database, at, purpose, deadline).await? {
+            (Response::Restored(undo_at), _) => Ok(Restored { undo_at }),
+            _ => Err(DataError::Unknown(self.group_of(&database.namespace)).into()),
+        }
+    }
+
+    fn check_history_supported(&self) -> Result<(), HistoryError> {
+        match self.0.meta.topology().all_know(Release::DATABASE_HISTORY) {
+            true => Ok(()),
+            false => Err(HistoryError::Unsupported),
+        }
+    }
+
+    /// Has the first replica that can build the past copy use it, starting with this node's.
+    async fn past(
+        &self,
+        database: &DatabaseId,
+        at: Timestamp,
+        purpose: PastFor,
+        deadline: Instant,
+    ) -> Result<(Response, NodeId), HistoryError> {
+        self.check_history_supported()?;
+        if at > Timestamp::now() {
+            return Err(HistoryError::Future);
+        }
+        let (group, here) = (self.group_of(&database.namespace), self.0.node);
+        let restores = matches!(purpose, PastFor::Restore { .. });
+        let request = Request::Past {
+            group,
+            database: database.clone(),
+            at,
+            purpose: purpose.clone(),
+        };
+        let body = wire::encode(&request).map_err(|why| DataError::Stopped { group, why })?;
+        let local = self.replica(group).map(|_| here);
+        let (mut failed, mut reaches) = (None, Vec::new());
+        for node in local.into_iter().chain(self.others_with(group)) {
+            if Instant::now() >= deadline {
+                break;
+            }
+            let response = if node == here {
+                self.past_here(group, database, at, &purpose, here, deadline)
+                    .await
+            } else {
+                match self.ask_node(node, body.clone(), deadline).await {
+                    Ok(Response::Unknown) => Err(DataError::Unknown(group)),
+                    Ok(Response::Full) => Err(DataError::Full(group)),
+                    Ok(Response::Busy(again)) => Err(DataError::Busy(again)),
+                    Ok(Response::Stale(why)) => Err(DataError::Stale(why)),
+                    Ok(Response::Fenced(why)) => Err(DataError::Fenced(why)),
+                    Ok(response) => Ok(response),
+                    Err(error) if restores && error.maybe_handled() => {
+                        Err(DataError::Unknown(group))
+                    }
+                    Err(_) => Err(DataError::Unavailable(group)),
+                }
+            };
+            match response {
+                Ok(Response::Before(since)) => reaches.push(since),
+                Ok(Response::Rejected(error)) => return Err(HistoryError::Rejected(error)),
+                Ok(response) => return Ok((response, node)),
+                // A second restore would move the time that undoes the first.
+                Err(error @ (DataError::Unknown(_) | DataError::Busy(_))) => {
+                    return Err(error.into());
+                }
+                Err(error) => failed = Some(error),
+            }
+        }
+        // A replica that failed may well have the history.
+        Err(match failed {
+            Some(error) => error.into(),
+            None if reaches.is_empty() => DataError::Unavailable(group).into(),
+            None => HistoryError::Before(reaches.into_iter().flatten().min()),
+        })
+    }
+
+    /// This node's replica, once it has applied all acknowledged writes to a database that is not fenced.
+    pub(super) async fn caught_up(
+        &self,
+        group: GroupId,
+        database: &DatabaseId,
+        deadline: Instant,
+    ) -> Result<Replica, DataError> {
+        let replica = self.replica(group).ok_or(DataError::Unavailable(group))?;
+        let until = deadline.min(Instant::now() + CATCH_UP_TIMEOUT);
+        self.freshen(group, &replica, database, ReadOptions::default(), until)
+            .await?;
+        let databases = replica.keeper.databases();
+        match databases.is_some_and(|databases| databases.is_fenced(database)) {
+            true => Err(DataError::Fenced("its history is incomplete here".into())),
+            false => Ok(replica),
+        }
+    }
+
+    pub(super) async fn history_here(
+        &self,
+        group: GroupId,
+        database: &DatabaseId,
+        deadline: Instant,
+    ) -> Result<Response, DataError> {
+        let replica = self.caught_up(group, database, deadline).await?;
+        let id = database.clone();
+        self.on_files(&replica, database, move |databases| databases.history(&id))
+            .await
+            .map(Response::History)
+    }
+}

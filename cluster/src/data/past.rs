@@ -1,0 +1,212 @@
+//! Builds a copy of a database as of an earlier time on this replica, and exports or queries it.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::{Duration, Instant};
+
+use orama_proto::sql::DatabaseId;
+use orama_proto::{GroupId, NodeId, Timestamp, limits};
+use orama_sql::{Databases, PastError, Query, make_plain, make_readable, read_copy};
+use parking_lot::Mutex;
+
+use super::copies::TempCopy;
+use super::limiter::Permit;
+use super::reads::CancelOnDrop;
+use super::transfers::Source;
+use super::wire::{Copied, PastFor, Response};
+use super::{DataError, DataGroups, Replica, SqlQuery};
+
+/// How long a past copy is kept for further queries.
+const CACHE_TTL: Duration = Duration::from_secs(30);
+
+/// The past copy that was queried last on this node.
+pub(super) type PastCache = Mutex<Option<CachedCopy>>;
+
+#[derive(Clone)]
+pub(super) struct CachedCopy {
+    database: DatabaseId,
+    at: Timestamp,
+    copy: Arc<TempCopy>,
+    expires: Instant,
+}
+
+/// A copy, or the earliest time of a history that is too short for it.
+type Built = Result<TempCopy, Option<Timestamp>>;
+
+impl DataGroups {
+    /// Serves a request for the past from this node's replica. `to` is the node that asked.
+    pub(super) async fn past_here(
+        &self,
+        group: GroupId,
+        id: &DatabaseId,
+        at: Timestamp,
+        purpose: &PastFor,
+        to: NodeId,
+        deadline: Instant,
+    ) -> Result<Response, DataError> {
+        let unavailable = || DataError::Unavailable(group);
+        let serve = async {
+            let replica = self.caught_up(group, id, deadline).await?;
+            let slot = self.0.copies.for_clients.turn(&id.namespace, deadline);
+            let slot = Arc::new(slot.await.map_err(|_| unavailable())?);
+            if let PastFor::Query(queries) = purpose
+                && let Some(copy) = self.cached_copy(id, at).await
+            {
+                return self.query_copy(&replica, id, copy, queries, slot).await;
+            }
+            let mut copy = match self.build_past(&replica, id, at, &slot).await? {
+                Ok(copy) => copy,
+                Err(since) => return Ok(Response::Before(since)),
+            };
+            match purpose {
+                PastFor::Query(queries) => {
+                    let copy = Arc::new(copy);
+                    *self.0.past_cache.lock() = Some(CachedCopy {
+                        database: id.clone(),
+                        at,
+                        copy: Arc::clone(&copy),
+                        expires: Instant::now() + CACHE_TTL,
+                    });
+                    self.query_copy(&replica, id, copy, queries, slot).await
+                }
+                PastFor::Export => {
+                    copy.room = Arc::into_inner(slot);
+                    self.export_copy(&replica, id, copy, to).await
+                }
+                PastFor::Restore { tables, limits } => {
+                    copy.room = Arc::into_inner(slot);
+                    self.restore_from(&replica, id, copy, tables, *limits, deadline)
+                        .await
+                }
+            }
+        };
+        let served = tokio::time::timeout_at(deadline.into(), Box::pin(serve)).await;
+        served.unwrap_or_else(|_| match purpose {
+            PastFor::Restore { .. } => Err(DataError::Unknown(group)),
+            _ => Err(unavailable()),
+        })
+    }
+
+    /// Runs blocking work for a database on a thread with SQLite's stack size.
+    pub(super) async fn on_files<T: Send + 'static>(
+        &self,
+        replica: &Replica,
+        database: &DatabaseId,
+        work: impl FnOnce(&Databases) -> io::Result<T> + Send + 'static,
+    ) -> Result<T, DataError> {
+        let group = replica.keeper.group;
+        let unavailable = || DataError::Unavailable(group);
+        let databases = replica.keeper.databases().ok_or_else(unavailable)?;
+        let done = self.0.threads.run(move || work(&databases)).await;
+        done.ok_or_else(unavailable)?.map_err(|error| {
+            tracing::warn!(%group, %database, %error, "cannot use the history of a database");
+            match error.kind() {
+                io::ErrorKind::StorageFull => DataError::Full(group),
+                _ => unavailable(),
+            }
+        })
+    }
+
+    /// Dropping the future cancels the work, which holds the concurrency slot until it has stopped.
+    async fn build_past(
+        &self,
+        replica: &Replica,
+        database: &DatabaseId,
+        at: Timestamp,
+        slot: &Arc<Permit>,
+    ) -> Result<Built, DataError> {
+        let cancelled = Arc::new(AtomicBool::new(false));
+        let _cancel = CancelOnDrop(Arc::clone(&cancelled));
+        let (groups, id, slot) = (self.clone(), database.clone(), Arc::clone(slot));
+        let build = move |databases: &Databases| {
+            let _slot = slot;
+            if !groups.0.copies.has_room(databases.bytes_of(&id)) {
+                return Err(io::ErrorKind::StorageFull.into());
+            }
+            let copy = groups.0.copies.place(None)?;
+            match databases.past(&id, at, copy.path(), &cancelled) {
+                Ok(_) => make_readable(copy.path()).map(|_| Ok(copy)),
+                Err(PastError::Before(since)) => Ok(Err(since)),
+                Err(PastError::Io(error)) => Err(error),
+                Err(error) => Err(io::Error::other(error)),
+            }
+        };
+        self.on_files(replica, database, build).await
+    }
+
+    async fn export_copy(
+        &self,
+        replica: &Replica,
+        id: &DatabaseId,
+        copy: TempCopy,
+        to: NodeId,
+    ) -> Result<Response, DataError> {
+        let strip = move |_: &Databases| make_plain(copy.path()).map(|bytes| (copy, bytes));
+        let (copy, bytes) = self.on_files(replica, id, strip).await?;
+        let token = self.0.transfers.put(Source::File(Arc::new(copy)), to);
+        self.0.metrics.exports.inc();
+        Ok(Response::Copied(Copied {
+            token: token.ok_or(DataError::Unavailable(replica.keeper.group))?,
+            bytes,
+            sum: 0,
+            at: 0,
+        }))
+    }
+
+    async fn query_copy(
+        &self,
+        replica: &Replica,
+        id: &DatabaseId,
+        copy: Arc<TempCopy>,
+        queries: &[SqlQuery],
+        slot: Arc<Permit>,
+    ) -> Result<Response, DataError> {
+        let of_tenant = |query: &SqlQuery| Query {
+            sql: query.sql.clone(),
+            args: query.args.clone(),
+            own: false,
+        };
+        let queries: Vec<Query> = queries.iter().map(of_tenant).collect();
+        let rows = match queries.len() {
+            1 => limits::SQL_ROWS_ALONE_MAX,
+            _ => limits::SQL_ROWS_MAX,
+        };
+        let until = Instant::now() + Duration::from_secs(limits::SQL_READ_MAX_SECS);
+        let cancelled = Arc::new(AtomicBool::new(false));
+        let _cancel = CancelOnDrop(Arc::clone(&cancelled));
+        let read = move |_: &Databases| {
+            let (_slot, bytes) = (slot, limits::SQL_RESULT_MAX_BYTES);
+            read_copy(copy.path(), &queries, rows, bytes, until, &cancelled)
+                .map_err(io::Error::other)
+        };
+        self.on_files(replica, id, read).await.map(Response::Rows)
+    }
+
+    async fn cached_copy(&self, id: &DatabaseId, at: Timestamp) -> Option<Arc<TempCopy>> {
+        let cached = self.evict_past_copy().await?;
+        (cached.database == *id && cached.at == at).then_some(cached.copy)
+    }
+
+    /// Deletes the cached copy if it has expired, or if a drop or a scrub has removed its time from the history.
+    /// Returns it otherwise.
+    pub(super) async fn evict_past_copy(&self) -> Option<CachedCopy> {
+        let cached = self.0.past_cache.lock().clone()?;
+        let (id, at) = (cached.database.clone(), cached.at);
+        if Instant::now() < cached.expires
+            && let Some(replica) = self.replica(self.group_of(&id.namespace))
+        {
+            let since = move |databases: &Databases| match databases.find(&id) {
+                Some(_) => Ok(databases.history(&id)?.since),
+                None => Ok(None),
+            };
+            let since = self.on_files(&replica, &cached.database, since).await;
+            if since.is_ok_and(|since| since.is_some_and(|since| since <= at)) {
+                return Some(cached);
+            }
+        }
+        let same = |now: &mut CachedCopy| Arc::ptr_eq(&now.copy, &cached.copy);
+        self.0.past_cache.lock().take_if(same);
+        None
+    }
+}

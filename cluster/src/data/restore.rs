@@ -1,0 +1,237 @@
+//! Restores a database from a past copy: rehearses the restore, sends the copy to the replicas, and proposes the
+//! entry that uses it. Also deletes the copies that are no longer needed.
+
+use std::io;
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use orama_proto::sql::{DatabaseId, SqlError, SqlLimits, SqlTransaction};
+use orama_proto::{GroupId, NodeId, RequestId, Timestamp};
+use orama_sql::{Databases, Restore, RestoreError, RestoreFile, disk};
+
+use super::apply::fault;
+use super::copies::TempCopy;
+use super::transfers::Source;
+use super::wire::{self, Copied, Request, Response};
+use super::{DataError, DataGroups, Inner, Replica, share_of};
+
+/// Tables that one restore may name.
+const TABLES_MAX: usize = 1000;
+/// Past copies of one database that a replica keeps for replay. Snapshots free them.
+const FILES_MAX: usize = 32;
+const FILES_RETRY_AFTER: Duration = Duration::from_secs(15 * 60);
+/// The longest time from the rehearsal to the entry. An unused copy is kept that long.
+const PROPOSE_TIMEOUT: Duration = Duration::from_secs(20 * 60);
+/// How far the leader's clock may be ahead of this node's.
+const CLOCK_SKEW: Duration = Duration::from_secs(60);
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Deletes unneeded past copies for as long as the node runs.
+pub(super) async fn sweep(inner: Weak<Inner>, every: Duration) {
+    loop {
+        tokio::time::sleep(every).await;
+        let Some(inner) = inner.upgrade() else { return };
+        let groups = DataGroups(inner);
+        groups.evict_past_copy().await;
+        let here: Vec<GroupId> = groups.0.keepers.read().keys().copied().collect();
+        for group in here {
+            if let Err(error) = groups.delete_restore_files(group).await {
+                tracing::warn!(%group, %error, "cannot delete the past copies of restores; will retry");
+            }
+        }
+    }
+}
+
+impl DataGroups {
+    pub(super) async fn restore_from(
+        &self,
+        replica: &Replica,
+        id: &DatabaseId,
+        copy: TempCopy,
+        tables: &[String],
+        limits: SqlLimits,
+        deadline: Instant,
+    ) -> Result<Response, DataError> {
+        let group = replica.keeper.group;
+        if tables.len() > TABLES_MAX {
+            let message = format!("a restore may name at most {TABLES_MAX} tables");
+            return Ok(Response::Rejected(SqlError::invalid(message)));
+        }
+        let of = id.clone();
+        let kept = self.on_files(replica, id, move |d| d.restore_files_of(&of));
+        if kept.await? >= FILES_MAX {
+            return Err(DataError::Busy(FILES_RETRY_AFTER));
+        }
+        let copy = Arc::new(copy);
+        let (bytes, sum) = match self.rehearse(replica, id, &copy, tables, limits).await? {
+            Ok(rehearsed) => rehearsed,
+            Err(error) => return Ok(Response::Rejected(error)),
+        };
+        let deadline = deadline.min(Instant::now() + PROPOSE_TIMEOUT);
+        let left = deadline.saturating_duration_since(Instant::now()) + CLOCK_SKEW;
+        let expires = Timestamp(Timestamp::now().0 + left.as_secs() * 1_000_000);
+        let file = RestoreFile { sum, expires };
+
+        let until = share_of(deadline, 2);
+        let send = |node| self.send_restore_file(node, id, file, &copy, bytes, until);
+        let sent = futures::future::join_all(self.others_with(group).into_iter().map(send)).await;
+        let mut holders: Vec<NodeId> = sent.into_iter().flatten().collect();
+        holders.push(self.0.node);
+        // The other replicas rebuild the database from these. Only a leader with the copy can report the outcome.
+        let view = replica.group.view();
+        let voters = view.voters.iter().filter(|voter| holders.contains(voter));
+        let has_leader = view.leader.is_some_and(|leader| holders.contains(&leader));
+        if voters.count() * 2 <= view.voters.len() || !has_leader {
+            return Err(DataError::Unavailable(group));
+        }
+        self.keep_restore_file(replica, id, file, copy).await?;
+
+        let tables = tables.to_vec();
+        let transaction = SqlTransaction {
+            database: id.clone(),
+            request_id: RequestId::random(),
+            limits,
+            ops: vec![Restore { file, tables }.op()],
+        };
+        match self.execute_here(group, &transaction, deadline).await {
+            Some(Ok(written)) => {
+                let undo_at = Restore::undo_at(written.outcome);
+                Ok(undo_at.map_or_else(Response::Rejected, Response::Restored))
+            }
+            // The group may have stopped after the entry was appended.
+            Some(Err(DataError::Stopped { .. })) => Err(DataError::Unknown(group)),
+            Some(Err(error @ DataError::Limit { .. })) => {
+                Ok(Response::Rejected(SqlError::invalid(error.to_string())))
+            }
+            Some(Err(error)) => Err(error),
+            None => Err(DataError::Unavailable(group)),
+        }
+    }
+
+    /// Finds errors before anything is sent. Returns the length and checksum of the copy.
+    async fn rehearse(
+        &self,
+        replica: &Replica,
+        database: &DatabaseId,
+        copy: &Arc<TempCopy>,
+        tables: &[String],
+        limits: SqlLimits,
+    ) -> Result<Result<(u64, u128), SqlError>, DataError> {
+        let (groups, id) = (self.clone(), database.clone());
+        let (copy, tables) = (Arc::clone(copy), tables.to_vec());
+        let rehearse = move |databases: &Databases| {
+            groups.check_room(databases, &id, std::fs::metadata(copy.path())?.len())?;
+            let scratch = groups.0.copies.place(None)?;
+            let (past, scratch) = (copy.path(), scratch.path());
+            match databases.rehearse_restore(&id, past, &tables, limits.pages, scratch) {
+                Ok(rehearsed) => Ok(Ok(rehearsed)),
+                Err(RestoreError::Rejected(error)) => Ok(Err(error)),
+                Err(RestoreError::Fault(error)) => Err(fault(error)),
+            }
+        };
+        self.on_files(replica, database, rehearse).await
+    }
+
+    /// A full disk while applying would stop the group. The merged database is written twice: to a new file, and to
+    /// the write-ahead log.
+    fn check_room(&self, databases: &Databases, id: &DatabaseId, past: u64) -> io::Result<()> {
+        let merged = past + databases.bytes_of(id);
+        match disk::has_space_for_files(&self.0.options.dir, 2 * merged) {
+            true => Ok(()),
+            false => Err(io::ErrorKind::StorageFull.into()),
+        }
+    }
+
+    /// Returns `node` once it has the copy durably.
+    async fn send_restore_file(
+        &self,
+        node: NodeId,
+        id: &DatabaseId,
+        file: RestoreFile,
+        copy: &Arc<TempCopy>,
+        bytes: u64,
+        deadline: Instant,
+    ) -> Option<NodeId> {
+        let token = self.0.transfers.put(Source::File(Arc::clone(copy)), node)?;
+        let request = wire::encode(&Request::FetchRestoreFile {
+            group: self.group_of(&id.namespace),
+            database: id.clone(),
+            file,
+            token,
+            bytes,
+        });
+        let response = self.ask_node(node, request.ok()?, deadline).await;
+        self.0.transfers.release(token, node);
+        if !matches!(response, Ok(Response::Done)) {
+            tracing::warn!(%node, database = %id, ?response, "a replica did not fetch the past copy for a restore");
+            return None;
+        }
+        Some(node)
+    }
+
+    /// The receiving side of [`Self::send_restore_file`].
+    pub(super) async fn fetch_restore_file(
+        &self,
+        group: GroupId,
+        id: &DatabaseId,
+        file: RestoreFile,
+        from: NodeId,
+        copied: Copied,
+    ) -> Result<Response, DataError> {
+        let replica = self.replica(group).ok_or(DataError::Unavailable(group))?;
+        let copy = self.fetch_copy(from, &copied).await;
+        let copy = copy.map_err(|why| {
+            tracing::warn!(%group, database = %id, why, "cannot fetch the past copy for a restore");
+            DataError::Unavailable(group)
+        })?;
+        self.keep_restore_file(&replica, id, file, Arc::new(copy))
+            .await?;
+        Ok(Response::Done)
+    }
+
+    async fn keep_restore_file(
+        &self,
+        replica: &Replica,
+        database: &DatabaseId,
+        file: RestoreFile,
+        copy: Arc<TempCopy>,
+    ) -> Result<(), DataError> {
+        let (groups, id) = (self.clone(), database.clone());
+        let keep = move |databases: &Databases| {
+            groups.check_room(databases, &id, std::fs::metadata(copy.path())?.len())?;
+            databases.keep_restore_file(&id, file, copy.path())
+        };
+        self.on_files(replica, database, keep).await
+    }
+
+    async fn delete_restore_files(&self, group: GroupId) -> io::Result<()> {
+        let Some(replica) = self.replica(group) else {
+            return Ok(());
+        };
+        let now = Timestamp::now();
+        let unneeded = || {
+            let keeper = Arc::clone(&replica.keeper);
+            tokio::task::spawn_blocking(move || {
+                // A rebuild replays the log from any snapshot that is kept.
+                let oldest = keeper.saved().iter().map(|saved| saved.at).min();
+                keeper.databases().map_or(Ok(Vec::new()), |databases| {
+                    databases.unneeded_restore_files(oldest.unwrap_or(0), now)
+                })
+            })
+        };
+        if unneeded().await??.is_empty() {
+            return Ok(());
+        }
+        // A replica that is behind, as after a restart, has not yet met the entries that need a copy.
+        let deadline = Instant::now() + CONFIRM_TIMEOUT;
+        let raft = &replica.group;
+        if raft.confirm(deadline).await.is_ok()
+            && raft.wait_applied(raft.view().last, deadline).await
+        {
+            let paths = unneeded().await??;
+            tokio::task::spawn_blocking(move || paths.iter().try_for_each(std::fs::remove_file))
+                .await??;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,139 @@
+//! Reading and restoring the past across nodes.
+
+use orama_proto::Timestamp;
+use orama_proto::sql_history::ChangeKind;
+
+use super::*;
+use crate::{HistoryError, Restored};
+
+const SUM: &str = "SELECT sum(n) AS s FROM t";
+
+/// Retries while nothing was done, as during an election.
+async fn retried<T, F>(request: impl Fn() -> F) -> Result<T, HistoryError>
+where
+    F: Future<Output = Result<T, HistoryError>>,
+{
+    let deadline = soon(40);
+    loop {
+        match request().await {
+            Err(HistoryError::Data(DataError::Unavailable(_))) if Instant::now() < deadline => {
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
+            result => return result,
+        }
+    }
+}
+
+async fn restore(
+    node: &Cluster,
+    id: &DatabaseId,
+    at: Timestamp,
+    tables: &[&str],
+) -> Result<Restored, HistoryError> {
+    let limits = transaction(id, Vec::new()).limits;
+    let names = || tables.iter().map(|table| (*table).to_owned()).collect();
+    retried(|| node.data().restore(id, at, names(), limits, soon(60))).await
+}
+
+async fn sum_at(node: &Cluster, id: &DatabaseId, at: Timestamp) -> String {
+    let response = retried(|| node.data().query_at(id, at, query(SUM), soon(60))).await;
+    let rows = response.unwrap().results.remove(0).unwrap();
+    String::from_utf8(rows.json).unwrap()
+}
+
+async fn sum(node: &Cluster, id: &DatabaseId) -> String {
+    read(node, id, SUM, ReadOptions::default()).await
+}
+
+/// The number of files in a directory below `databases/`.
+fn files_in(site: &Site, dir: &str) -> usize {
+    let dir = site.dir.path().join("databases").join(dir);
+    std::fs::read_dir(dir).map_or(0, Iterator::count)
+}
+
+/// Creates a table and deletes most of its rows. Returns a time between the two.
+async fn mistake(node: &Cluster, id: &DatabaseId) -> Timestamp {
+    write(node, id, "CREATE TABLE t(n, pad)").await;
+    // More than one chunk of a transfer.
+    let rows = "INSERT INTO t VALUES (1, ''), (2, zeroblob(700000)), (4, zeroblob(700000))";
+    write(node, id, rows).await;
+    let before = Timestamp::now();
+    write(node, id, "DELETE FROM t WHERE n > 1").await;
+    before
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_without_a_replica_reads_restores_and_undoes() {
+    let (sites, mut nodes) = three().await;
+    settled(&nodes[0], 3).await;
+    let spare = Site::new("d");
+    nodes.push(spare.join(&[&sites[0]]).await);
+    settled(&nodes[0], 3).await;
+    let id = namespace(&nodes.iter().collect::<Vec<_>>(), "acme").await;
+    let group = group_of(&nodes[0], &id);
+    let without = |node: &&Cluster| node.data().replica(group).is_none();
+    let node = nodes.iter().find(without).unwrap();
+    let before = mistake(node, &id).await;
+
+    assert_eq!(sum_at(node, &id, before).await, r#"[{"s":7}]"#);
+    let export = retried(|| node.data().export_at(&id, before, soon(60))).await;
+    let (mut export, mut bytes) = (export.unwrap(), Vec::new());
+    while let Some(piece) = export.next().await.unwrap() {
+        bytes.extend_from_slice(&piece);
+    }
+    assert!(bytes.starts_with(b"SQLite format 3") && bytes.len() > 1_400_000);
+    assert!(!bytes.windows(7).any(|window| window == b"_orama_"));
+
+    let future = restore(node, &id, Timestamp(before.0 * 2), &[]).await;
+    assert!(matches!(future, Err(HistoryError::Future)), "{future:?}");
+    let early = restore(node, &id, Timestamp(1), &[]).await;
+    let is_before = matches!(early, Err(HistoryError::Before(Some(since))) if since <= before);
+    assert!(is_before, "{early:?}");
+    let typo = restore(node, &id, before, &["u"]).await;
+    assert!(matches!(typo, Err(HistoryError::Rejected(_))), "{typo:?}");
+
+    let undo_at = restore(node, &id, before, &["t"]).await.unwrap().undo_at;
+    assert_eq!(sum(node, &id).await, r#"[{"s":7}]"#);
+    let history = retried(|| node.data().history(&id, soon(30))).await;
+    let newest = history.unwrap().changes.remove(0);
+    assert_eq!((newest.kind, newest.at), (ChangeKind::Restore, undo_at));
+    restore(node, &id, undo_at, &[]).await.unwrap();
+    assert_eq!(sum(node, &id).await, r#"[{"s":1}]"#);
+    equal(node, group, 3).await;
+
+    // No copy outlives the namespace.
+    let restores = format!("{:08x}/restores", group.0);
+    let count = |dir: &str| -> usize {
+        let all = sites.iter().chain([&spare]);
+        all.map(|site| files_in(site, dir)).sum()
+    };
+    assert_eq!(count(&restores), 6);
+    let namespace = id.namespace.clone();
+    change(node, MetaCommand::DeleteNamespace { namespace }).await;
+    until("the copies are deleted", || {
+        count(&restores) + count("copies") == 0
+    })
+    .await;
+    stop(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_replica_that_missed_the_copy_is_rebuilt() {
+    let (sites, mut nodes) = three().await;
+    settled(&nodes[0], 3).await;
+    let id = namespace(&nodes.iter().collect::<Vec<_>>(), "acme").await;
+    let group = group_of(&nodes[0], &id);
+    let before = mistake(&nodes[0], &id).await;
+    equal(&nodes[0], group, 3).await;
+    nodes.pop().unwrap().shutdown().await;
+    restore(&nodes[0], &id, before, &[]).await.unwrap();
+    write(&nodes[1], &id, "INSERT INTO t VALUES (8, '')").await;
+
+    nodes.push(sites[2].join(&[&sites[0]]).await);
+    equal(&nodes[0], group, 3).await;
+    let local = read(&nodes[2], &id, SUM, at(ReadLevel::None)).await;
+    assert_eq!(local, r#"[{"s":15}]"#);
+    // Its own history now begins after that time, so another replica responds.
+    assert_eq!(sum_at(&nodes[2], &id, before).await, r#"[{"s":7}]"#);
+    stop(nodes).await;
+}
