@@ -13,10 +13,13 @@ use std::fs;
 use std::path::Path;
 
 include!("sqlite_options.rs");
+include!("fts5_patches.rs");
 
 /// SQLite's planner refines its estimates with integer arguments, as in `LIMIT ?`, and therefore compiles such a
 /// statement again for every run. We remove that. Writes never reach it (QPSG), so replicas are not affected.
 const READS_INTEGER_ARGUMENT: &str = "if( p->op==TK_VARIABLE && pParse!=0 ){";
+/// The place of `fts5_hooks.c`: after SQLite's own types, before FTS5's functions.
+const FTS5_BEGINS: &str = "#define FTS5_MAX_TOKEN_SIZE 32768";
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     // Told by libsqlite3-sys, because this crate depends on it directly.
@@ -25,14 +28,22 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     })?;
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rerun-if-changed=sqlite_options.rs");
-    let source = fs::read_to_string(Path::new(&dir).join("sqlite3.c"))?;
-    if source.matches(READS_INTEGER_ARGUMENT).count() != 1 {
-        return Err(
-            "the patch of `sqlite3ExprIsInteger` does not fit this version of SQLite".into(),
-        );
+    println!("cargo::rerun-if-changed=fts5_patches.rs");
+    println!("cargo::rerun-if-changed=fts5_hooks.c");
+    let mut source = fs::read_to_string(Path::new(&dir).join("sqlite3.c"))?;
+    let patches = [
+        (READS_INTEGER_ARGUMENT, "if( 0 ){"),
+        (FTS5_BEGINS, concat!(include_str!("fts5_hooks.c"), "@")),
+    ];
+    for (old, new) in patches.iter().chain(FTS5_PATCHES) {
+        let found: Vec<usize> = source.match_indices(old).map(|(at, _)| at).collect();
+        let [at] = found[..] else {
+            return Err(format!("the patch of `{old}` does not fit this version of SQLite").into());
+        };
+        source.replace_range(at..at + old.len(), &new.replace('@', old));
     }
     let patched = Path::new(&std::env::var("OUT_DIR")?).join("sqlite3.c");
-    fs::write(&patched, source.replace(READS_INTEGER_ARGUMENT, "if( 0 ){"))?;
+    fs::write(&patched, source)?;
     let mut build = cc::Build::new();
     build.file(patched).warnings(false).debug(false);
     for option in OPTIONS {

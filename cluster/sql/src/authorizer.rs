@@ -90,12 +90,30 @@ impl FirstWord {
     }
 }
 
+/// The modules of the virtual tables that tenants may create.
+pub(super) const SEARCH_MODULES: [&str; 2] = ["fts5", "fts5vocab"];
+/// Functions of full-text tables whose results are the same everywhere.
+const SEARCH_FUNCTIONS: [&str; 3] = ["highlight", "match", "snippet"];
+/// The function behind `rank`. It takes logarithms, whose last digits depend on the system's library.
+const RANKING_FUNCTION: &str = "bm25";
+
+/// What a statement may do with full-text tables.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Search {
+    /// Whether the entry's rules have them.
+    pub(super) may_create: bool,
+    /// Whether one is in use. Then all members support them, even if the entry has older rules, as transactions with
+    /// statements of the platform do.
+    pub(super) is_connected: bool,
+}
+
 /// Whether an action may happen; if so, whether it changes the schema or the planner's statistics. If not,
 /// why, for the tenant.
 pub(super) fn decide(
     context: &AuthContext<'_>,
     mode: Mode,
     word: FirstWord,
+    search: Search,
 ) -> Result<bool, String> {
     let action = &context.action;
     if mode == Mode::Open {
@@ -112,7 +130,17 @@ pub(super) fn decide(
     match *action {
         AuthAction::Select | AuthAction::Recursive => Ok(false),
         AuthAction::Read { table_name, .. } => readable(table_name),
-        AuthAction::Function { function_name } => function(function_name, mode, word),
+        AuthAction::Function { function_name }
+            if (mode == Mode::Read || search.may_create)
+                && crate::functions::vector::is_one(function_name) =>
+        {
+            Ok(false)
+        }
+        AuthAction::Function { function_name } => match search.is_connected {
+            true if SEARCH_FUNCTIONS.contains(&function_name) => Ok(false),
+            true if function_name.eq_ignore_ascii_case(RANKING_FUNCTION) => ranking(mode),
+            _ => function(function_name, mode, word),
+        },
         AuthAction::Pragma {
             pragma_name,
             pragma_value,
@@ -140,8 +168,11 @@ pub(super) fn decide(
         | AuthAction::DropTempTable { .. }
         | AuthAction::DropTempTrigger { .. }
         | AuthAction::DropTempView { .. } => Err(TEMPORARY.into()),
-        AuthAction::CreateVtable { .. } | AuthAction::DropVtable { .. } => {
-            Err("virtual tables are not allowed".into())
+        AuthAction::CreateVtable { module_name, .. }
+        | AuthAction::DropVtable { module_name, .. }
+            if mode == Mode::Write =>
+        {
+            virtual_table(module_name, search)
         }
 
         // EXPLAIN shows these, and does not run them.
@@ -169,6 +200,29 @@ pub(super) fn decide(
         | AuthAction::Reindex { .. }
         | AuthAction::Analyze { .. } => Ok(true),
         _ => Err("this kind of statement is not allowed".into()),
+    }
+}
+
+fn virtual_table(module: &str, search: Search) -> Result<bool, String> {
+    let mut known = SEARCH_MODULES.iter();
+    if !known.any(|known| known.eq_ignore_ascii_case(module)) {
+        return Err("virtual tables other than fts5 and fts5vocab are not allowed".into());
+    }
+    if !search.may_create {
+        return Err(
+            "full-text tables need release 0.2.14 on all members: finish the upgrade".into(),
+        );
+    }
+    Ok(true)
+}
+
+fn ranking(mode: Mode) -> Result<bool, String> {
+    match mode {
+        Mode::Read => Ok(false),
+        _ => Err(
+            "bm25() and rank are not allowed in a write: they can differ between nodes, use a query"
+                .into(),
+        ),
     }
 }
 
@@ -230,6 +284,7 @@ fn reserved(action: &AuthAction<'_>) -> Result<(), String> {
             table_name,
         } => [trigger_name, table_name],
         AuthAction::CreateTable { table_name }
+        | AuthAction::CreateVtable { table_name, .. }
         | AuthAction::DropTable { table_name }
         | AuthAction::AlterTable { table_name, .. }
         | AuthAction::Analyze { table_name }

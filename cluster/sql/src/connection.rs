@@ -6,7 +6,7 @@
 //! ```text
 //! begin_entry(stamp, limits)
 //!   internal("UPDATE _orama_state …"), internal("SAVEPOINT …")
-//!   per statement: prepare, bind, run_tenant(|| …), verify_statement
+//!   per statement: prepare, bind, run_tenant(|| …), verify_statement, flush_search
 //!   verify_entry                       before the savepoint is released
 //!   internal("RELEASE …") or internal("ROLLBACK TO …")
 //!   settle_foreign_keys
@@ -21,6 +21,7 @@ mod changes;
 mod expansion;
 mod failure;
 mod inline;
+mod search;
 mod setup;
 #[cfg(test)]
 mod tests;
@@ -93,6 +94,8 @@ pub(super) struct Connection {
     pages: Cell<u32>,
     /// Whether foreign keys are not enforced, for the entry that runs.
     unchecked: Cell<bool>,
+    /// Whether the vector functions are installed.
+    has_vectors: Cell<bool>,
     scratch: RefCell<Arc<raw::Scratch>>,
     /// The directory of the database, for sorts that do not fit into memory.
     dir: Option<Arc<Path>>,
@@ -177,6 +180,11 @@ impl Connection {
             Some(_) => Failure::Statement(failure::several()),
             None => self.failure(error),
         })?;
+        if self.begins_search() {
+            drop(statement);
+            self.reload_for_search()?;
+            return self.prepare(sql);
+        }
         // The budget counts from here, whether the statement ran before or not.
         statement.reset_status(StatementStatus::VmStep);
         Ok(statement)
@@ -301,7 +309,8 @@ impl Connection {
         if self.unchecked.get() {
             self.enforce_foreign_keys(true)?;
         }
-        if self.shared.take_schema_changed() {
+        let used_search = self.shared.search.begin_entry(stamp.rules);
+        if self.shared.take_schema_changed() || used_search {
             // What is in memory of the schema (statistics of dropped indexes, say) may differ from
             // what a connection has that opens the file now: both have to plan alike.
             self.load_schema_anew().map_err(fault)?;
@@ -319,6 +328,19 @@ impl Connection {
         self.limit_programs(setup::INSTRUCTIONS_MAX)
             .map_err(fault)?;
         self.shared.begin_entry(limits.steps);
+        Ok(())
+    }
+    /// Installs or removes the vector functions, before an entry begins. That entry reloads the schema, in which
+    /// SQLite has resolved functions too.
+    pub(super) fn offer_vectors(&self, is_offered: bool) -> Result<(), EngineFault> {
+        let changed = match (self.has_vectors.get(), is_offered) {
+            (false, true) => crate::functions::vector::install(&self.conn),
+            (true, false) => crate::functions::vector::remove(&self.conn),
+            _ => return Ok(()),
+        };
+        changed.map_err(|error| failure::opening(&error))?;
+        self.has_vectors.set(is_offered);
+        self.shared.doubt_schema();
         Ok(())
     }
     fn scratch_of_entry(&self, rules: SqlRules) -> ScratchLimits {
@@ -431,6 +453,10 @@ impl Connection {
         if changes.largest_rowid {
             return Err(Failure::Statement(failure::largest_rowid()));
         }
+        if self.interrupted_search() {
+            let error = SqlError::new(SqlCode::DeadlineExceeded, self.interrupted());
+            return Err(Failure::Statement(error));
+        }
         if self.tenant == Mode::Write && !meter::charge(0) {
             return Err(Failure::Statement(self.out_of_steps()));
         }
@@ -498,7 +524,7 @@ impl Connection {
                 WHERE s.type = 'table' AND f.\"table\" LIKE '\\_orama\\_%' ESCAPE '\\'
                 UNION ALL
                 SELECT 1 FROM main.sqlite_schema AS s, pragma_table_info(s.name) AS c
-                WHERE s.type = 'table' AND c.name GLOB '*:[0-9][0-9]*')";
+                WHERE s.type = 'table' AND s.rootpage <> 0 AND c.name GLOB '*:[0-9][0-9]*')";
         self.conn
             .prepare_cached(&self.text(sql))
             .and_then(|mut statement| statement.query_row([], |row| row.get(0)))

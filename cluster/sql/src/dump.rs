@@ -8,6 +8,7 @@ mod literals;
 mod pieces;
 mod row;
 mod schema;
+mod search;
 mod split;
 
 use std::path::Path;
@@ -21,6 +22,7 @@ pub use self::lines::{SqlLines, SqlStatement, SqlTooLong};
 pub use self::literals::with_arguments;
 use self::pieces::Pieces;
 use self::schema::{Schema, Table};
+pub use self::search::is_search_table;
 pub use self::split::{
     KeyPragma, SqlPiece, builds_index, first_word, split_sql, sql_pieces, turns_foreign_keys_off,
 };
@@ -84,7 +86,7 @@ pub struct Dump {
 impl Dump {
     /// Opens and checks any SQLite file. Blocks for as long as reading all of it takes.
     ///
-    /// Refused are damaged files and ones with virtual tables (they are named). Tables of
+    /// Refused are damaged files and ones with virtual tables other than full-text tables. Tables of
     /// ours and SQLite's own are left out.
     pub fn open(path: &Path) -> Result<Self, DumpError> {
         Self::open_selected(path, None)
@@ -106,6 +108,7 @@ impl Dump {
             "PRAGMA query_only = ON; PRAGMA cell_size_check = ON; PRAGMA mmap_size = 0;
              PRAGMA ignore_check_constraints = ON",
         )?;
+        crate::functions::vector::install(&conn)?;
         conn.set_limit(Limit::SQLITE_LIMIT_ATTACHED, 0)?;
         conn.set_limit(Limit::SQLITE_LIMIT_WORKER_THREADS, 0)?;
         conn.busy_timeout(std::time::Duration::from_secs(5))?;
@@ -125,7 +128,7 @@ impl Dump {
     }
 
     /// Hands over the statements, in an order in which they can be run one after the other: tables (those
-    /// that others refer to first) and indexes, rows, counters of AUTOINCREMENT, views, triggers, the
+    /// that others refer to first) and indexes, rows, full-text tables, counters of AUTOINCREMENT, views, triggers, the
     /// numbers of the header. Indexes come before the rows: to sort all keys of a large table at once
     /// takes more than a transaction may.
     ///
@@ -149,7 +152,13 @@ impl Dump {
         }
         let mut pieces = Pieces::beside(&schema.names);
         for table in &schema.tables {
-            self.rows(table, &mut pieces, &mut take)?;
+            self.rows(table, "", &mut pieces, &mut take)?;
+        }
+        for table in &schema.search_tables {
+            self.search_table(table, &mut pieces, &mut take)?;
+        }
+        for sql in &schema.shadow_indexes {
+            take(plain(sql.clone()))?;
         }
         pieces.end(&mut take)?;
         for table in schema.tables.iter().filter(|table| table.autoincrement) {
@@ -179,21 +188,18 @@ impl Dump {
     fn rows<E: From<DumpError>>(
         &self,
         table: &Table,
+        filter: &str,
         pieces: &mut Pieces,
         take: &mut impl FnMut(DumpStatement) -> Result<(), E>,
     ) -> Result<(), E> {
         let file = |e: rusqlite::Error| DumpError::from(e);
         let (select, insert) = row::statements(table);
+        let select = format!("{select} {filter}");
         let mut statement = self.conn.prepare(&select).map_err(file)?;
         let columns = statement.column_count();
         let mut rows = statement.raw_query();
         while let Some(row) = rows.next().map_err(file)? {
-            let mut cells = row::cells(row, columns)?;
-            let in_pieces = pieces.take_long(&table.name, &insert, &mut cells, take)?;
-            take(row::insert(&insert, cells))?;
-            if in_pieces {
-                pieces.clear(take)?;
-            }
+            pieces.insert(&table.name, &insert, row::cells(row, columns)?, take)?;
         }
         Ok(())
     }

@@ -28,6 +28,11 @@ pub(super) fn take_steps() -> u64 {
     bytes / BYTES_A_STEP
 }
 
+/// The steps that the noted work is worth.
+pub(super) fn noted_steps() -> u64 {
+    WORK.get() / BYTES_A_STEP
+}
+
 /// Forgets what was noted: a statement begins to run. What was noted while it was compiled was noted
 /// only where it was not cached.
 pub(super) fn reset() {
@@ -49,7 +54,7 @@ pub(super) fn charge(steps: u64) -> bool {
 
 /// Whether the work noted since the last charge is more than what is left.
 pub(super) fn overdrawn() -> bool {
-    WORK.get() / BYTES_A_STEP > LEFT.get()
+    noted_steps() > LEFT.get()
 }
 
 /// What is left of the entry's steps.

@@ -4,7 +4,7 @@
 //!
 //! # Safety
 //!
-//! Six kinds of things happen below, each in a file of its own:
+//! Seven kinds of things happen below, each in a file of its own:
 //!
 //! - [`vfs`]: a `sqlite3_vfs` is registered. It is a field-by-field copy of the default one (so
 //!   every method that is not replaced gets what it expects: `pAppData`, `szOsFile`), lives for
@@ -24,6 +24,7 @@
 //!   borrowed while the original runs anything of ours.
 //! - [`patterns`]: LIKE and GLOB. SQLite gives them their arguments for the time of the call, and texts
 //!   that end with NUL.
+//! - [`search`]: our patches of FTS5 call a function that only counts, and set a flag that the connection owns.
 //!
 //! No callback lets a panic out (`extern "C"` functions abort instead of unwinding into C; what
 //! callers give us runs in `catch_unwind`), and none calls back into the connection that calls
@@ -41,6 +42,7 @@ mod opens;
 mod patterns;
 mod rows;
 mod scratch;
+mod search;
 #[cfg(test)]
 mod tests;
 mod vfs;
@@ -65,6 +67,7 @@ pub(super) use rows::{RowChange, RowObserver, observe_rows};
 #[cfg(test)]
 pub(super) use scratch::refuse_scratch_memory;
 pub(super) use scratch::{Scratch, ScratchLimits, limit_scratch, scratch_on_disk};
+pub(super) use search::observe_search;
 pub(super) use vfs::set_clock;
 pub(super) use writes::take_disk_full;
 #[cfg(test)]
@@ -108,6 +111,7 @@ pub(super) fn register() -> Result<(), EngineFault> {
         unsafe {
             is_ours()?;
             alloc::install()?;
+            search::install();
             vfs::utc_is_local_time();
             let default = ffi::sqlite3_vfs_find(std::ptr::null());
             if default.is_null() {

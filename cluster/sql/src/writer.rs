@@ -5,9 +5,11 @@
 //! differently. SQLite aborts the whole transaction on `OR ROLLBACK`, `RAISE(ROLLBACK)`, an interrupt (the step
 //! budget) and a full database. We abort it when an entry runs out of scratch memory, which earlier entries may
 //! have used. The earlier entries are then applied again, the offending entry runs in its own transaction, and the
-//! batch continues.
+//! batch continues. An entry that uses a full-text table is the last of its transaction.
 
 mod entry;
+mod restore;
+mod scrub;
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -18,7 +20,7 @@ use rusqlite::backup::StepResult;
 use self::entry::Ran;
 use super::compaction::{self, COMPACT};
 use super::connection::{Connection, Failure};
-use super::{EngineFault, effects, statements};
+use super::{EngineFault, effects, restores, scrubs, statements};
 
 /// How far a database is, as its own file says.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, serde::Serialize, serde::Deserialize)]
@@ -75,7 +77,8 @@ pub(crate) struct Writer {
 
 /// The result of applying a batch.
 enum Batch {
-    Committed,
+    /// This many entries are in the file.
+    Committed(usize),
     /// The transaction ended in this entry, which is to have one of its own, after this long; nothing of the batch
     /// is in the file.
     Ended(usize, Duration),
@@ -151,14 +154,21 @@ impl Writer {
     }
 
     fn run(&mut self, mut items: &[Item<'_>], done: &mut Vec<Applied>) -> Result<(), EngineFault> {
-        // A compaction shares its transaction with no other entry.
-        while let Some(at) = items.iter().position(|item| compacts(item.transaction)) {
+        // A compaction, a restore or a scrub shares its transaction with no other entry.
+        let rewrites = |item: &Item<'_>| {
+            compacts(item.transaction) || restores(item.transaction) || scrubs(item.transaction)
+        };
+        while let Some(at) = items.iter().position(rewrites) {
             let (before, rest) = items.split_at(at);
             self.run_batches(before, done)?;
             let Some((item, after)) = rest.split_first() else {
                 return Ok(());
             };
-            done.push(self.compact(item)?);
+            done.push(match restores(item.transaction) {
+                true => self.restore(item)?,
+                false if scrubs(item.transaction) => self.scrub(item)?,
+                false => self.compact(item)?,
+            });
             items = after;
         }
         self.run_batches(items, done)
@@ -171,7 +181,10 @@ impl Writer {
     ) -> Result<(), EngineFault> {
         while !items.is_empty() {
             let (at, wasted) = match self.batch(items, done)? {
-                Batch::Committed => return Ok(()),
+                Batch::Committed(count) => {
+                    items = items.split_at(count).1;
+                    continue;
+                }
                 Batch::Ended(at, wasted) => (at, wasted),
             };
             let (before, rest) = items.split_at(at);
@@ -185,7 +198,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Applies entries in one transaction.
+    /// Applies the first entries in one transaction.
     fn batch(&mut self, items: &[Item<'_>], done: &mut Vec<Applied>) -> Result<Batch, EngineFault> {
         let before = done.len();
         let mut mark = self.mark;
@@ -207,6 +220,10 @@ impl Writer {
                     let took = now - last;
                     last = now;
                     done.push(settled(&mut mark, item, effects, outcome, took));
+                    // Its tables stay connected until the transaction ends.
+                    if self.conn.used_search() {
+                        break;
+                    }
                 }
                 Ran::Ended(_) => {
                     self.conn.rolled_back();
@@ -216,7 +233,7 @@ impl Writer {
             }
         }
         self.commit(mark)?;
-        Ok(Batch::Committed)
+        Ok(Batch::Committed(done.len() - before))
     }
 
     /// Applies an entry in a transaction of its own; when SQLite ends that, it is recorded in another.
@@ -275,15 +292,8 @@ impl Writer {
         let _ = std::fs::remove_file(copy);
         let fault = |conn: &Connection, error| fault(conn.failure(error));
         // Its mark comes with the contents, in the same transaction.
-        let written = compaction::write_compact(&self.path, copy).and_then(|()| {
-            let copy = rusqlite::Connection::open(copy)?;
-            copy.execute_batch("PRAGMA journal_mode=OFF; PRAGMA synchronous=OFF")?;
-            let hash = mark.hash.to_be_bytes();
-            copy.execute(
-                "UPDATE _orama_state SET applied = ?1, hash = ?2 WHERE id = 1",
-                (mark.applied.cast_signed(), hash.as_slice()),
-            )
-        });
+        let written = compaction::write_compact(&self.path, copy)
+            .and_then(|()| compaction::set_mark(copy, mark));
         written.map_err(|error| fault(&self.conn, error))?;
         match compaction::take_contents(copy, self.conn.sql_mut()) {
             Ok(StepResult::Done) => Ok(()),

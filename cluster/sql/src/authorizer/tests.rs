@@ -81,7 +81,10 @@ const TABLE: &[(&str, &str, &str)] = &[
     ("CREATE TABLE TEMP.u AS SELECT 1", "temporary", "temporary"),
     ("CREATE VIEW temp.u AS SELECT 1", "temporary", "temporary"),
     ("CREATE TRIGGER temp.tr AFTER INSERT ON t BEGIN SELECT 1; END", "temporary", WRITES),
-    ("CREATE VIRTUAL TABLE u USING fts5(a)", "virtual", WRITES),
+    ("CREATE VIRTUAL TABLE u USING fts5(a)", YES, WRITES),
+    ("CREATE VIRTUAL TABLE temp.u USING fts5(a)", "temporary", "temporary"),
+    ("CREATE VIRTUAL TABLE _orama_u USING fts5(a)", RESERVED, WRITES),
+    ("CREATE VIRTUAL TABLE u USING fts4(a)", "virtual", WRITES),
     ("CREATE VIRTUAL TABLE u USING rtree(a, b, c)", "virtual", WRITES),
     ("SELECT load_extension('x')", "load_extension", "load_extension"),
     ("SELECT fts3_tokenizer('simple')", "fts3_tokenizer", "fts3_tokenizer"),
@@ -292,6 +295,7 @@ fn every_function_of_this_sqlite_was_looked_at() {
         .unwrap();
     let unknown: Vec<&String> = names
         .iter()
+        .filter(|name| !crate::functions::vector::is_one(name))
         .filter(|name| {
             let name = name.as_str();
             ![&FUNCTIONS[..], &READ_FUNCTIONS, &ALTER_FUNCTIONS, REFUSED]

@@ -10,6 +10,7 @@ use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 
 use super::super::authorizer::{self, FirstWord, Mode};
 use super::super::{meter, raw};
+use super::search::SearchUse;
 
 /// Steps of SQLite's machine between two looks at the budget. Few, because each may do a lot, but so many that
 /// looking costs next to nothing.
@@ -57,6 +58,7 @@ pub(super) struct Shared {
     steps: AtomicU64,
     ended: AtomicU8,
     read: Mutex<Option<(Instant, Arc<AtomicBool>)>>,
+    pub(super) search: SearchUse,
 }
 
 impl Shared {
@@ -75,6 +77,7 @@ impl Shared {
             steps: AtomicU64::new(0),
             ended: AtomicU8::new(Ended::No as u8),
             read: Mutex::new(None),
+            search: SearchUse::default(),
         }
     }
 
@@ -212,7 +215,7 @@ impl Shared {
         let word = FirstWord::from(self.word.load(Relaxed));
         let decided = match self.one_too_many(&context.action) {
             Some(why) => Err(why),
-            None => authorizer::decide(context, mode, word),
+            None => authorizer::decide(context, mode, word, self.search.state()),
         };
         if let AuthAction::Pragma { pragma_name, .. } = context.action
             && pragma_name.eq_ignore_ascii_case(authorizer::CHECKS_ROWS)
@@ -247,9 +250,17 @@ impl Shared {
         }
     }
 
+    /// The commit hook: whether to roll back instead. If FTS5 went on after one of its statements had ended the
+    /// transaction, SQLite would commit the rest of the tenant's statement.
+    pub(super) fn refuses_commit(&self) -> bool {
+        self.counting.load(Relaxed) && self.search.connected.load(Relaxed)
+    }
+
     /// The progress handler: whether to interrupt.
     pub(super) fn tick(&self) -> bool {
         if let Some((deadline, cancelled)) = &*self.read.lock() {
+            // FTS5 calls again after a fixed amount of new work.
+            meter::reset();
             if cancelled.load(Relaxed) {
                 return self.end_by(Ended::Cancelled);
             }

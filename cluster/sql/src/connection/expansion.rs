@@ -96,7 +96,7 @@ impl Connection {
         Ok(literal)
     }
     /// Takes steps of the entry that runs, the same on every replica. A read pays with its time.
-    fn pay(&self, steps: u64) -> Result<(), Failure> {
+    pub(super) fn pay(&self, steps: u64) -> Result<(), Failure> {
         if self.tenant == Mode::Read {
             return Ok(());
         }

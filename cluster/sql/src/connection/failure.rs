@@ -19,6 +19,11 @@ pub(super) fn several() -> SqlError {
     error.with_hint(SqlHint::Transaction)
 }
 
+const INDEX_OUT_OF_STEP: &str = "a full-text index does not match its content, because a row changed without it or a \
+    'delete' command had other values than were indexed: run its 'rebuild' or 'delete-all' command";
+const MALFORMED_MATCH: &str =
+    "malformed MATCH expression: put text with punctuation in double quotes";
+
 /// Bytes of a message; the rest is cut.
 const MESSAGE_MAX_BYTES: usize = 1024;
 
@@ -62,6 +67,8 @@ impl Connection {
     fn statement_error(&self, code: i32, message: String) -> SqlError {
         let mut hint = None;
         let (code, message) = match code & 0xff {
+            _ if self.interrupted_search() => (SqlCode::DeadlineExceeded, self.interrupted()),
+            ffi::SQLITE_CORRUPT => (SqlCode::InvalidArgument, INDEX_OUT_OF_STEP.into()),
             ffi::SQLITE_AUTH | ffi::SQLITE_ERROR => match self.shared.take_denied() {
                 Some(denied) => {
                     hint = match denied.as_str() {
@@ -149,7 +156,12 @@ impl Connection {
         )
     }
 
-    fn interrupted(&self) -> String {
+    /// Whether a statement that may have used FTS5 was interrupted. FTS5 does not always pass that on.
+    pub(super) fn interrupted_search(&self) -> bool {
+        self.used_search() && self.shared.ended() != Ended::No
+    }
+
+    pub(super) fn interrupted(&self) -> String {
         match self.shared.ended() {
             Ended::Steps => self.out_of_steps().message,
             Ended::Deadline => "the query takes longer than it may".into(),
@@ -181,6 +193,8 @@ fn fault(code: i32, message: &str, no_room: bool, tenant: Mode) -> Option<Engine
         | ffi::SQLITE_PERM
         | ffi::SQLITE_NOLFS
         | ffi::SQLITE_SCHEMA => io(),
+        // The pages are intact. A tenant's statements can make FTS5 report this, on every replica alike.
+        ffi::SQLITE_CORRUPT if code == ffi::SQLITE_CORRUPT_VTAB => None,
         ffi::SQLITE_CORRUPT | ffi::SQLITE_NOTADB => {
             Some(EngineFault::Damaged(cut(message.to_owned())))
         }
@@ -208,6 +222,14 @@ pub(super) fn largest_rowid() -> SqlError {
 fn without_values(message: String) -> String {
     if message == "LIKE or GLOB pattern too complex" {
         return format!("a pattern of LIKE or GLOB may have at most {PATTERN_MAX} bytes");
+    }
+    let malformed = [
+        "fts5: syntax error",
+        "unterminated string",
+        "unknown special query",
+    ];
+    if malformed.iter().any(|start| message.starts_with(start)) {
+        return MALFORMED_MATCH.into();
     }
     for begins in ["bad JSON path", "JSON path error"] {
         if message.starts_with(begins) {

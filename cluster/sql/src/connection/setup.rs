@@ -108,6 +108,8 @@ fn open(
                 let deleted = action == rusqlite::hooks::Action::SQLITE_DELETE;
                 numbers.lock().rowid(deleted, table, rowid);
             }))?;
+            let guard = Arc::clone(&shared);
+            sqlite.commit_hook(Some(move || guard.refuses_commit()))?;
         }
         settings(sqlite)?;
         prepare(sqlite)?;
@@ -124,6 +126,9 @@ fn open(
         )
     };
     set_up(&mut sqlite).map_err(|error| failure::opening(&error))?;
+    if !raw::observe_search(&sqlite, Arc::clone(&shared.search.connected)) {
+        return Err(EngineFault::Io("no memory".into()));
+    }
     if tenant == Mode::Write && !raw::install_patterns(&sqlite) {
         return Err(EngineFault::Io("no memory".into()));
     }
@@ -140,6 +145,7 @@ fn open(
         tenant,
         pages: Cell::new(0),
         unchecked: Cell::new(false),
+        has_vectors: Cell::new(true),
         scratch: RefCell::new(raw::limit_scratch(ScratchLimits::none(dir.clone()))),
         dir,
         memory: Cell::new(match tenant {

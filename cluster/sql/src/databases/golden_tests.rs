@@ -186,13 +186,14 @@ fn golden_effects() {
     effects(&mut golden, SqlRules::LargeSorts, "-large-sorts");
     effects(&mut golden, SqlRules::CallUsage, "-call-usage");
     effects(&mut golden, SqlRules::ArrayRows, "-array-rows");
+    effects(&mut golden, SqlRules::Search, "-search");
 }
 
 /// Each kind of effect, under names that end with `of`.
 fn effects(golden: &mut Golden, rules: SqlRules, of: &str) {
     let dir = tempfile::tempdir().unwrap();
     let databases = open(&dir.path().join("group"));
-    let entries = [
+    let mut entries = vec![
         (
             "create",
             vec!["CREATE TABLE t(id INTEGER PRIMARY KEY, a, b DEFAULT (random()))"],
@@ -217,6 +218,14 @@ fn effects(golden: &mut Golden, rules: SqlRules, of: &str) {
             vec!["DELETE FROM t", "INSERT INTO nowhere VALUES (1)"],
         ),
     ];
+    if rules >= SqlRules::Search {
+        let statements = vec![
+            "CREATE VIRTUAL TABLE f USING fts5(a, tokenize=porter, prefix=2)",
+            "INSERT INTO f VALUES ('Running dogs'), ('Größe')",
+            "DELETE FROM f WHERE f MATCH 'run'",
+        ];
+        entries.push(("full-text", statements));
+    }
     for (index, (sample, statements)) in (1..).zip(entries) {
         let op = |sql: &&str| SqlOp {
             kind: OpKind::Exec,

@@ -4,7 +4,7 @@
 use orama_proto::limits::{SQL_STATEMENT_MAX_BYTES, SQL_VALUE_MAX_BYTES};
 use orama_proto::sql::SqlValue;
 
-use super::row::Cell;
+use super::row::{self, Cell};
 use super::{DumpError, DumpStatement, plain};
 
 /// The name of the table, unless the database has something of that name.
@@ -35,9 +35,25 @@ impl Pieces {
         }
     }
 
+    /// Hands over the statements that insert a row.
+    pub(super) fn insert<E: From<DumpError>>(
+        &mut self,
+        table: &str,
+        insert: &str,
+        mut cells: Vec<Cell>,
+        take: &mut impl FnMut(DumpStatement) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let in_pieces = self.take_long(table, insert, &mut cells, take)?;
+        take(row::insert(insert, cells))?;
+        if in_pieces {
+            take(plain(format!("DELETE FROM {}", self.table)))?;
+        }
+        Ok(())
+    }
+
     /// Hands over pieces of a row's longest values until the rest fits into a statement. Answers
     /// whether there are any.
-    pub(super) fn take_long<E: From<DumpError>>(
+    fn take_long<E: From<DumpError>>(
         &mut self,
         table: &str,
         insert: &str,
@@ -82,14 +98,6 @@ impl Pieces {
             }
             *cell = Cell::Written(format!("CAST({} AS {kind})", whole.join(" || ")));
         }
-    }
-
-    /// Deletes the pieces of a row that was inserted.
-    pub(super) fn clear<E>(
-        &self,
-        take: &mut impl FnMut(DumpStatement) -> Result<(), E>,
-    ) -> Result<(), E> {
-        take(plain(format!("DELETE FROM {}", self.table)))
     }
 
     /// Drops the table of pieces after the last row.

@@ -20,6 +20,14 @@ pub(super) enum Cell {
 }
 
 impl Cell {
+    /// SQLite stores any bytes as text.
+    pub(super) fn text(bytes: &[u8]) -> Self {
+        match std::str::from_utf8(bytes) {
+            Ok(text) if !text.contains('\0') => Self::Exact(SqlValue::Text(text.to_owned())),
+            _ => Self::Bytes(bytes.to_vec()),
+        }
+    }
+
     /// Bytes of its text, about.
     pub(super) fn written_bytes(&self) -> usize {
         match self {
@@ -75,11 +83,7 @@ pub(super) fn cells(row: &Row<'_>, columns: usize) -> Result<Vec<Cell>, DumpErro
             }
             ValueRef::Real(r) => Cell::Exact(SqlValue::Real(r)),
             ValueRef::Blob(blob) => Cell::Exact(SqlValue::Blob(blob.to_vec())),
-            ValueRef::Text(text) => match std::str::from_utf8(text) {
-                Ok(text) if !text.contains('\0') => Cell::Exact(SqlValue::Text(text.to_owned())),
-                // SQLite stores any bytes as text.
-                _ => Cell::Bytes(text.to_vec()),
-            },
+            ValueRef::Text(text) => Cell::text(text),
         })
     };
     (0..columns).map(cell).collect()
@@ -110,7 +114,7 @@ pub(super) fn insert(beginning: &str, cells: Vec<Cell>) -> DumpStatement {
 }
 
 /// A name as it can stand in any statement.
-fn quoted(name: &str) -> String {
+pub(super) fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
 

@@ -6,6 +6,7 @@ use orama_proto::sql::SqlValue;
 use rusqlite::Connection;
 use rusqlite::types::ValueRef;
 
+use super::search::SearchTable;
 use super::{DumpError, first_word, sql_pieces};
 use crate::connection::STATE_TABLE;
 
@@ -29,6 +30,9 @@ pub(super) struct Table {
 pub(super) struct Schema {
     pub(super) tables: Vec<Table>,
     pub(super) indexes: Vec<String>,
+    pub(super) search_tables: Vec<SearchTable>,
+    /// A tenant's indexes on the shadow tables of full-text tables.
+    pub(super) shadow_indexes: Vec<String>,
     pub(super) views: Vec<String>,
     /// Triggers, which come after the views because a trigger may belong to one.
     pub(super) triggers: Vec<String>,
@@ -47,7 +51,7 @@ impl Schema {
              CAST(sql AS BLOB) FROM sqlite_schema ORDER BY rowid",
         )?;
         let mut rows = statement.raw_query();
-        let mut tables = Vec::new();
+        let (mut tables, mut search_tables) = (Vec::new(), Vec::new());
         let (mut indexes, mut views, mut triggers) = (Vec::new(), Vec::new(), Vec::new());
         let mut names = HashSet::new();
         while let Some(row) = rows.next()? {
@@ -69,7 +73,7 @@ impl Schema {
             match text(0)?.as_deref() {
                 Some("table") => {}
                 Some("index") => {
-                    indexes.push(sql);
+                    indexes.push((table, sql));
                     continue;
                 }
                 Some("view") => {
@@ -82,9 +86,8 @@ impl Schema {
                 }
             }
             if is_virtual(&sql) {
-                return Err(DumpError::Unsupported(format!(
-                    "{name} is a virtual table: namespaces' databases have none"
-                )));
+                search_tables.push(SearchTable::read(conn, name, &sql)?);
+                continue;
             }
             tables.push(Table {
                 columns: columns(conn, &name)?,
@@ -95,7 +98,11 @@ impl Schema {
                 sql,
             });
         }
-        if let Some(only) = only.filter(|_| tables.is_empty()) {
+        let is_shadow = |name: &str| search_tables.iter().any(|table| table.owns(name));
+        tables.retain(|table| !is_shadow(&table.name));
+        let shadow_indexes = indexes.extract_if(.., |(table, _)| is_shadow(table));
+        let shadow_indexes = shadow_indexes.map(|(_, sql)| sql).collect();
+        if let Some(only) = only.filter(|_| tables.is_empty() && search_tables.is_empty()) {
             return Err(DumpError::File(format!("there is no table {only:?}")));
         }
         let mut tables = parents_first(conn, tables)?;
@@ -108,7 +115,9 @@ impl Schema {
         };
         Ok(Self {
             tables,
-            indexes,
+            indexes: indexes.into_iter().map(|(_, sql)| sql).collect(),
+            search_tables,
+            shadow_indexes,
             views,
             triggers,
             names,
@@ -154,7 +163,7 @@ fn is_virtual(sql: &str) -> bool {
         .is_some_and(|word| word.eq_ignore_ascii_case("virtual"))
 }
 
-fn columns(conn: &Connection, table: &str) -> Result<Vec<String>, DumpError> {
+pub(super) fn columns(conn: &Connection, table: &str) -> Result<Vec<String>, DumpError> {
     // hidden: 2 and 3 are generated columns.
     let mut statement = conn.prepare(
         "SELECT CAST(name AS BLOB) FROM pragma_table_xinfo(?1) WHERE hidden = 0 ORDER BY cid",

@@ -114,10 +114,10 @@ fn refuses_what_it_cannot_dump() {
     let dir = tempfile::tempdir().unwrap();
     let error = |path: &Path| Dump::open(path).err().unwrap().to_string();
 
-    let path = file(&dir, "v.db", "CREATE VIRTUAL TABLE words USING fts5(a)");
+    let path = file(&dir, "v.db", "CREATE VIRTUAL TABLE words USING fts4(a)");
     assert_eq!(
         error(&path),
-        "words is a virtual table: namespaces' databases have none"
+        "words is a virtual table: only fts5 and fts5vocab are supported"
     );
 
     let path = dir.path().join("text.db");

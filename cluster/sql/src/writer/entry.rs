@@ -24,7 +24,7 @@ pub(super) enum Ran {
         /// same journal when they must leave the cache, so alone it may succeed.
         crowded: bool,
     },
-    /// SQLite rolled the whole transaction back, with all entries before this one.
+    /// The whole transaction was rolled back, with all entries before this one.
     Ended(SqlOutcome),
 }
 
@@ -32,6 +32,10 @@ pub(super) enum Ran {
 pub(super) fn run(conn: &Connection, item: &Item<'_>) -> Result<Ran, EngineFault> {
     // Every replica runs it, and one of them has whoever asked for it.
     conn.note_statements(item.asked);
+    // The platform's transactions have older rules in any cluster, and must not cause a reload each time.
+    if is_of_tenant(&item.transaction.ops) {
+        conn.offer_vectors(item.stamp.rules >= SqlRules::Search)?;
+    }
     let ran = conn
         .begin_entry(&item.stamp, &item.transaction.limits)
         .and_then(|()| record(conn, item.index))
@@ -39,6 +43,21 @@ pub(super) fn run(conn: &Connection, item: &Item<'_>) -> Result<Ran, EngineFault
         .and_then(|ran| conn.settle_foreign_keys().map(|()| ran));
     conn.end_entry();
     ran
+}
+
+fn is_of_tenant(ops: &[SqlOp]) -> bool {
+    ops.iter().any(|op| op.kind != OpKind::Own)
+}
+
+/// The rules whose platform tables an entry creates, which should be few because the database may be nearly full. The
+/// leader lowers an entry's rules for that, but since [`SqlRules::Search`] not those of a tenant's statements.
+fn rules_of_own_tables(ops: &[SqlOp], rules: SqlRules) -> SqlRules {
+    if rules < SqlRules::Search || !is_of_tenant(ops) {
+        return rules;
+    }
+    let own = ops.iter().filter(|op| op.kind == OpKind::Own);
+    let needed = own.map(|op| crate::rules_for(&op.sql).1);
+    needed.max().unwrap_or(rules)
 }
 
 /// Notes that the entry is applied, whatever becomes of its statements. Comes before them: it
@@ -129,7 +148,7 @@ fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<Ran, EngineF
     let mut room = SQL_TRANSACTION_RESULT_MAX_BYTES;
     let mut error = None;
     if ops.iter().any(|op| op.kind == OpKind::Own) {
-        match conn.make_own_tables(rules) {
+        match conn.make_own_tables(rules_of_own_tables(ops, rules)) {
             Ok(()) => {}
             Err(Failure::Statement(e)) => error = Some(e),
             Err(Failure::Fault(fault)) => return Err(fault),
@@ -185,7 +204,11 @@ fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<Ran, EngineF
         error,
         before: done,
     };
-    if gone {
+    if gone || conn.used_search() {
+        // Only the end of the transaction makes every full-text table drop its buffered terms.
+        if !gone {
+            internal(conn, "ROLLBACK", &[])?;
+        }
         conn.take_effects();
         return Ok(Ran::Ended(outcome));
     }
@@ -257,6 +280,7 @@ fn run_op(
     conn.verify_statement()?;
     drop(platform);
     conn.observe_filled_table()?;
+    conn.flush_search()?;
     // SQLite keeps the count of the last INSERT, UPDATE or DELETE through other statements.
     let changed = conn.sql().total_changes() != changes;
     Ok(OpDone {

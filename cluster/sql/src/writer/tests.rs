@@ -8,7 +8,10 @@ mod hostile;
 mod keys;
 mod memory;
 mod own;
+mod scrub;
+mod search;
 mod semantics;
+mod vectors;
 
 use std::path::{Path, PathBuf};
 

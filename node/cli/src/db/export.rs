@@ -6,8 +6,10 @@ use std::io::{self, BufWriter, Write};
 use std::path::Path;
 use std::time::Duration;
 
+use orama_proto::Timestamp;
 use orama_sql::{Dump, DumpError};
 
+use super::history;
 use super::import::Kind;
 use crate::App;
 use crate::client::Client;
@@ -23,13 +25,14 @@ pub(super) async fn run(
     client: &Client,
     file: &Path,
     force: bool,
+    at: Option<Timestamp>,
     interrupt: &mut Interrupt,
 ) -> Result<(), CliError> {
     let kind = Kind::of(file)?;
     let target = Target::of(file, force, "backup.db")?.private();
     // Dropping the download removes the partial file.
     let bytes = tokio::select! {
-        bytes = write(client, kind, &target) => bytes?,
+        bytes = write(client, kind, at, &target) => bytes?,
         () = interrupt.next() => {
             return Err(CliError::Interrupted(format!(
                 "interrupted; {} was not written",
@@ -54,12 +57,14 @@ pub(super) fn temporary(ending: &str) -> Result<(PartialFile, File), CliError> {
 }
 
 /// Returns the length of the file.
-async fn write(client: &Client, kind: Kind, target: &Target) -> Result<u64, CliError> {
+async fn write(
+    client: &Client,
+    kind: Kind,
+    at: Option<Timestamp>,
+    target: &Target,
+) -> Result<u64, CliError> {
     let (copy, mut to) = PartialFile::create(target, "part")?;
-    let path = ["rqlite", "export"];
-    let received = client
-        .download(&path, &mut to, &copy.0, EXPORT_TIMEOUT)
-        .await?;
+    let received = history::download(client, at, &mut to, &copy.0).await?;
     match kind {
         Kind::Database => {
             synced(to, &copy.0)?;

@@ -41,7 +41,7 @@ async fn an_interrupted_export_leaves_what_was_there() {
     let (interrupt, given) = tokio::sync::mpsc::channel(1);
     interrupt.send(()).await.unwrap();
     let mut given = Interrupt::Given(given);
-    let ended = run(&mut app, &client, &file, true, &mut given).await;
+    let ended = run(&mut app, &client, &file, true, None, &mut given).await;
     let error = ended.unwrap_err().to_string();
     assert!(error.starts_with("interrupted; "), "{error}");
     assert_eq!(std::fs::read_to_string(&file).unwrap(), "yesterday's");
@@ -50,7 +50,7 @@ async fn an_interrupted_export_leaves_what_was_there() {
     let server = ScriptedGateway::start(vec![(200, "the file".to_owned())]).await;
     let client = Client::new(reqwest::Url::parse(&server.url).unwrap(), None).unwrap();
     let mut never = Interrupt::Given(tokio::sync::mpsc::channel(1).1);
-    run(&mut app, &client, &file, true, &mut never)
+    run(&mut app, &client, &file, true, None, &mut never)
         .await
         .unwrap();
     assert_eq!(std::fs::read_to_string(&file).unwrap(), "the file");

@@ -1,13 +1,14 @@
 //! `orama db query --csv` for results that exceed the response limit: runs the query locally, on a downloaded copy of
 //! the database.
 
+use orama_proto::Timestamp;
 use orama_proto::sql::{Rows, SqlError};
 use orama_sql::{Query, query_file};
 use tokio::sync::mpsc;
 
-use super::export::{EXPORT_TIMEOUT, temporary};
+use super::export::temporary;
 use super::import::blocking;
-use super::{Statement, csv, response, values};
+use super::{Statement, csv, history, response, values};
 use crate::App;
 use crate::client::Client;
 use crate::error::CliError;
@@ -26,14 +27,14 @@ pub(super) async fn write(
     app: &mut App,
     client: &Client,
     statement: Statement,
+    at: Option<Timestamp>,
     interrupt: &mut Interrupt,
 ) -> Result<(), CliError> {
     app.out
         .progress("The result is too large for one response; downloading a copy of the database.");
     let (copy, mut to) = temporary("db")?;
-    let path = ["rqlite", "export"];
     tokio::select! {
-        fetched = client.download(&path, &mut to, &copy.0, EXPORT_TIMEOUT) => drop(fetched?),
+        fetched = history::download(client, at, &mut to, &copy.0) => drop(fetched?),
         () = interrupt.next() => return Err(CliError::Interrupted("interrupted".into())),
     }
     drop(to);

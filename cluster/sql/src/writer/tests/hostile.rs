@@ -62,7 +62,7 @@ fn what_is_not_allowed() {
         "DROP TABLE _orama_state",
         "CREATE TABLE x(a REFERENCES _orama_state)",
         "CREATE VIEW _orama_v AS SELECT 1",
-        "CREATE VIRTUAL TABLE v USING fts5(a)",
+        "CREATE VIRTUAL TABLE v USING fts4(a)",
         "CREATE TEMP TABLE x(a)",
     ] {
         let (failed, error) = refused(vec![exec("INSERT INTO t VALUES(1)"), exec(sql)]);

@@ -8,7 +8,8 @@ use encoding_rs::{Encoding, UTF_8};
 use orama_proto::limits::{SQL_PARAMETERS_MAX, SQL_REQUEST_MAX_BYTES, SQL_STATEMENT_MAX_BYTES};
 use orama_proto::sql::{OpKind, SqlOp, SqlValue};
 use orama_sql::{
-    Dump, DumpError, KeyPragma, SqlPiece, builds_index, refused_pragma, sql_pieces, with_arguments,
+    Dump, DumpError, KeyPragma, SqlPiece, builds_index, is_search_table, refused_pragma,
+    sql_pieces, with_arguments,
 };
 use tokio::sync::mpsc;
 
@@ -37,6 +38,9 @@ const REFUSED: [&str; 6] = [
 
 const TOO_MUCH: &str = "the migration exceeds the size of one transaction here: split the file, and load data with \
     `orama db import`";
+
+const SHELL_DUMP: &str = "virtual tables in a dump of the sqlite3 shell cannot be imported: import the database file \
+    instead, or create one with `sqlite3 new.db < dump.sql`";
 
 /// The format of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -397,14 +401,13 @@ fn of_piece(piece: &SqlPiece<'_>) -> Result<SqlOp, String> {
             first.to_ascii_uppercase()
         ));
     }
-    let virtual_tables = [
-        &["create", "virtual", "table"][..],
-        // What a dump of the sqlite3 shell has instead.
-        &["insert", "into", "sqlite_schema"],
-        &["insert", "into", "sqlite_master"],
-    ];
-    if virtual_tables.iter().any(|words| is(piece, words, 3)) {
-        return Err("virtual tables, such as those for full-text search, are not supported".into());
+    if is(piece, &["create", "virtual", "table"], 3) && !is_search_table(piece.sql) {
+        return Err("virtual tables other than fts5 and fts5vocab are not supported".into());
+    }
+    // The sqlite3 shell dumps a virtual table as a row of the schema, followed by its shadow tables.
+    let writes = |table| is(piece, &["insert", "into", table], 3);
+    if writes("sqlite_schema") || writes("sqlite_master") {
+        return Err(SHELL_DUMP.into());
     }
     match refused_pragma(piece.sql) {
         Some(why) => Err(why),

@@ -1,0 +1,270 @@
+//! Dumps full-text tables as INSERTs, because nobody may write their shadow tables.
+//!
+//! A table whose text is not at hand, because it is contentless or its content is a view, is dumped from its index.
+//! Each value is then a token list, which our FTS5 indexes without tokenizing it again (`fts5_hooks.c`).
+
+use rusqlite::Connection;
+use rusqlite::types::ValueRef;
+
+use orama_proto::sql::SqlValue;
+
+use super::pieces::Pieces;
+use super::row::{self, Cell, quoted};
+use super::schema::{Table, columns};
+use super::{Dump, DumpError, DumpStatement, plain};
+use crate::authorizer::SEARCH_MODULES;
+use crate::tokens::{Token, Tokens};
+
+/// The beginning of a token list. Its separator follows.
+const TOKEN_LIST: &[u8] = b"\x1d\x1c";
+/// The first of these that no token contains separates them.
+const SEPARATORS: &[u8] = b" |~^\x01\x02\x03\x04\xff";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Content {
+    /// In the shadow table `_content`.
+    Own,
+    External,
+    Missing,
+    /// Only the UNINDEXED columns are in `_content`.
+    Unindexed,
+}
+
+/// An `fts5` or `fts5vocab` table.
+pub(super) struct SearchTable {
+    table: Table,
+    /// `None` for `fts5vocab`, which stores nothing.
+    content: Option<Content>,
+    has_sizes: bool,
+    is_trigram: bool,
+    /// Receives the tokens of an index that does not record their columns.
+    first_indexed: usize,
+}
+
+/// The module of a CREATE VIRTUAL TABLE, if it is supported, and the tokens of its arguments.
+fn module(sql: &str) -> Option<(&'static str, Vec<Token<'_>>)> {
+    let mut tokens = Tokens(sql.as_bytes()).skip_while(|token| !token.is(b"using"));
+    let name = tokens.nth(1)?;
+    let mut known = SEARCH_MODULES.into_iter();
+    let module = known.find(|known| name.name() == Some(known.as_bytes()))?;
+    let is_inside = |token: &Token<'_>| !matches!(token, Token::Other(b')'));
+    Some((module, tokens.skip(1).take_while(is_inside).collect()))
+}
+
+/// Whether a CREATE VIRTUAL TABLE uses `fts5` or `fts5vocab`.
+pub fn is_search_table(sql: &str) -> bool {
+    module(sql).is_some()
+}
+
+impl SearchTable {
+    pub(super) fn read(conn: &Connection, name: String, sql: &str) -> Result<Self, DumpError> {
+        let Some((module, tokens)) = module(sql) else {
+            return Err(DumpError::Unsupported(format!(
+                "{name} is a virtual table: only fts5 and fts5vocab are supported"
+            )));
+        };
+        let (mut content, mut keeps_unindexed, mut indexed) = (Content::Own, false, Vec::new());
+        let mut is_trigram = false;
+        for argument in tokens.split(|token| matches!(token, Token::Other(b','))) {
+            match argument {
+                // FTS5 accepts abbreviated options.
+                [option, Token::Other(b'='), value @ ..] => {
+                    let option = option.name().unwrap_or_default();
+                    if b"content".starts_with(option) {
+                        content = match value.first().map(Token::length) {
+                            None | Some(0) => Content::Missing,
+                            Some(_) => Content::External,
+                        };
+                    }
+                    let value = value.first().and_then(Token::name).unwrap_or_default();
+                    is_trigram |= b"tokenize".starts_with(option) && value.starts_with(b"trigram");
+                    keeps_unindexed |= option.starts_with(b"contentless_u");
+                }
+                [_, rest @ ..] => indexed.push(rest.is_empty()),
+                [] => {}
+            }
+        }
+        // A tenant's own table can have the name of a shadow table that FTS5 did not create.
+        let is_shadow = |suffix: &str, start: &str| {
+            let sql = "SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE name = ?1 COLLATE NOCASE AND instr(sql, ?2))";
+            conn.query_row(sql, (format!("{name}_{suffix}"), start), |row| row.get(0))
+        };
+        let has_sizes = is_shadow("docsize", "(id INTEGER PRIMARY KEY, sz BLOB")?;
+        if content == Content::Missing && keeps_unindexed && is_shadow("content", ", c")? {
+            content = Content::Unindexed;
+        }
+        Ok(Self {
+            table: Table {
+                columns: columns(conn, &name)?,
+                rowid: Some("rowid"),
+                autoincrement: false,
+                counter: None,
+                name,
+                sql: sql.to_owned(),
+            },
+            content: (module == "fts5").then_some(content),
+            has_sizes,
+            is_trigram,
+            first_indexed: indexed.iter().position(|is| *is).unwrap_or(0),
+        })
+    }
+
+    /// Whether FTS5 keeps a table of this name for it.
+    pub(super) fn owns(&self, name: &str) -> bool {
+        let has_content = matches!(self.content, Some(Content::Own | Content::Unindexed));
+        let name = name.to_ascii_lowercase();
+        match name.strip_prefix(&self.table.name.to_ascii_lowercase()) {
+            Some("_data" | "_idx" | "_config") => self.content.is_some(),
+            Some("_docsize") => self.content.is_some() && self.has_sizes,
+            Some("_content") => has_content,
+            _ => false,
+        }
+    }
+
+    fn shadow(&self, suffix: &str) -> String {
+        quoted(&format!("{}_{suffix}", self.table.name))
+    }
+
+    /// Creates a temporary table of every token in the index, and returns its name.
+    fn instances(&self, conn: &Connection) -> rusqlite::Result<String> {
+        let name = &self.table.name;
+        let instances = format!("temp.{}", quoted(&format!("_orama_{name}")));
+        conn.execute_batch(&format!(
+            "PRAGMA query_only = OFF;
+             CREATE VIRTUAL TABLE IF NOT EXISTS {instances} USING fts5vocab(main, {}, instance);
+             PRAGMA query_only = ON",
+            quoted(name)
+        ))?;
+        Ok(instances)
+    }
+}
+
+impl Dump {
+    /// Hands over a table's definition, documents and options.
+    pub(super) fn search_table<E: From<DumpError>>(
+        &self,
+        search: &SearchTable,
+        pieces: &mut Pieces,
+        take: &mut impl FnMut(DumpStatement) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let file = |e: rusqlite::Error| DumpError::from(e);
+        let (table, name) = (&search.table, quoted(&search.table.name));
+        take(plain(table.sql.clone()))?;
+        // Fails for a view, which a dump does not run, and for a table that is gone.
+        let has_text = || {
+            let first = self.conn.prepare(&format!("SELECT * FROM {name}"));
+            first.and_then(|mut first| first.exists([])).is_ok()
+        };
+        match search.content {
+            None => return Ok(()),
+            Some(Content::Own) => self.rows(table, "", pieces, take)?,
+            // An application may index only some rows.
+            Some(Content::External) if has_text() => {
+                let indexed = match search.has_sizes {
+                    true => format!("id FROM {}", search.shadow("docsize")),
+                    false => format!("doc FROM {}", search.instances(&self.conn).map_err(file)?),
+                };
+                let filter = format!("WHERE +rowid IN (SELECT {indexed})");
+                self.rows(table, &filter, pieces, take)?;
+            }
+            Some(_) => self.token_lists(search, pieces, take)?,
+        }
+        let config = search.shadow("config");
+        let options = format!("SELECT k, v FROM {config} WHERE k <> 'version'");
+        let mut options = self.conn.prepare(&options).map_err(file)?;
+        let mut options = options.raw_query();
+        // With `main.`, `import --replace` does not take it for a row.
+        let insert = format!("INSERT INTO main.{name}({name}, rank) VALUES(");
+        while let Some(option) = options.next().map_err(file)? {
+            take(row::insert(&insert, row::cells(option, 2)?))?;
+        }
+        Ok(())
+    }
+
+    fn token_lists<E: From<DumpError>>(
+        &self,
+        search: &SearchTable,
+        pieces: &mut Pieces,
+        take: &mut impl FnMut(DumpStatement) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let file = |e: rusqlite::Error| DumpError::from(e);
+        let table = &search.table;
+        let (select, insert) = row::statements(table);
+        let is_stored = search.content == Some(Content::Unindexed);
+        let instances = search.instances(&self.conn).map_err(file)?;
+        let mut sql = format!("SELECT doc, \"offset\", col, term FROM {instances}");
+        // Documents without tokens count too.
+        if is_stored || search.has_sizes {
+            let ids = search.shadow(if is_stored { "content" } else { "docsize" });
+            sql = format!("{sql} UNION ALL SELECT id, NULL, NULL, NULL FROM {ids}");
+        }
+        let sorted = self.conn.prepare(&format!("{sql} ORDER BY 1, 2"));
+        let mut sorted = sorted.map_err(file)?;
+        let mut instances = sorted.raw_query();
+
+        let mut document = |rowid: i64, columns: &mut Vec<Vec<Vec<u8>>>| -> Result<(), E> {
+            let mut cells = vec![Cell::Exact(SqlValue::Integer(rowid))];
+            cells.resize_with(columns.len() + 1, || Cell::Exact(SqlValue::Null));
+            if is_stored {
+                let sql = format!("{select} WHERE rowid = ?1");
+                let mut stored = self.conn.prepare_cached(&sql).map_err(file)?;
+                if let Some(row) = stored.query([rowid]).map_err(file)?.next().map_err(file)? {
+                    cells = row::cells(row, cells.len())?;
+                }
+            }
+            for (cell, tokens) in cells.iter_mut().skip(1).zip(columns) {
+                if !tokens.is_empty() {
+                    *cell = match search.is_trigram.then(|| text_of_trigrams(tokens)) {
+                        Some(Some(text)) => Cell::text(text.as_bytes()),
+                        _ => token_list(&table.name, tokens)?,
+                    };
+                    tokens.clear();
+                }
+            }
+            pieces.insert(&table.name, &insert, cells, take)
+        };
+        let (mut current, mut columns) = (None, vec![Vec::new(); table.columns.len()]);
+        while let Some(instance) = instances.next().map_err(file)? {
+            let rowid: i64 = instance.get(0).map_err(file)?;
+            if let Some(previous) = current.replace(rowid).filter(|previous| *previous != rowid) {
+                document(previous, &mut columns)?;
+            }
+            let column: Option<String> = instance.get(2).map_err(file)?;
+            let column = column.and_then(|name| table.columns.iter().position(|c| *c == name));
+            let tokens = columns.get_mut(column.unwrap_or(search.first_indexed));
+            if let (Some(tokens), Ok(ValueRef::Text(token))) = (tokens, instance.get_ref(3)) {
+                tokens.push(token.to_vec());
+            }
+        }
+        current.map_or(Ok(()), |last| document(last, &mut columns))
+    }
+}
+
+/// The text with exactly these trigrams, if they overlap. A list of them would be four times as long.
+fn text_of_trigrams(trigrams: &[Vec<u8>]) -> Option<String> {
+    let mut text = String::new();
+    for trigram in trigrams {
+        let trigram = std::str::from_utf8(trigram).ok()?;
+        let (overlap, last) = trigram.split_at(trigram.char_indices().nth(2)?.0);
+        match text.is_empty() {
+            true => text.push_str(trigram),
+            false if text.ends_with(overlap) => text.push_str(last),
+            false => return None,
+        }
+    }
+    Some(text)
+}
+
+fn token_list(table: &str, tokens: &[Vec<u8>]) -> Result<Cell, DumpError> {
+    let is_unused = |byte: &&u8| !tokens.iter().any(|token| token.contains(byte));
+    let Some(&separator) = SEPARATORS.iter().find(is_unused) else {
+        let why = format!("a document of {table} has tokens that cannot be listed");
+        return Err(DumpError::Unsupported(why));
+    };
+    let mut list = [TOKEN_LIST, &[separator]].concat();
+    for token in tokens {
+        list.extend_from_slice(token);
+        list.push(separator);
+    }
+    Ok(Cell::text(&list))
+}
