@@ -83,7 +83,12 @@ impl Group {
         };
         match ready.await {
             Ok(m) => match m.running_state {
-                Ok(()) => Ok(()),
+                Ok(()) => {
+                    let drained = self.inner.published.queues.drained();
+                    let drained = tokio::time::timeout(within, drained).await;
+                    let drained = drained.map_err(|_| OpenFault::NotReady(within))?;
+                    drained.map_err(|e| stopped(self.stopped(&e.to_string()).to_string()))
+                }
                 Err(fatal) => Err(stopped(self.stopped(&fatal.to_string()).to_string())),
             },
             Err(openraft::metrics::WaitError::Timeout(..)) => Err(OpenFault::NotReady(within)),

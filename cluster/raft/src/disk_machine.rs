@@ -26,6 +26,33 @@ pub struct CommittedEntry {
     pub asked: bool,
 }
 
+/// Names a queue of entries. Entries of different queues must not depend on each other, because they are applied
+/// concurrently.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct QueueKey(pub u64);
+
+impl QueueKey {
+    /// The group's own queue, which also gets the entries without a command.
+    pub const GROUP: Self = Self(0);
+}
+
+/// Where a command is applied.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Route {
+    /// After the earlier entries of this queue.
+    Queue(QueueKey),
+    /// After the earlier entries of this queue and of the group's own, and before all later entries.
+    Exclusive(QueueKey),
+}
+
+impl Route {
+    /// The queue.
+    pub fn key(self) -> QueueKey {
+        let (Self::Queue(key) | Self::Exclusive(key)) = self;
+        key
+    }
+}
+
 /// How far a disk machine's state is on disk.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Resumed {
@@ -48,9 +75,9 @@ pub trait CommandLog: Send + Sync {
     ) -> io::Result<()>;
 }
 
-/// A machine that keeps its own state. All methods but [`Self::stamp`], [`Self::admit`] and [`Self::hash`] may
-/// block; they are called on blocking threads. `apply` and `adopt` are never called at the same
-/// time, nor `save` and `adopt`, nor two of `save`; `keep` never during an `unpack`.
+/// A machine that keeps its own state. Its methods are called on blocking threads and may block, unless they say
+/// that they do not wait. `apply` and `adopt` are never called at the same time, nor two of `apply` for
+/// one queue, nor `save` and `adopt`, nor two of `save`; `keep` never during an `unpack`.
 /// Everything else may be called while they run.
 pub trait DiskMachine: Send + Sync + 'static {
     /// Opens what is on disk. The inner error is why it cannot be trusted: then [`Self::rebuild`]
@@ -66,11 +93,21 @@ pub trait DiskMachine: Send + Sync + 'static {
     /// [`Self::open`] said, and more than the log. Called after `open`, while nothing is applied.
     fn reach(&self) -> io::Result<u64>;
 
-    /// Applies entries; answers a reply for each. What is answered is in the files (not synced:
-    /// the log is). An error stops the group on this node.
+    /// The queue of a command, which may be anybody's bytes. Does not wait.
+    fn route(&self, _command: &[u8]) -> Route {
+        Route::Queue(QueueKey::GROUP)
+    }
+
+    /// Applies entries of one queue; answers a reply for each. What is answered is in the files (not
+    /// synced: the log is). An error stops the group on this node.
     fn apply(&self, entries: Vec<CommittedEntry>) -> io::Result<Vec<Vec<u8>>>;
 
-    /// Hash of the whole state, equal on replicas with the same applied index. Does not wait.
+    /// Every entry up to `at` has been applied, in all queues. Only such a position may become the
+    /// floor. Does not wait.
+    fn finished(&self, _at: Option<Position>, _membership: &MembershipRecord) {}
+
+    /// Hash of the whole state, equal on replicas with the same applied index whose queues are
+    /// empty. Does not wait.
     fn hash(&self) -> u128;
 
     /// Makes everything up to `at` safe on disk, so that a restart goes on there at least,

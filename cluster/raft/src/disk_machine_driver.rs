@@ -14,7 +14,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use orama_proto::GroupId;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 
 use super::container::{self, Header, is_spoiled};
 use super::disk_machine::{CommittedEntry, DiskMachine, Manifest, Resumed};
@@ -56,8 +56,8 @@ pub(super) struct DiskMachineDriver {
     pub(super) keeper: Arc<dyn DiskMachine>,
     snapshots: Arc<SnapshotStore>,
     outgoing: OutgoingSnapshots,
-    /// Held while the state changes; false when it is closed.
-    open: Mutex<bool>,
+    /// Shared while entries are applied, exclusive while the state is replaced; false when it is closed.
+    open: RwLock<bool>,
     /// Held while a snapshot is built or installed: one at a time.
     saving: Mutex<()>,
     /// Manifests in use, whose files stay even if the store does not name them (any more, or yet).
@@ -96,7 +96,7 @@ impl DiskMachineDriver {
             keeper,
             snapshots,
             outgoing: OutgoingSnapshots::new(dir, group),
-            open: Mutex::new(true),
+            open: RwLock::new(true),
             saving: Mutex::default(),
             pins: Mutex::default(),
             since: Mutex::new(Since {
@@ -129,7 +129,7 @@ impl DiskMachineDriver {
 
     /// Applies entries; answers a reply for each.
     pub(super) fn apply(&self, entries: Vec<CommittedEntry>) -> io::Result<Vec<Vec<u8>>> {
-        let open = self.open.lock();
+        let open = self.open.read();
         if !*open {
             return Err(closed());
         }
@@ -185,7 +185,7 @@ impl DiskMachineDriver {
     /// A crash before the manifest leaves files that nothing names; they go at the next start.
     pub(super) fn build(&self, at: &Resumed) -> io::Result<Option<SnapshotFile>> {
         let _saving = self.saving.lock();
-        if !*self.open.lock() {
+        if !*self.open.read() {
             return Err(closed());
         }
         let newest = self.snapshots.newest().filter(|s| s.path.exists());
@@ -204,20 +204,30 @@ impl DiskMachineDriver {
     }
 
     /// Deletes the disk machine's files that no manifest names.
-    pub(super) fn forget(&self) {
+    fn try_forget(&self) -> io::Result<()> {
         let mut pins = self.pins.lock();
         pins.retain(|pin| pin.strong_count() > 0);
-        let kept = || -> io::Result<()> {
-            let mut manifests = Vec::new();
-            for file in self.snapshots.kept() {
-                // A manifest that cannot be read may name anything: nothing is deleted then.
-                manifests.push(file.pairs()?);
-            }
-            let pinned = pins.iter().filter_map(Weak::upgrade);
-            manifests.extend(pinned.map(|manifest| (*manifest).clone()));
-            self.keeper.keep(&manifests)
-        };
-        if let Err(error) = kept() {
+        let mut manifests = Vec::new();
+        for file in self.snapshots.kept() {
+            // A manifest that cannot be read may name anything: nothing is deleted then.
+            manifests.push(file.pairs()?);
+        }
+        let pinned = pins.iter().filter_map(Weak::upgrade);
+        manifests.extend(pinned.map(|manifest| (*manifest).clone()));
+        self.keeper.keep(&manifests)
+    }
+
+    /// Deletes the body and the files of older snapshots, after waiting for whoever still needs them.
+    pub(super) fn sweep(&self) -> io::Result<()> {
+        let newest = self.snapshots.newest().and_then(|s| s.header.at);
+        self.outgoing.delete_old(newest)?;
+        let _saving = self.saving.lock();
+        self.try_forget()
+    }
+
+    /// [`Self::try_forget`] for callers that go on after a failure.
+    pub(super) fn forget(&self) {
+        if let Err(error) = self.try_forget() {
             tracing::warn!(group = %self.group, %error, "cannot delete the files of older snapshots; retrying after the next snapshot");
         }
     }
@@ -273,7 +283,7 @@ impl DiskMachineDriver {
     /// wrong with it, or with the disk, is found here, where it can still be declined.
     pub(super) fn unpack(&self, mut whole: SnapshotFile) -> io::Result<SnapshotFile> {
         let mut pins = self.pins.lock();
-        if !*self.open.lock() {
+        if !*self.open.read() {
             return Err(closed());
         }
         let unpack = || self.keeper.unpack(&mut whole.body()?);
@@ -308,7 +318,7 @@ impl DiskMachineDriver {
             None => self.pin(snapshot)?,
         };
         self.passes(Step::Named)?;
-        let open = self.open.lock();
+        let open = self.open.write();
         if !*open {
             return Err(closed());
         }
@@ -326,7 +336,7 @@ impl DiskMachineDriver {
     /// Closes the files, once; nothing is applied afterwards.
     pub(super) fn close(&self) {
         let _saving = self.saving.try_lock_for(CLOSE_TIMEOUT);
-        let mut open = self.open.lock();
+        let mut open = self.open.write();
         if std::mem::replace(&mut *open, false) {
             self.keeper.close();
         }

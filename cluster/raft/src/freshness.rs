@@ -8,6 +8,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Instant as _, ServerState};
 use parking_lot::Mutex;
 
+use super::disk_machine::QueueKey;
 use super::group::{Group, LEASE};
 
 /// What this replica learned from the leader's last message.
@@ -74,6 +75,17 @@ impl Group {
 
     /// Entries that this replica knows to be committed and has not applied.
     pub fn behind(&self) -> u64 {
+        self.known_committed().saturating_sub(self.applied_index())
+    }
+
+    /// The same for one queue: zero if none of those entries can belong to it.
+    pub fn behind_in(&self, queue: QueueKey) -> u64 {
+        let known = self.known_committed();
+        let queues = &self.inner.published.queues;
+        known.saturating_sub(queues.look(|state| state.finished_in(queue)))
+    }
+
+    fn known_committed(&self) -> u64 {
         let known = {
             let metrics = self.inner.raft.metrics();
             let now = metrics.borrow_watched();
@@ -81,7 +93,6 @@ impl Group {
             let cluster = now.cluster_committed.as_ref().map_or(0, |at| at.index);
             local.max(cluster)
         };
-        let heard = self.inner.heard.committed();
-        known.max(heard).saturating_sub(self.applied_index())
+        known.max(self.inner.heard.committed())
     }
 }

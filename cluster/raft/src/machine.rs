@@ -14,6 +14,8 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::acknowledgements::AckTracker;
+use super::apply_pool::{Applier, ApplyPool};
+use super::apply_queues::{ApplyQueues, State};
 use super::build::{Builder, Source};
 use super::disk_machine::{CommittedEntry, Resumed};
 use super::disk_machine_driver::{DiskMachineDriver, is_closed};
@@ -31,11 +33,6 @@ use orama_sql::disk;
 
 /// How many entries are applied at once at most.
 const BATCH_ENTRIES: usize = 512;
-/// About how many bytes of commands a disk machine is given at once at most, one entry at least.
-const BATCH_BYTES: usize = 4 << 20;
-/// How many entries of a disk machine's batch may have somebody who waits for the reply: each reply may have
-/// megabytes.
-const BATCH_REPLIES: usize = 128;
 
 /// The result of applying a command.
 #[derive(Debug, Default)]
@@ -60,10 +57,11 @@ pub trait Machine: Send + Sync + 'static {
 }
 
 /// The part of the state that readers may see while entries are applied.
-#[derive(Debug)]
 pub struct Published {
-    /// Index of the last applied entry.
+    /// Every entry up to this index has been applied. A disk machine's queues may be further.
     pub applied: watch::Sender<u64>,
+    pub queues: ApplyQueues,
+    pub pool: ApplyPool,
     /// Hashes of the pairs after the latest entries; a disk machine is asked for its own.
     pub hashes: Mutex<RecentHashes>,
     /// Bytes of commands applied since a snapshot was last begun or put off.
@@ -74,6 +72,8 @@ impl Default for Published {
     fn default() -> Self {
         Self {
             applied: watch::Sender::new(0),
+            queues: ApplyQueues::default(),
+            pool: ApplyPool::default(),
             hashes: Mutex::default(),
             unsaved: AtomicU64::new(0),
         }
@@ -87,7 +87,7 @@ pub enum Store {
         state: PairsState,
         machine: Arc<dyn Machine>,
     },
-    /// Files of a disk machine, which has applied everything up to here.
+    /// Files of a disk machine, and the last entry that was dispatched to its queues.
     Files {
         keeping: Arc<DiskMachineDriver>,
         resumed: Resumed,
@@ -146,17 +146,46 @@ pub(super) async fn blocking<T: Send + 'static>(
         .unwrap_or_else(|e| Err(io::Error::other(e)))
 }
 
+/// Logs the failure with the advice for the operator, and keeps the reason for later callers.
+pub(super) fn report_stop(group: GroupId, halt: &HaltReason, what: &str, error: &io::Error) {
+    halt.set_io(error);
+    if is_closed(error) {
+        // This node is stopping, and finds the entries in its log when it starts again.
+        return;
+    }
+    let advice = match is_full(error) {
+        true => {
+            "the disk is full: free up space, then restart the node; it does not resume automatically"
+        }
+        false => {
+            "restart the node: it verifies the state and, if necessary, rebuilds it from the \
+             snapshot and the log"
+        }
+    };
+    tracing::error!(%group, %error, advice, "{what}; the group stops on this node");
+}
+
 impl GroupMachine {
-    /// Shows the present state to readers.
+    /// Shows the present state to readers. A disk machine's queues must be drained.
     pub fn publish(&self) {
         let index = self.store.at().map_or(0, |at| at.index);
-        if let Store::Pairs { state, .. } = &self.store {
-            self.published.hashes.lock().push(index, state.hash);
+        match &self.store {
+            Store::Pairs { state, .. } => self.published.hashes.lock().push(index, state.hash),
+            Store::Files { resumed, .. } => self.published.queues.restart(resumed),
         }
         self.published.applied.send_replace(index);
     }
 
-    /// What a snapshot of this moment is made of: nothing is applied while this is awaited.
+    /// The position up to which every entry has been applied.
+    fn finished(&self) -> Resumed {
+        let before = self.published.queues.look(State::before_unfinished);
+        before.unwrap_or_else(|| Resumed {
+            at: self.store.at(),
+            membership: self.store.membership().clone(),
+        })
+    }
+
+    /// What a snapshot of this moment is made of: nothing is dispatched while this is awaited.
     async fn source(&self) -> Source {
         match &self.store {
             Store::Pairs { state, .. } => {
@@ -174,10 +203,7 @@ impl GroupMachine {
         Builder {
             group: self.group,
             source: Some(source),
-            resumed: Resumed {
-                at: self.store.at(),
-                membership: self.store.membership().clone(),
-            },
+            resumed: self.finished(),
             snapshots: Arc::clone(&self.snapshots),
             log: self.log.clone(),
             metrics: self.metrics.clone(),
@@ -204,77 +230,49 @@ impl GroupMachine {
         }
     }
 
-    /// Gives entries to the disk machine, some megabytes at a time.
+    /// Hands entries to the disk machine's queues. They are not applied yet when this returns.
     async fn apply_files(&mut self, batch: Batch) -> io::Result<()> {
-        let mut rest = batch.into_iter().peekable();
-        while rest.peek().is_some() {
-            let Store::Files { keeping, resumed } = &mut self.store else {
-                return Ok(());
+        let Store::Files { keeping, resumed } = &mut self.store else {
+            return Ok(());
+        };
+        let mut entries = Vec::with_capacity(batch.len());
+        let mut bytes = 0;
+        for (entry, responder) in batch {
+            let at = Position::from(entry.log_id);
+            let (membership, command) = match entry.payload {
+                EntryPayload::Blank => (None, None),
+                EntryPayload::Normal(command) => (None, Some(command.0)),
+                EntryPayload::Membership(members) => (Some(recorded(entry.log_id, members)), None),
             };
-            let mut bytes = 0;
-            let mut entries = Vec::new();
-            let mut responders = Vec::new();
-            let mut next = resumed.clone();
-            let mut asked = 0;
-            while bytes < BATCH_BYTES
-                && asked < BATCH_REPLIES
-                && let Some((entry, responder)) = rest.next()
-            {
-                let at = Position::from(entry.log_id);
-                let (membership, command) = match entry.payload {
-                    EntryPayload::Blank => (None, None),
-                    EntryPayload::Normal(command) => (None, Some(command.0)),
-                    EntryPayload::Membership(members) => {
-                        (Some(recorded(entry.log_id, members)), None)
-                    }
-                };
-                next.at = Some(at);
-                if let Some(members) = &membership {
-                    next.membership = members.clone();
-                }
-                bytes += command.as_ref().map_or(0, Vec::len);
-                asked += usize::from(responder.is_some());
-                entries.push(CommittedEntry {
-                    at,
-                    membership,
-                    command,
-                    asked: responder.is_some(),
-                });
-                responders.push(responder);
+            resumed.at = Some(at);
+            if let Some(members) = &membership {
+                resumed.membership = members.clone();
             }
-            let unsaved = &self.published.unsaved;
-            unsaved.fetch_add(bytes as u64, Ordering::Relaxed);
-            let worker = Arc::clone(keeping);
-            let replies = blocking(move || worker.apply(entries)).await?;
-            *resumed = next;
-            self.publish();
-            for (responder, reply) in responders.into_iter().zip(replies) {
-                if let Some(responder) = responder {
-                    responder.send(Reply(reply));
-                }
-            }
+            bytes += command.as_ref().map_or(0, Vec::len);
+            let entry = CommittedEntry {
+                at,
+                membership,
+                command,
+                asked: responder.is_some(),
+            };
+            entries.push((entry, responder));
         }
-        Ok(())
+        let unsaved = &self.published.unsaved;
+        unsaved.fetch_add(bytes as u64, Ordering::Relaxed);
+        let applier = Applier {
+            group: self.group,
+            driver: Arc::clone(keeping),
+            published: Arc::clone(&self.published),
+            halt: self.halt.clone(),
+        };
+        applier.dispatch(entries).await
     }
 
-    /// Logs the failure with the advice for the operator, and keeps the reason for later callers.
     fn stops(&self, what: &'static str, error: &io::Error) {
-        if is_closed(error) {
-            // This node is stopping, and finds the entries in its log when it starts again.
-            self.halt.set_io(error);
-            return;
+        // A queue that failed has reported the cause.
+        if !self.published.queues.has_failed() {
+            report_stop(self.group, &self.halt, what, error);
         }
-        let advice = match is_full(error) {
-            true => {
-                "the disk is full: free up space, then restart the node; it does not resume automatically"
-            }
-            false => {
-                "restart the node: it verifies the state and, if necessary, rebuilds it from the \
-                 snapshot and the log"
-            }
-        };
-        tracing::error!(group = %self.group, %error, advice, "{what}; the group stops on this node");
-        self.halt.set_io(error);
     }
 
     fn put_off(&self, bytes: u64) {
@@ -346,6 +344,8 @@ impl RaftStateMachine<Types> for GroupMachine {
     type SnapshotBuilder = Builder;
 
     async fn applied_state(&mut self) -> io::Result<(Option<RaftLogId>, RaftMembership)> {
+        // openraft asks at startup, after it has replayed the log, so the group starts with the replay done.
+        self.published.queues.drained().await?;
         Ok((
             self.store.at().map(Into::into),
             self.store.membership().clone().into(),
@@ -385,7 +385,7 @@ impl RaftStateMachine<Types> for GroupMachine {
                 }
             }
             Source::Files(keeping) => {
-                keeping.begun(self.store.at().map_or(0, |at| at.index));
+                keeping.begun(self.finished().at.map_or(0, |at| at.index));
                 let keeping = Arc::clone(keeping);
                 let room = blocking(move || Ok(keeping.has_room())).await;
                 match force {
@@ -411,6 +411,7 @@ impl RaftStateMachine<Types> for GroupMachine {
         _: &RaftSnapshotMeta,
         snapshot: SnapshotFile,
     ) -> io::Result<()> {
+        self.published.queues.drained().await?;
         let at = snapshot.header.at;
         let installed = match &self.store {
             Store::Pairs { state, machine } => {

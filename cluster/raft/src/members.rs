@@ -63,11 +63,12 @@ impl Group {
         let members = &now.membership_config;
         let settled = &now.committed_membership_config;
         let matched = now.replication.iter().flatten();
+        let dispatched = now.last_applied.as_ref().map_or(0, |at| at.index);
         GroupView {
             leader: now.current_leader.map(NodeId),
             term: now.current_term,
             last: now.last_log_index.unwrap_or(0),
-            applied: now.last_applied.as_ref().map_or(0, |at| at.index),
+            applied: dispatched.min(self.applied_index()),
             voters: members.voter_ids().map(NodeId).collect(),
             learners: members.membership().learner_ids().map(NodeId).collect(),
             changing: members.get_joint_config().len() > 1 || members.log_id() != settled.log_id(),

@@ -9,6 +9,7 @@ use orama_mesh::{Counters, LATER};
 #[derive(Debug, Clone)]
 pub struct Metrics {
     pub applied_index: IntGaugeVec,
+    pub queued_entries: IntGaugeVec,
     pub last_log_index: IntGaugeVec,
     pub term: IntGaugeVec,
     pub proposals: Counters,
@@ -72,6 +73,10 @@ impl Metrics {
             applied_index: gauge(
                 "orama_raft_applied_index",
                 "Index of the last applied log entry.",
+            )?,
+            queued_entries: gauge(
+                "orama_raft_apply_queue_entries",
+                "Committed entries that are queued for their database or being applied.",
             )?,
             last_log_index: gauge(
                 "orama_raft_last_log_index",
@@ -147,6 +152,7 @@ impl Metrics {
     pub fn end(&self, group: &str) {
         for gauge in [
             &self.applied_index,
+            &self.queued_entries,
             &self.last_log_index,
             &self.term,
             &self.leading,

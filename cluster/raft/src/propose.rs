@@ -210,7 +210,9 @@ impl Group {
                     true => APPLY_TIMEOUT,
                     false => Duration::ZERO,
                 };
-                if !self.wait_applied(index, Instant::now() + within).await {
+                let keeping = self.inner.keeping.as_ref();
+                let queue = keeping.map(|keeping| keeping.keeper.route(command).key());
+                if !self.wait_for(queue, index, Instant::now() + within).await {
                     tracing::debug!(group = %self.inner.id, index, "committed, but not yet applied on this node");
                 }
                 let reply = reply.into_vec();

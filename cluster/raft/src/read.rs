@@ -28,6 +28,8 @@ use orama_proto::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use super::apply_queues::State;
+use super::disk_machine::QueueKey;
 use super::group::{Group, ReadFault};
 use super::types::{RaftMembers, Types, VoteRecord};
 use super::wire::{GroupRequest, GroupResponse};
@@ -94,8 +96,21 @@ impl Group {
     /// Waits until this replica has applied everything that was committed before the
     /// call: the leader's read index, one request for all who wait at a moment.
     pub async fn confirm(&self, deadline: Instant) -> Result<(), ReadFault> {
+        self.confirm_for(None, deadline).await
+    }
+
+    /// The same for the entries of one queue of a disk machine. It does not wait for other queues.
+    pub async fn confirm_in(&self, queue: QueueKey, deadline: Instant) -> Result<(), ReadFault> {
+        self.confirm_for(Some(queue), deadline).await
+    }
+
+    async fn confirm_for(
+        &self,
+        queue: Option<QueueKey>,
+        deadline: Instant,
+    ) -> Result<(), ReadFault> {
         let result = self
-            .index(ReadConfirmation::Majority, deadline)
+            .index(ReadConfirmation::Majority, queue, deadline)
             .await
             .map(drop);
         let label = match &result {
@@ -115,7 +130,41 @@ impl Group {
     /// The same by the leader's lease, without asking a majority: waits until everything is applied
     /// here that the leader knew to be committed. Answers that index.
     pub async fn weak_index(&self, deadline: Instant) -> Result<u64, ReadFault> {
-        self.index(ReadConfirmation::Leader, deadline).await
+        self.index(ReadConfirmation::Leader, None, deadline).await
+    }
+
+    /// The same for the entries of one queue.
+    pub async fn weak_index_in(
+        &self,
+        queue: QueueKey,
+        deadline: Instant,
+    ) -> Result<u64, ReadFault> {
+        self.index(ReadConfirmation::Leader, Some(queue), deadline)
+            .await
+    }
+
+    /// Waits until one queue's entries up to an index are applied here; false when they were not in time.
+    pub async fn wait_applied_in(&self, queue: QueueKey, index: u64, deadline: Instant) -> bool {
+        self.wait_for(Some(queue), index, deadline).await
+    }
+
+    /// Waits for the entries of one queue, or for all entries.
+    pub(super) async fn wait_for(
+        &self,
+        queue: Option<QueueKey>,
+        index: u64,
+        deadline: Instant,
+    ) -> bool {
+        if index <= self.applied_index() {
+            return true;
+        }
+        let Some(queue) = queue else {
+            return self.wait_applied(index, deadline).await;
+        };
+        let queues = &self.inner.published.queues;
+        let reached = queues.until(|state: &State| state.finished_in(queue) >= index);
+        let reached = tokio::time::timeout_at(deadline.into(), reached).await;
+        matches!(reached, Ok(Ok(())))
     }
 
     fn readers(&self, confirmation: ReadConfirmation) -> &Readers {
@@ -128,11 +177,13 @@ impl Group {
     async fn index(
         &self,
         confirmation: ReadConfirmation,
+        queue: Option<QueueKey>,
         deadline: Instant,
     ) -> Result<u64, ReadFault> {
-        if let Some(index) = self.applied_alone() {
+        if let Some(index) = self.applied_alone(queue) {
             self.inner.read_rounds.inc();
-            return Ok(index);
+            let reached = self.wait_for(queue, index, deadline).await;
+            return reached.then_some(index).ok_or(ReadFault::NoLeader);
         }
         let mut pause = RETRY_DELAY_FIRST;
         loop {
@@ -152,10 +203,10 @@ impl Group {
                 Err(_) => return Err(ReadFault::NoLeader),
             };
             if let Round::Index(index) = answer {
-                if self.wait_applied(index, deadline).await {
-                    return Ok(index);
-                }
-                return Err(ReadFault::NoLeader);
+                // The shortcut of `applied_alone`, for a group that has shrunk to this node.
+                let index = index.min(self.acknowledged_alone(queue).unwrap_or(index));
+                let reached = self.wait_for(queue, index, deadline).await;
+                return reached.then_some(index).ok_or(ReadFault::NoLeader);
             }
             if Instant::now() + pause >= deadline {
                 return Err(ReadFault::NoLeader);
@@ -228,16 +279,7 @@ impl Group {
             ReadConfirmation::Leader => ReadPolicy::LeaseRead,
         };
         match raft.get_read_linearizer(policy).await {
-            Ok(linearizer) => {
-                let index = linearizer.read_log_id().index();
-                // The shortcut of `applied_alone`, for a group that has shrunk to this node.
-                let is_alone = leads_alone(&raft.metrics().borrow_watched());
-                Ok(if is_alone {
-                    index.min(self.applied_index())
-                } else {
-                    index
-                })
-            }
+            Ok(linearizer) => Ok(linearizer.read_log_id().index()),
             Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(to))) => {
                 Err(to.leader_id.map(NodeId))
             }
@@ -245,17 +287,30 @@ impl Group {
         }
     }
 
-    /// How far a group of this node alone is, once it has applied an entry of its own term, and with it all that was
-    /// acknowledged before. Nobody was told of what is committed and not applied yet, so reads need not wait for it:
-    /// an index may take seconds to build. (Where there are others, one of them may be ahead of the leader, and
-    /// whoever read there must not see less here.)
+    /// The read index of a group of this node alone. No other node can be elected or be ahead, so it is linearizable
+    /// without any message. openraft's metrics lag, but a group of one grows only through this node's `add_learner`,
+    /// which sets `has_grown` before it proposes the change.
+    pub(super) fn applied_alone(&self, queue: Option<QueueKey>) -> Option<u64> {
+        let index = self.acknowledged_alone(queue);
+        index.filter(|_| !self.inner.has_grown.load(Ordering::SeqCst))
+    }
+
+    /// If this node leads alone: an index that covers the acknowledged entries of one queue, or of all queues.
     ///
-    /// A write is applied before it is acknowledged, and no other node can be elected or be ahead, so this index is
-    /// linearizable without any message. openraft's metrics lag, but a group of one grows only through this node's
-    /// `add_learner`, which sets `has_grown` before it proposes the change.
-    pub(super) fn applied_alone(&self) -> Option<u64> {
-        let is_alone = leads_alone(&self.inner.raft.metrics().borrow_watched());
-        (is_alone && !self.inner.has_grown.load(Ordering::SeqCst)).then(|| self.applied_index())
+    /// Entries from before its term, or from before it was alone, may have been acknowledged and still be queued here.
+    /// A later entry is acknowledged only once it is applied here, so reads need not wait for it: an index may take
+    /// seconds to build. (Where there are others, one of them may be ahead of the leader, and whoever read there must
+    /// not see less here.)
+    fn acknowledged_alone(&self, queue: Option<QueueKey>) -> Option<u64> {
+        if !leads_alone(&self.inner.raft.metrics().borrow_watched()) {
+            return None;
+        }
+        let queues = &self.inner.published.queues;
+        let mut index = queues.last_marker.load(Ordering::SeqCst);
+        if queue.is_none() {
+            index = index.max(queues.highest_finished.load(Ordering::SeqCst));
+        }
+        Some(index.max(self.applied_index()))
     }
 
     /// This node's vote at present, if it is this leader's and the two of them are a majority.
@@ -310,8 +365,8 @@ impl Group {
     }
 }
 
-/// Whether this node leads a group without other members, and has applied all that was acknowledged before. A restarted
-/// node has entries of its current term, but leads only after an election, whose entry follows the whole log.
+/// Whether this node leads a group without other members, and has dispatched all that was acknowledged before. A
+/// restarted node has entries of its current term, but leads only after an election, whose entry follows the whole log.
 pub(super) fn leads_alone(now: &RaftMetrics<Types>) -> bool {
     let members = &now.membership_config;
     now.running_state.is_ok()

@@ -10,9 +10,11 @@ use openraft::errors::Fatal;
 use openraft::{RaftMetrics, ServerState};
 use orama_proto::NodeId;
 
+use super::apply_queues::State;
 use super::disk_machine_driver::DiskMachineDriver;
 use super::group::{Group, Inner};
 use super::log::{GroupLog, PurgeLimit};
+use super::machine::Published;
 use super::members::CHANGE_TIMEOUT;
 use super::metrics::Metrics;
 use super::types::{Position, Types};
@@ -49,6 +51,7 @@ pub(super) struct Observer {
     metrics: Metrics,
     group: String,
     seen: Option<Seen>,
+    published: Arc<Published>,
     log: GroupLog,
     /// Since when a change of voters is half done.
     half_changed: Option<Instant>,
@@ -87,6 +90,7 @@ impl Observer {
             metrics: group.inner.shared.metrics.clone(),
             group: group.inner.id.to_string(),
             seen: None,
+            published: Arc::clone(&group.inner.published),
             log,
             half_changed: None,
             purged: 0,
@@ -164,11 +168,11 @@ impl Observer {
 
     fn observe(&mut self, now: &RaftMetrics<Types>) -> bool {
         let labels = [self.group.as_str()];
+        let applied = *self.published.applied.borrow();
+        let queued = self.published.queues.look(State::unfinished);
         let gauges = [
-            (
-                &self.metrics.applied_index,
-                now.last_applied.as_ref().map_or(0, |at| at.index),
-            ),
+            (&self.metrics.applied_index, applied),
+            (&self.metrics.queued_entries, queued as u64),
             (
                 &self.metrics.last_log_index,
                 now.last_log_index.unwrap_or(0),
@@ -188,7 +192,7 @@ impl Observer {
         }
         let before = self.seen.as_ref();
         if let Err(fatal) = &now.running_state
-            && !matches!(fatal, Fatal::Stopped)
+            && (!matches!(fatal, Fatal::Stopped) || self.published.queues.has_failed())
             && !self.stopping.load(Ordering::Relaxed)
             && before.is_none_or(|b| !b.stopped)
         {

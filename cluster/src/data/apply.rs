@@ -1,19 +1,19 @@
-//! A batch of committed entries, sorted by what they change: each database gets
-//! its entries in one call, registers are written once.
+//! Applies a batch of committed entries from one queue: each database gets its entries in one call, and registers are
+//! written once. A drop ends what was collected for its database.
 //!
-//! Databases know nothing of each other, so only the order within one of them
-//! matters. A drop ends what was collected for its database.
+//! Batches of different queues run concurrently. Only one of them at a time has register writes or drops.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::{Duration, Instant};
 
 use orama_proto::sql::{DatabaseId, OpKind, SqlTransaction, Stamp};
+use parking_lot::Mutex;
 
 use super::command::{Command, Reply};
 use super::dropped::{self, Dropped};
 use super::shape::{self, Shape};
-use super::state_machine::has_own;
+use super::state_machine::{DatabaseLocks, has_own};
 use super::{Expect, KEY_MAX_BYTES, REGISTERS_MAX, VALUE_MAX_BYTES};
 use orama_raft::CommittedEntry;
 use orama_sql::{Applied, Databases, EngineFault, Fenced, Item};
@@ -44,7 +44,8 @@ pub(super) type Took<'a> = &'a dyn Fn(&DatabaseId, &[(Shape, Duration)], Duratio
 /// at once, and answers whether the file is sound again with everything before the given index in it.
 pub(super) struct Batch<'a, M> {
     databases: &'a Databases,
-    dropped: &'a mut Dropped,
+    dropped: &'a Mutex<Dropped>,
+    locks: &'a DatabaseLocks,
     try_repair: M,
     took: Took<'a>,
     replies: Vec<Reply>,
@@ -65,13 +66,15 @@ struct Registers {
 impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
     pub(super) fn new(
         databases: &'a Databases,
-        dropped: &'a mut Dropped,
+        dropped: &'a Mutex<Dropped>,
+        locks: &'a DatabaseLocks,
         try_repair: M,
         took: Took<'a>,
     ) -> Self {
         Self {
             databases,
             dropped,
+            locks,
             try_repair,
             took,
             replies: Vec::new(),
@@ -100,7 +103,8 @@ impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
             })?;
             match command {
                 Command::Transaction(transaction) => {
-                    if let Some(by) = self.dropped.by(&transaction.database) {
+                    let dropped_by = self.dropped.lock().by(&transaction.database);
+                    if let Some(by) = dropped_by {
                         // Replayed: what it did went with the drop.
                         self.replies[place] = match index > by {
                             true => Reply::Outcome(dropped::outcome()),
@@ -124,9 +128,12 @@ impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
                     if let Some(waiting) = self.waiting.remove(&id) {
                         self.apply(&id, &waiting)?;
                     }
+                    let locked = self.locks.lock(&id);
                     self.databases.remove(&id, index).map_err(fault)?;
+                    locked.passed(index);
+                    drop(locked);
                     if index > known {
-                        self.dropped.note(index, id);
+                        self.dropped.lock().note(index, id);
                         self.registers.index = index;
                     }
                 }
@@ -145,7 +152,10 @@ impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
         let Registers {
             mut changes, index, ..
         } = self.registers;
-        changes.extend(self.dropped.changed());
+        // A batch of transactions must not write the tombstone of a drop that runs beside it.
+        if index > 0 {
+            changes.extend(self.dropped.lock().changed());
+        }
         if !changes.is_empty() {
             let changes: Vec<_> = changes.into_iter().collect();
             self.databases
@@ -170,18 +180,22 @@ impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
                 asked: w.asked,
             })
             .collect();
-        let Some(first) = items.first().map(|i| i.index) else {
+        let (Some(first), Some(last)) = (items.first(), items.last()) else {
             return Ok(());
         };
+        let locks = self.locks;
+        let locked = locks.lock(id);
         let mut begun = Instant::now();
         let mut applied = self.databases.apply(id, &items).map_err(fault)?;
         if let Err(fenced) = &applied
-            && (self.try_repair)(fenced, first)
+            && (self.try_repair)(fenced, first.index)
         {
             // The time of a repair is charged to no entry.
             begun = Instant::now();
             applied = self.databases.apply(id, &items).map_err(fault)?;
         }
+        locked.passed(last.index);
+        drop(locked);
         match applied {
             Ok(applied) => {
                 let costs = costs(waiting, &applied, begun.elapsed());

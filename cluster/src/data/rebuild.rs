@@ -1,5 +1,5 @@
-//! Rebuilds a fenced database from a copy and the log. The new file is built next to the old one, so applying
-//! pauses only for the last few entries and the file swap. Everything here blocks.
+//! Rebuilds a fenced database from a copy and the log. The new file is built next to the old one, so its
+//! queue pauses only for the last few entries and the file swap. Everything here blocks.
 
 use std::io;
 use std::path::Path;
@@ -158,13 +158,13 @@ pub(super) fn beside(
     copy: Option<&Path>,
     after: u64,
 ) -> io::Result<()> {
-    let to = keeper.progress().lock().index();
+    let to = keeper.passed(id);
     let mut rebuild = Rebuild::begin(keeper, databases, id, copy, after, to)?;
     // When the other replicas do not have the database, it does not count how far this one was.
     let complete = copy.is_some() || after == 0;
     for _ in 0..EXCHANGES_MAX {
         for _ in 0..ROUNDS_MAX {
-            let (to, begun) = (keeper.progress().lock().index(), Instant::now());
+            let (to, begun) = (keeper.passed(id), Instant::now());
             rebuild.catch_up(to)?;
             if begun.elapsed() <= LAST_ROUND {
                 break;
@@ -172,14 +172,14 @@ pub(super) fn beside(
         }
         // Most of what is to be written to the disk is written before anybody waits for it.
         rebuild.staged.seal().map_err(save_fault)?;
-        // Nothing is applied from here on.
-        let progress = keeper.progress().lock();
+        // Nothing is applied to this database from here on.
+        let paused = (keeper.locks.lock(id), keeper.replacing.lock());
         // Meanwhile the state may have become another one: from a snapshot, or because the
         // database was removed.
         if !keeper.is_fenced(id) || !databases.is_fenced(id) {
             return Err(io::Error::other("it is no longer fenced"));
         }
-        rebuild.catch_up(progress.index())?;
+        rebuild.catch_up(keeper.passed(id))?;
         if complete && let Some(entry) = rebuild.staged.lacks() {
             let what = format!("the copy and the log do not have its entry {entry}");
             return Err(io::Error::other(what));
@@ -187,11 +187,11 @@ pub(super) fn beside(
         // Whoever raises the floor may take seconds: then applying goes on meanwhile.
         let Some(again) = rebuild.exchange(Duration::ZERO)? else {
             keeper.mark_repaired(id);
-            drop(progress);
+            drop(paused);
             databases.trim();
             return Ok(());
         };
-        drop(progress);
+        drop(paused);
         rebuild = again;
         databases.wait_for_floor();
     }
@@ -244,7 +244,9 @@ pub(super) fn locally(
     databases: &Databases,
     id: &DatabaseId,
 ) -> io::Result<u64> {
-    let now = keeper.progress().lock().index();
+    let locked = keeper.locks.lock(id);
+    let now = keeper.passed(id);
+    drop(locked);
     each_copy(keeper, databases, id, now, |copy, after| {
         beside(keeper, databases, id, copy, after)
     })

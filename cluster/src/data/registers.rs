@@ -4,6 +4,7 @@
 use std::time::Instant;
 
 use orama_proto::GroupId;
+use orama_raft::QueueKey;
 
 use super::command::{Command, Reply};
 use super::wire::{Request, Response};
@@ -72,7 +73,8 @@ impl DataGroups {
         }
     }
 
-    /// Whether this node's replica runs and has everything that was decided until now.
+    /// Whether this node's replica runs and has received everything that was decided until now. Databases may
+    /// still be applying it: one tenant's long entry must not make the node unready.
     pub(crate) async fn is_current(&self, group: GroupId, deadline: Instant) -> bool {
         matches!(
             self.register_here(group, "ready", deadline).await,
@@ -114,7 +116,7 @@ impl DataGroups {
         deadline: Instant,
     ) -> Option<Result<Option<String>, DataError>> {
         let replica = self.replica(group)?;
-        let confirmed = replica.group.confirm(deadline).await;
+        let confirmed = replica.group.confirm_in(QueueKey::GROUP, deadline).await;
         Some(match confirmed {
             Ok(()) => match replica.keeper.databases() {
                 Some(databases) => Ok(databases.register(key)),

@@ -236,7 +236,11 @@ impl DataGroups {
     }
 
     /// Fetches a copy into a file and checks it.
-    async fn fetch_copy(&self, node: NodeId, copied: &Copied) -> Result<TempCopy, String> {
+    pub(super) async fn fetch_copy(
+        &self,
+        node: NodeId,
+        copied: &Copied,
+    ) -> Result<TempCopy, String> {
         if !self.0.copies.has_room(copied.bytes) {
             return Err("not enough disk space for a copy".into());
         }

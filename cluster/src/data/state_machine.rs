@@ -5,9 +5,11 @@ mod fences;
 mod floor;
 #[cfg(test)]
 mod golden_tests;
+mod locks;
 mod snapshots;
 
 use std::collections::BTreeSet;
+use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
@@ -19,14 +21,16 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 
 use super::apply::Batch;
-use super::command::{Command, Stamper};
+use super::command::{self, Command, Stamper, Target};
 use super::dropped::Dropped;
 use super::metrics::Metrics;
 use super::scheduler::{QueueBudget, WriteScheduler};
 use super::shape;
 use floor::{Progress, resumed};
+pub(super) use locks::DatabaseLocks;
 use orama_raft::{
-    Admission, CommandLog, CommittedEntry, DiskMachine, Manifest, Resumed, StorageFault,
+    Admission, CommandLog, CommittedEntry, DiskMachine, Manifest, MembershipRecord, Position,
+    QueueKey, Resumed, Route, StorageFault,
 };
 use orama_sql::{Databases, DatabasesOptions, SaveFault};
 pub(super) use snapshots::PUT_OFF_LEAVES_BYTES;
@@ -102,9 +106,14 @@ pub(super) struct DataStateMachine {
     shares: Arc<WriteScheduler>,
     log: OnceLock<Arc<dyn CommandLog>>,
     databases: RwLock<Option<Arc<Databases>>>,
-    /// Held while entries are applied, and while a rebuilt database is put in its place.
+    /// Seeded at random, so that a tenant cannot choose a name that shares another tenant's queue.
+    queue_keys: RandomState,
+    /// The lock order is `locks`, `replacing`, `progress`, `dropped`.
+    pub(super) locks: DatabaseLocks,
+    /// Held while a rebuilt database is put in its place, and while a snapshot replaces all databases.
+    pub(super) replacing: Mutex<()>,
     progress: Mutex<Progress>,
-    /// Databases that were dropped lately. Locked after `progress`.
+    /// Databases that were dropped lately.
     dropped: Mutex<Dropped>,
     /// The snapshots that are kept, newest first.
     saved: Mutex<Vec<Saved>>,
@@ -149,6 +158,9 @@ impl DataStateMachine {
             outlived,
             log: OnceLock::new(),
             databases: RwLock::default(),
+            queue_keys: RandomState::new(),
+            locks: DatabaseLocks::default(),
+            replacing: Mutex::default(),
             progress: Mutex::default(),
             dropped: Mutex::default(),
             saved: Mutex::default(),
@@ -172,9 +184,20 @@ impl DataStateMachine {
     pub(super) fn log(&self) -> Option<&Arc<dyn CommandLog>> {
         self.log.get()
     }
-    pub(super) fn progress(&self) -> &Mutex<Progress> {
-        &self.progress
+
+    /// The apply queue of a database.
+    pub(super) fn queue_of(&self, id: &DatabaseId) -> QueueKey {
+        QueueKey(self.queue_keys.hash_one(id))
     }
+
+    /// The index up to which a database has applied its entries, or skipped them while it was fenced. While the
+    /// database is locked, it has seen no later entry.
+    pub(super) fn passed(&self, id: &DatabaseId) -> u64 {
+        // In this order, because `finished` advances `progress` before it forgets a database.
+        let last = self.locks.last(id);
+        last.max(self.progress.lock().index())
+    }
+
     pub(super) fn saved(&self) -> Vec<Saved> {
         self.saved.lock().clone()
     }
@@ -201,6 +224,7 @@ impl DataStateMachine {
     /// Takes over what the files say, after they were opened or exchanged.
     fn taken(&self, databases: &Databases, at: &Resumed, progress: &mut Progress) {
         *progress = Progress::of(at);
+        self.locks.forget_up_to(u64::MAX);
         *self.dropped.lock() = Dropped::read(databases);
         *self.floor.lock() = (at.at.map_or(0, |at| at.index), Instant::now());
         let fenced = databases.list().into_iter().filter(|d| d.fenced.is_some());
@@ -239,10 +263,22 @@ impl DiskMachine for DataStateMachine {
         self.opened()?.reach().map_err(super::apply::fault)
     }
 
+    fn route(&self, command: &[u8]) -> Route {
+        match command::target(command) {
+            Some(Target::Registers) => Route::Queue(QueueKey::GROUP),
+            // Its outcome depends on the tombstone, which a later drop may evict.
+            Some(Target::Database(id)) if self.dropped.lock().by(&id).is_some() => {
+                Route::Queue(QueueKey::GROUP)
+            }
+            Some(Target::Database(id)) => Route::Queue(self.queue_of(&id)),
+            Some(Target::Drop(id)) => Route::Exclusive(self.queue_of(&id)),
+            // It stops the group. No database may get past it, because a newer release will apply it.
+            None => Route::Exclusive(QueueKey::GROUP),
+        }
+    }
+
     fn apply(&self, entries: Vec<CommittedEntry>) -> io::Result<Vec<Vec<u8>>> {
         let databases = self.opened()?;
-        let mut progress = self.progress.lock();
-        let mut dropped = self.dropped.lock();
         let try_repair = |fenced: &orama_sql::Fenced, index| {
             self.try_repair(&databases, &fenced.id, &fenced.why, index)
         };
@@ -252,18 +288,21 @@ impl DiskMachine for DataStateMachine {
                 listener(id, billed);
             }
         };
-        let batch = Batch::new(&databases, &mut dropped, try_repair, &took);
+        let batch = Batch::new(&databases, &self.dropped, &self.locks, try_repair, &took);
         let (replies, own) = batch.run(&entries)?;
         if let Some(listener) = self.own_writes.get() {
             own.iter().for_each(listener);
         }
-        for entry in entries {
-            progress.at = Some(entry.at);
-            if let Some(membership) = entry.membership {
-                progress.membership = membership;
-            }
-        }
         Ok(replies)
+    }
+
+    fn finished(&self, at: Option<Position>, membership: &MembershipRecord) {
+        let mut progress = self.progress.lock();
+        progress.at = at;
+        if progress.membership != *membership {
+            progress.membership = membership.clone();
+        }
+        self.locks.forget_up_to(progress.index());
     }
 
     fn hash(&self) -> u128 {
@@ -327,6 +366,7 @@ impl DiskMachine for DataStateMachine {
         let pairs = without_ours(manifest);
         let floor = Progress::of(at).floor()?;
         // A database that is being rebuilt must not get its file from the old state.
+        let _replacing = self.replacing.lock();
         let mut progress = self.progress.lock();
         databases.reset(&pairs, Some(&floor)).map_err(save_fault)?;
         self.taken(&databases, at, &mut progress);
@@ -351,7 +391,11 @@ impl DiskMachine for DataStateMachine {
                     let text = "some members run an older release that does not support the platform's tables";
                     return Err(text.into());
                 }
-                rules = rules.min(newest);
+                // A tenant's statements beside them may use search. The writer then limits the tables itself.
+                let is_mixed = transaction.ops.iter().any(|op| op.kind != OpKind::Own);
+                if !is_mixed || rules < SqlRules::Search {
+                    rules = rules.min(newest);
+                }
             }
         }
         self.stamper.stamp(command, rules);

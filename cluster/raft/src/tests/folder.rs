@@ -7,11 +7,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use parking_lot::Mutex;
+use parking_lot::{Condvar, Mutex};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::{CommandLog, CommittedEntry, DiskMachine, Manifest, Resumed, StorageFault};
+use crate::{
+    CommandLog, CommittedEntry, DiskMachine, Manifest, QueueKey, Resumed, Route, StorageFault,
+};
 
 /// Bytes in front of a command that only the leader fills.
 pub(super) const STAMP: usize = 8;
@@ -19,6 +21,8 @@ pub(super) const STAMP: usize = 8;
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct Live {
     applied: u64,
+    /// The last entry of each queue.
+    marks: BTreeMap<u64, u64>,
     floor: Resumed,
     map: BTreeMap<String, (u64, String)>,
 }
@@ -39,6 +43,19 @@ pub(super) struct Folder {
     pub(super) rebuilds: AtomicU64,
     /// What it says that a snapshot takes.
     pub(super) size: AtomicU64,
+    /// Whether queue 1 is held, and whether its entries wait for that reason.
+    gate: Mutex<(bool, bool)>,
+    released: Condvar,
+}
+
+/// Keeps the entries of queue 1 from finishing.
+pub(super) struct Hold(Arc<Folder>);
+
+impl Drop for Hold {
+    fn drop(&mut self) {
+        *self.0.gate.lock() = (false, false);
+        self.0.released.notify_all();
+    }
 }
 
 fn other(e: impl ToString) -> io::Error {
@@ -70,7 +87,18 @@ impl Folder {
             known: AtomicU64::new(0),
             rebuilds: AtomicU64::new(0),
             size: AtomicU64::new(1024),
+            gate: Mutex::default(),
+            released: Condvar::new(),
         })
+    }
+
+    pub(super) fn hold(self: &Arc<Self>) -> Hold {
+        self.gate.lock().0 = true;
+        Hold(Arc::clone(self))
+    }
+
+    pub(super) fn is_waiting(&self) -> bool {
+        self.gate.lock().1
     }
 
     pub(super) fn get(&self, key: &str) -> Option<String> {
@@ -166,7 +194,21 @@ impl DiskMachine for Folder {
         Ok(self.live.lock().applied)
     }
 
+    /// A key that starts with a digit belongs to the queue of that number.
+    fn route(&self, command: &[u8]) -> Route {
+        let digit = command.get(STAMP).filter(|byte| byte.is_ascii_digit());
+        Route::Queue(QueueKey(digit.map_or(0, |digit| u64::from(digit - b'0'))))
+    }
+
     fn apply(&self, entries: Vec<CommittedEntry>) -> io::Result<Vec<Vec<u8>>> {
+        let first = entries[0].command.as_deref().unwrap_or_default();
+        let queue = self.route(first).key().0;
+        let mut gate = self.gate.lock();
+        while queue == 1 && gate.0 {
+            gate.1 = true;
+            self.released.wait(&mut gate);
+        }
+        drop(gate);
         assert!(!self.panics.load(Ordering::Acquire), "told to panic");
         if let Some(kind) = *self.fails.lock() {
             return Err(kind.into());
@@ -175,7 +217,9 @@ impl DiskMachine for Folder {
         let mut replies = Vec::new();
         for entry in entries {
             let mut reply = Vec::new();
-            if entry.at.index <= live.applied && live.applied > 0 {
+            let mark = live.marks.get(&queue).copied().unwrap_or(0);
+            live.marks.insert(queue, mark.max(entry.at.index));
+            if entry.at.index <= mark && mark > 0 {
                 self.known.fetch_add(1, Ordering::AcqRel);
             } else if let Some(command) = entry.command {
                 let (stamp, text) = command.split_at_checked(STAMP).ok_or(damaged("short"))?;

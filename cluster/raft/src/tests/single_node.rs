@@ -22,7 +22,7 @@ async fn the_shortcut_ends_before_another_member_is_proposed() {
     let first = &nodes[0];
     let written = first.set("a", "old").await.unwrap();
     assert!(confirms_at_once(first));
-    assert_eq!(first.group.applied_alone(), Some(written.index));
+    assert_eq!(first.group.applied_alone(None), Some(written.index));
     assert!(!confirms_at_once(&nodes[1]), "it is no member yet");
 
     let mut adding = Box::pin(first.group.add_learner(NodeId(2)));

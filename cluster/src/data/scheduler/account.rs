@@ -1,14 +1,17 @@
-//! The scheduler's state for one database: writes in flight, queued writes and debt.
+//! The scheduler's state for one database: writes in flight and queued writes.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
+use orama_proto::sql::DatabaseId;
 use tokio::sync::oneshot;
 
 use super::super::shape::Shape;
 use super::costs::Costs;
 use super::queue_budget::Reservation;
-use super::{DEBT_MAX, FORGET_DELAY, LATELY, WAITING_BYTES_MAX, WAITING_MAX};
+use super::{
+    BACKLOG, FORGET_DELAY, Ticket, WAITING_BYTES_MAX, WAITING_MAX, WINDOW_BYTES_MAX, WINDOW_MAX,
+};
 use orama_raft::AdmissionPermit;
 
 /// A write that waits for its turn.
@@ -22,20 +25,16 @@ pub(super) struct Waiter {
 pub(super) struct Account {
     pub(super) costs: Costs,
     pub(super) under_way: usize,
-    /// How many of them are short.
-    short: usize,
+    /// Their size.
+    bytes: usize,
     /// The time that they are expected to take together.
-    pub(super) expected: Duration,
+    expected: Duration,
     /// Writes that wait for their turn, in the order of their arrival.
     pub(super) waiting: VecDeque<Waiter>,
     waiting_bytes: usize,
-    /// Whether the database is in the list of those with waiting writes.
-    pub(super) queued: bool,
-    /// When it last had short writes.
-    short_at: Option<Instant>,
+    /// Whether the database is counted among those with waiting writes.
+    pub(super) is_limited: bool,
     pub(super) seen: Instant,
-    /// The time from which on it owes nothing.
-    clear_at: Option<Instant>,
     /// When the log last said that the database is limited.
     pub(super) said: Option<Instant>,
 }
@@ -45,59 +44,52 @@ impl Account {
         Self {
             costs: Costs::new(),
             under_way: 0,
-            short: 0,
+            bytes: 0,
             expected: Duration::ZERO,
             waiting: VecDeque::new(),
             waiting_bytes: 0,
-            queued: false,
-            short_at: None,
+            is_limited: false,
             seen: now,
-            clear_at: None,
             said: None,
         }
     }
 
-    pub(super) fn begin(&mut self, expected: Duration, long: bool, now: Instant) {
+    /// Whether one more write fits into the window while this many databases have writes in flight.
+    pub(super) fn fits(&self, expected: Duration, bytes: usize, active: u32) -> bool {
+        self.under_way == 0
+            || (self.under_way < WINDOW_MAX
+                && self.bytes + bytes <= WINDOW_BYTES_MAX
+                && self.expected + expected <= BACKLOG / active.max(1))
+    }
+
+    pub(super) fn begin(
+        &mut self,
+        id: &DatabaseId,
+        term: u64,
+        expected: Duration,
+        bytes: usize,
+    ) -> Ticket {
         self.under_way += 1;
         self.expected += expected;
-        self.seen = now;
-        if !long {
-            self.short += 1;
-            self.short_at = Some(now);
+        self.bytes += bytes;
+        Ticket {
+            id: id.clone(),
+            term,
+            expected,
+            bytes,
         }
     }
 
-    pub(super) fn end(&mut self, expected: Duration, long: bool, now: Instant) {
+    pub(super) fn end(&mut self, ticket: &Ticket, now: Instant) {
         self.under_way = self.under_way.saturating_sub(1);
-        self.expected = self.expected.saturating_sub(expected);
+        self.expected = self.expected.saturating_sub(ticket.expected);
+        self.bytes = self.bytes.saturating_sub(ticket.bytes);
         self.seen = now;
-        if !long {
-            self.short = self.short.saturating_sub(1);
-            self.short_at = Some(now);
-        }
-    }
-
-    /// Whether it has short writes, or had some a moment ago.
-    pub(super) fn writes_short(&self, now: Instant) -> bool {
-        self.short > 0 || self.short_at.is_some_and(|at| now < at + LATELY)
-    }
-
-    /// How much apply time it owes.
-    pub(super) fn owes(&self, now: Instant) -> Duration {
-        self.clear_at
-            .map_or(Duration::ZERO, |at| at.saturating_duration_since(now))
-    }
-
-    pub(super) fn owe(&mut self, more: Duration, now: Instant) {
-        self.clear_at = Some(now + (self.owes(now) + more).min(DEBT_MAX));
     }
 
     /// Whether nothing is lost when it is forgotten.
     pub(super) fn is_idle(&self, now: Instant) -> bool {
-        self.under_way == 0
-            && !self.queued
-            && self.owes(now) == Duration::ZERO
-            && now >= self.seen + FORGET_DELAY
+        self.under_way == 0 && now >= self.seen + FORGET_DELAY
     }
 
     fn is_full(&self, bytes: usize) -> bool {

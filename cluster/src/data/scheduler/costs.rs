@@ -19,8 +19,8 @@ pub(super) struct Costs {
     known: HashMap<Shape, Duration>,
 }
 
-/// What is expected after an entry `took` this long. It rises faster than it falls, because slow
-/// writes hold up the others.
+/// What is expected after an entry `took` this long. It rises faster than it falls, because admitted
+/// writes cannot be withdrawn.
 fn next(expected: Duration, took: Duration) -> Duration {
     match took > expected {
         true => (expected + took) / 2,

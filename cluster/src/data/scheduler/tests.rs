@@ -65,11 +65,6 @@ impl Bench {
         names
     }
 
-    fn look(&mut self) -> Vec<String> {
-        let granted = self.state.look(self.now);
-        self.granted(granted)
-    }
-
     /// Applies all that is under way of a database, each in so long; who is let in then.
     fn apply(&mut self, name: &str, shape: Shape, took: Duration) -> Vec<String> {
         let all = std::mem::take(&mut self.under_way);
@@ -77,7 +72,7 @@ impl Bench {
         self.under_way = rest;
         self.pass(took * u32::try_from(done.len()).unwrap());
         let costs = vec![(shape, took); done.len()];
-        self.state.applied(&id(name), &costs, self.now);
+        self.state.applied(&id(name), &costs);
         let mut names = Vec::new();
         for ticket in done {
             let granted = self.state.ended(&ticket, self.now);
@@ -106,7 +101,6 @@ fn a_new_database_begins_small_and_cheap_writes_open_its_whole_window() {
         while bench.state.accounts[&id("busy")].waiting.len() < WINDOW_MAX {
             assert_eq!(bench.ask("busy", QUICK), Some(false));
         }
-        bench.look();
     }
     // Alone, for as long as it likes: never less, never refused.
     for _ in 0..1000 {
@@ -118,90 +112,38 @@ fn a_new_database_begins_small_and_cheap_writes_open_its_whole_window() {
 }
 
 #[test]
-fn long_writes_of_all_databases_come_one_at_a_time_and_by_turns() {
+fn each_database_has_one_long_write_in_flight_whatever_the_others_do() {
     let mut bench = Bench::new();
     for name in ["first", "second"] {
         assert_eq!(bench.ask(name, SLOW), Some(true));
         bench.apply(name, SLOW, DEAR);
     }
-    bench.pass(Duration::from_secs(5));
-    assert_eq!(bench.ask("first", SLOW), Some(true));
+    for name in ["first", "second"] {
+        assert_eq!(bench.ask(name, SLOW), Some(true));
+        assert_eq!(bench.ask(name, SLOW), Some(false));
+        assert_eq!(bench.ask(name, SLOW), Some(false));
+    }
+    assert_eq!(bench.ask("quick", QUICK), Some(true));
     for name in ["first", "first", "second", "second"] {
-        assert_eq!(bench.ask(name, SLOW), Some(false), "one is under way");
+        assert_eq!(bench.apply(name, SLOW, DEAR), [name]);
     }
-    let mut order = Vec::new();
-    let mut under_way = String::from("first");
-    for _ in 0..4 {
-        // Nobody has short ones: there is no rest.
-        let next = bench.apply(&under_way, SLOW, DEAR);
-        assert_eq!(next.len(), 1);
-        under_way = next[0].clone();
-        order.push(under_way.clone());
-    }
-    assert_eq!(order[..3], ["first", "second", "first"]);
-    assert_eq!(order[3], "second");
+    assert_eq!(bench.state.limited, 0);
 }
 
 #[test]
-fn beside_short_writes_long_ones_get_half_of_the_time() {
-    let mut bench = Bench::new();
-    bench.ask("slow", SLOW);
-    bench.apply("slow", SLOW, DEAR);
-    bench.pass(Duration::from_secs(5));
-    for _ in 0..30 {
-        bench.ask("quick", QUICK);
-        bench.apply("quick", QUICK, CHEAP);
-    }
-    bench.ask("slow", SLOW);
-    for _ in 0..20 {
-        bench.ask("slow", SLOW);
-    }
-    let begun = bench.now;
-    let mut long = Duration::ZERO;
-    while bench.now - begun < Duration::from_secs(16) {
-        assert!(bench.count("slow") <= 1);
-        assert_eq!(bench.ask("quick", QUICK), Some(true), "never waits itself");
-        // The log's order: what was let in before is applied before.
-        if bench.count("slow") > 0 {
-            bench.apply("slow", SLOW, DEAR);
-            assert_eq!(bench.count("slow"), 0, "it rests");
-            long += DEAR;
-        }
-        bench.apply("quick", QUICK, CHEAP);
-        bench.pass(Duration::from_millis(3));
-        bench.look();
-    }
-    let part = long.as_secs_f64() / (bench.now - begun).as_secs_f64();
-    assert!((0.4..=0.55).contains(&part), "{part}");
-}
-
-#[test]
-fn what_turned_dear_without_warning_is_owed_and_refused_while_others_write() {
+fn the_window_is_bounded_in_bytes() {
     let mut bench = Bench::new();
     for _ in 0..40 {
-        bench.ask("turncoat", QUICK);
-        bench.apply("turncoat", QUICK, CHEAP);
+        bench.ask("busy", QUICK);
+        bench.apply("busy", QUICK, CHEAP);
     }
-    while bench.ask("turncoat", QUICK) == Some(true) {}
-    let burst = bench.count("turncoat");
-    assert_eq!(burst, WINDOW_MAX);
-    assert_eq!(bench.ask("quick", QUICK), Some(true));
-    bench.apply("turncoat", QUICK, Duration::from_millis(60));
-    assert_eq!(bench.count("turncoat"), 0, "it rests");
-    assert_eq!(bench.ask("turncoat", QUICK), None, "it owes too much");
-    let owes = bench.state.accounts[&id("turncoat")].owes(bench.now);
-    assert_eq!(
-        owes,
-        Duration::from_millis(60) * u32::try_from(burst).unwrap()
-    );
-    bench.apply("quick", QUICK, CHEAP);
-    bench.pass(LATELY);
-    assert_eq!(bench.ask("turncoat", QUICK), Some(false), "alone it may");
-    assert_eq!(bench.look().len(), 1);
-    bench.ask("quick", QUICK);
-    assert_eq!(bench.ask("turncoat", QUICK), None);
-    bench.pass(owes);
-    assert!(bench.ask("turncoat", QUICK).is_some());
+    let admitted = (0..WINDOW_MAX).take_while(|_| {
+        let asked = bench
+            .state
+            .ask(&id("busy"), QUICK, 1 << 20, bench.now, &bench.room);
+        matches!(asked, Decision::In(_))
+    });
+    assert_eq!(admitted.count(), WINDOW_BYTES_MAX >> 20);
 }
 
 #[test]
@@ -230,19 +172,12 @@ fn databases_divide_the_backlog() {
 #[test]
 fn entries_that_this_node_did_not_let_in_count_for_nothing() {
     let mut bench = Bench::new();
-    assert!(
-        !bench
-            .state
-            .applied(&id("other"), &[(SLOW, DEAR)], bench.now)
-    );
+    bench.state.applied(&id("other"), &[(SLOW, DEAR)]);
     assert!(bench.state.accounts.is_empty());
     bench.ask("mine", QUICK);
     bench.apply("mine", QUICK, CHEAP);
-    bench
-        .state
-        .applied(&id("mine"), &[(QUICK, DEAR)], bench.now);
-    assert!(bench.state.accounts[&id("mine")].costs.of(QUICK) < LONG_ENTRY);
-    assert_eq!(bench.state.rests_until, None);
+    bench.state.applied(&id("mine"), &[(QUICK, DEAR)]);
+    assert!(bench.state.accounts[&id("mine")].costs.of(QUICK) < Duration::from_millis(50));
 }
 
 #[test]
@@ -327,9 +262,6 @@ async fn a_pass_that_is_dropped_lets_the_next_one_in_and_who_is_gone_is_passed_o
     drop(last.await.unwrap());
     assert_eq!(metrics.share_waits.with_label_values(&["waited"]).get(), 3);
     assert_eq!(metrics.share_waits.with_label_values(&["late"]).get(), 1);
-    while shares.state.lock().looked_after {
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
     assert_eq!(metrics.databases_limited.get(), 0);
     assert_eq!(shares.state.lock().active, 0);
 }
@@ -354,23 +286,6 @@ async fn a_new_term_begins_anew_and_those_who_wait_ask_again() {
     drop(shares);
     drop(held);
     assert_eq!(metrics.databases_limited.get(), 0);
-}
-
-/// Nothing ends, only time passes.
-#[tokio::test]
-async fn a_rest_ends_by_itself() {
-    let (shares, _) = shares();
-    let ask = |name, shape| shares.admit(id(name), shape, 10, 1);
-    let quick = now(ask("quick", QUICK));
-    let first = now(ask("slow", SLOW));
-    let took = Duration::from_millis(200);
-    shares.applied(&id("slow"), &[(SLOW, took)]);
-    let rested = Instant::now();
-    drop(first);
-    let next = later(ask("slow", SLOW));
-    let next = next.await.unwrap();
-    assert!(rested.elapsed() >= took - Duration::from_millis(20));
-    drop((next, quick));
 }
 
 #[tokio::test]

@@ -68,7 +68,7 @@ impl DataStateMachine {
     }
 
     /// A database proved damaged while the entry `index` was to be applied: rebuilds it from
-    /// what this node has, when that is enough. Called with `progress` held.
+    /// what this node has, when that is enough. Called with the database locked.
     pub(super) fn try_repair(
         &self,
         databases: &Databases,

@@ -16,7 +16,7 @@ const FLOOR_ENTRIES: u64 = 10_000;
 /// It is also raised after this time, when there is anything new.
 const FLOOR_INTERVAL: Duration = Duration::from_secs(30);
 
-/// The last applied entry, and the members at that point.
+/// The entry up to which all databases have finished applying, and the members at that point.
 #[derive(Debug, Clone, Default)]
 pub(in crate::data) struct Progress {
     pub(in crate::data) at: Option<Position>,

@@ -3,7 +3,7 @@
 use super::*;
 
 /// Two namespaces of one group.
-async fn pair(nodes: &[&Cluster]) -> (DatabaseId, DatabaseId) {
+pub(super) async fn pair(nodes: &[&Cluster]) -> (DatabaseId, DatabaseId) {
     let first = namespace(nodes, "slow").await;
     for n in 0.. {
         let name = format!("quick{n}");

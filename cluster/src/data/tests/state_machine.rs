@@ -1,6 +1,7 @@
 //! The state machine alone: batches, replay, damage, with a log in memory.
 
 mod fenced;
+mod queues;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -123,7 +124,11 @@ impl Bench {
     }
 
     fn replies(&self, entries: Vec<CommittedEntry>) -> Vec<Reply> {
+        let last = entries.last().map(|entry| entry.at);
         let replies = self.keeper.apply(entries).unwrap();
+        if last.is_some() {
+            self.keeper.finished(last, &Resumed::default().membership);
+        }
         replies.iter().map(|r| Reply::decode(r).unwrap()).collect()
     }
 

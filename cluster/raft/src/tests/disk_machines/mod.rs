@@ -1,6 +1,7 @@
 //! Groups whose state is files of their own.
 
 mod failures;
+mod queues;
 mod quorum_recovery;
 mod reads;
 mod restarts;

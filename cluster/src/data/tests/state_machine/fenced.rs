@@ -149,9 +149,11 @@ fn applying_goes_on_while_an_exchange_waits_for_the_floor() {
         });
         let waits = || done.recv_timeout(Duration::from_millis(300)).is_err();
         assert!(waits(), "somebody raises the floor");
-        let free = keeper.progress().try_lock_for(Duration::from_secs(5));
-        assert!(free.is_some(), "applying is held up");
-        drop(free);
+        let deadline = soon(5);
+        while keeper.locks.is_locked(one) {
+            assert!(Instant::now() < deadline, "applying is held up");
+            std::thread::yield_now();
+        }
         drop(raising);
         let done = done.recv_timeout(Duration::from_secs(20)).unwrap();
         assert_eq!(done.unwrap(), 0);
@@ -204,12 +206,7 @@ fn a_database_is_rebuilt_while_others_are_written_to() {
         });
         // It is opened only when somebody reads it.
         let mut end = std::fs::File::options().write(true).open(&slow).unwrap();
-        assert!(
-            keeper
-                .progress()
-                .try_lock_for(Duration::from_secs(5))
-                .is_some()
-        );
+        assert!(!keeper.locks.is_locked(&one));
         let mut bytes = sql(&two, "INSERT INTO t VALUES (3)").encode().unwrap();
         keeper.stamp(&mut bytes).unwrap();
         bench.log.0.lock().insert(bench.next, bytes.clone());
