@@ -5,8 +5,10 @@
 //! node-key     the node's key on the mesh, and so who it is: drawn once, never changed
 //! FORMAT       number of the layout; written last, so it vouches for node-key
 //! starts       counts the starts of the node and of the others (`crate::membership`)
+//! erased-raft  the deletions that are erased from log and snapshots (`crate::membership`)
 //! worker       the directory is a worker's: it has no data, and is begun anew at each start
 //! left         the node has left its cluster for good, and others have what it held
+//! erased       the deletions of namespaces that are erased here (`crate::membership`)
 //! recovered    the node was recovered from quorum loss (`crate::recovery`)
 //! raft/ state/ snapshots/ databases/ blobs/ files/ compiled/ journal.redb    see the methods
 //! ```
@@ -136,6 +138,17 @@ impl DataDir {
         Ok(())
     }
 
+    /// Deletes the directory that [`Self::set_aside_if_left`] made, if there is one.
+    pub(crate) fn remove_left(path: &Path) -> io::Result<()> {
+        let aside = path.with_added_extension("left");
+        if !aside.join(LEFT_FILE).exists() {
+            return Ok(());
+        }
+        // The note goes last, so that an interrupted removal is continued.
+        remove_all_but(&aside, &[LEFT_FILE])?;
+        fs::remove_dir_all(&aside)
+    }
+
     /// Opens the directory of a node that has run, to look into it or to recover it.
     pub fn open_existing(path: &Path) -> Result<Self, DataDirError> {
         let format = path.join("FORMAT");
@@ -246,10 +259,16 @@ fn clear(dir: &Path) -> io::Result<()> {
         // It is new, or nobody's data directory, which is refused below.
         return Ok(());
     }
+    remove_all_but(dir, &STAYS)?;
+    let key = draw_key()?;
+    write_small(dir, KEY_FILE, &key_line(key.expose()))
+}
+
+fn remove_all_but(dir: &Path, names: &[&str]) -> io::Result<()> {
     for entry in fs::read_dir(dir)? {
         let entry = entry?;
         let name = entry.file_name();
-        if STAYS.iter().any(|stays| name == *stays) || name == "lost+found" {
+        if names.iter().any(|stays| name == *stays) || name == "lost+found" {
             continue;
         }
         match entry.file_type()?.is_dir() {
@@ -257,8 +276,7 @@ fn clear(dir: &Path) -> io::Result<()> {
             false => fs::remove_file(entry.path())?,
         }
     }
-    let key = draw_key()?;
-    write_small(dir, KEY_FILE, &key_line(key.expose()))
+    Ok(())
 }
 
 fn warn_when_open_to_others(path: &Path) {

@@ -188,4 +188,11 @@ fn only_a_node_that_has_left_begins_anew() {
         let aside = DataDir::open(&home.path().join("data.left")).unwrap();
         assert_eq!(aside.node_id(), id);
     }
+    let aside = home.path().join("data.left");
+    DataDir::remove_left(&path).unwrap();
+    assert!(!aside.exists());
+    // A directory that only has this name is not ours.
+    std::fs::create_dir(&aside).unwrap();
+    DataDir::remove_left(&path).unwrap();
+    assert!(aside.exists());
 }

@@ -6,6 +6,7 @@
 pub mod blobs;
 pub mod data;
 pub mod data_dir;
+mod erasure;
 pub mod files;
 #[cfg(test)]
 #[path = "../../proto/src/golden.rs"]
@@ -20,8 +21,12 @@ pub mod recovery;
 use orama_sql::disk;
 
 pub use blobs::{BlobError, BlobNet, BlobStore};
-pub use data::{DataError, DataGroups, DatabaseStatus, Export, QueryResponse, SqlQuery, Written};
+pub use data::{
+    DataError, DataGroups, DatabaseStatus, Export, HistoryError, QueryResponse, Restored, SqlQuery,
+    Written,
+};
 pub use data_dir::{DataDir, DataDirError};
+pub use erasure::Erasure;
 pub use files::{FileError, Files};
 pub use journal::{Found, JournalError, JournalStats, JournalStore};
 pub use live::{LiveError, LiveState};
@@ -30,6 +35,7 @@ pub use meta::{MetaOptions, MetaStore, NamespaceEntry, OpenError, ProposeError};
 pub use orama_mesh::{
     self as mesh, CallError, Counters, Declined, Handler, Incoming, LATER, Lane, Mesh, Service,
 };
+pub use orama_sql::HistoryOptions;
 pub use orama_sql::disk::{free_bytes, has_space_for_bulk};
 pub use orama_sql::{
     Dump, DumpError, DumpStatement, KeyPragma, PlatformRows, SQL_STACK_BYTES, SqlLines, SqlPiece,

@@ -197,6 +197,7 @@ mod tests {
             free_bytes: None,
             clock_ahead_ms: None,
             metadata_differ: false,
+            erasure_overdue: Vec::new(),
         };
         let status = ClusterStatus {
             nodes: vec![node(1), node(0xab)],

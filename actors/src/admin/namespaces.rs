@@ -75,8 +75,8 @@ impl Admin {
         Ok(())
     }
 
-    /// Deletes the data that this node keeps of a deleted namespace. A failure is only logged, because old
-    /// records expire anyway.
+    /// Deletes the data that this node keeps of a deleted namespace. A failure is only logged, because
+    /// `platform/erasure.rs` removes the records too.
     pub(super) async fn forget(&self, namespace: &Namespace) {
         self.vaults.close(namespace);
         self.journal.flush(FLUSH_TIMEOUT).await;
@@ -101,7 +101,7 @@ impl Admin {
 const NAMESPACES_DELAY: Duration = Duration::from_millis(200);
 
 /// Deletes the data of namespaces that were deleted through other nodes. Deletions that a node missed while it
-/// was away are handled by the namespace's age when records are read (`Admin::logs`), and by expiry.
+/// was away are handled by the namespace's age when records are read (`Admin::logs`), and by `platform/erasure.rs`.
 pub(crate) async fn forget_deleted(weak: Weak<Admin>) {
     let Some(mut changes) = weak.upgrade().map(|p| p.meta.changes()) else {
         return;

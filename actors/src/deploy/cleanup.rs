@@ -24,6 +24,18 @@ pub(super) async fn run(deployer: Weak<Deployer>) {
 }
 
 impl Deployer {
+    /// Like [`Self::sweep`], for an erasure: it reports failures, also deletes damaged blobs, and keeps idle scripts.
+    pub(crate) async fn erase(&self, min_age: Duration) -> Result<(), String> {
+        let turns = self.permits.acquire_many(DEPLOYS_AT_ONCE as u32).await;
+        let _turns = turns.map_err(|_| "the node is stopping")?;
+        self.meta.catch_up().await.map_err(|error| error.message)?;
+        let keep = self.meta.referenced_blobs();
+        let compiled = self.runtime.erase(keep.clone()).await;
+        let blobs = self.blobs.store().erase(keep, min_age).await;
+        compiled.map_err(|error| error.to_string())?;
+        blobs.map_err(|error| error.to_string())
+    }
+
     /// Deletes blobs and compiled modules that no version refers to. No deploy runs on this node meanwhile,
     /// since it could lose a module that it is about to refer to. Modules of deploys on other nodes are younger
     /// than `min_age`.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use orama_proto::api::ActorInfo;
 
+use super::erasure::Eraser;
 use super::{Platform, Services};
 use crate::{admin, auth, push};
 
@@ -30,9 +31,14 @@ impl Platform {
         let (quotas, metering) = (self.quotas().clone(), self.metering().clone());
         let meta = services.cluster.meta().clone();
         let idle_instances = services.invoker.runtime.sweep_idle(meta);
+        let eraser = Eraser {
+            admin: Arc::clone(&services.admin),
+            deployer: Arc::clone(&services.deployer),
+        };
         let mut tasks = services.tasks.lock();
         tasks.extend([
             tokio::spawn(namespaces).abort_handle(),
+            tokio::spawn(eraser.run()).abort_handle(),
             tokio::spawn(credentials).abort_handle(),
             tokio::spawn(receipts).abort_handle(),
             tokio::spawn(idle_instances).abort_handle(),

@@ -1,5 +1,6 @@
 //! Wires the features together. `Platform` starts and stops them, and hands them to the gateway.
 
+mod erasure;
 mod host;
 mod lifecycle;
 mod options;

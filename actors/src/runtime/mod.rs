@@ -347,6 +347,11 @@ impl Runtime {
     pub async fn sweep(&self, keep: HashSet<ContentId>) -> u64 {
         self.inner.modules.sweep(keep).await
     }
+
+    /// Deletes compiled files of modules not in `keep`, and no others. Returns how many.
+    pub(crate) async fn erase(&self, keep: HashSet<ContentId>) -> Result<u64, ModuleError> {
+        self.inner.modules.retain(keep, None).await
+    }
 }
 
 /// Raises a gauge while it exists, also when its future is dropped.

@@ -209,20 +209,29 @@ impl Modules {
         in_memory.extend(self.engines.in_use());
         // At the node's start no script is loaded yet, so nothing shows which are needed.
         let was_swept = self.was_swept.swap(true, Ordering::Relaxed);
+        let swept = self.retain(keep, was_swept.then_some(in_memory)).await;
+        swept.unwrap_or_else(|error| {
+            tracing::warn!(%error, "failed to clean up the compiled cache; the next sweep retries");
+            0
+        })
+    }
+
+    /// Deletes compiled files that are not in `keep`, and those of scripts that are not `in_memory`, if that is given.
+    pub(crate) async fn retain(
+        self: &Arc<Self>,
+        keep: HashSet<ContentId>,
+        in_memory: Option<HashSet<ContentId>>,
+    ) -> Result<u64, ModuleError> {
         let modules = self.clone();
-        let swept = blocking(move || {
-            let removed = modules.cache.sweep(&keep, was_swept.then_some(&in_memory));
+        blocking(move || {
+            let removed = modules.cache.sweep(&keep, in_memory.as_ref());
             let removed = removed.map_err(unavailable)?;
             let mut loaded = modules.loaded.write();
             loaded.retain(|cid, _| keep.contains(cid));
             modules.metrics.modules_loaded.set(count(loaded.len()));
             Ok(removed)
         })
-        .await;
-        swept.unwrap_or_else(|error| {
-            tracing::warn!(%error, "failed to clean up the compiled cache; the next sweep retries");
-            0
-        })
+        .await
     }
 
     fn flight(&self, cid: ContentId) -> Arc<tokio::sync::Mutex<()>> {

@@ -11,7 +11,7 @@ use orama_proto::{Namespace, RequestId, Timestamp};
 use serde::Deserialize;
 
 use super::record::nodes;
-use super::{Inner, StorageError};
+use super::{Inner, Storage, StorageError};
 use crate::database::SqlCaller;
 
 const SWEEP_INTERVAL: Duration = Duration::from_secs(300);
@@ -42,7 +42,29 @@ pub(super) async fn run(storage: Weak<Inner>) {
     }
 }
 
+impl Storage {
+    /// Deletes the files of deleted namespaces.
+    pub(crate) async fn erase(&self) -> Result<(), String> {
+        let files = self.0.files.clone();
+        let listed = tokio::task::spawn_blocking(move || files.directories()).await;
+        let listed = listed.map_err(|e| e.to_string())?;
+        let listed = listed.map_err(|e| e.to_string())?;
+        self.0.confirm_metadata().await?;
+        for directory in listed {
+            self.0.sweep_one(&directory, HashSet::new()).await?;
+        }
+        Ok(())
+    }
+}
+
 impl Inner {
+    /// A node that was cut off may not know of a namespace whose files it holds.
+    async fn confirm_metadata(&self) -> Result<(), String> {
+        let deadline = Instant::now() + CONFIRM_TIMEOUT;
+        let confirmed = self.cluster.meta().confirm(deadline).await;
+        confirmed.map_err(|error| error.to_string())
+    }
+
     async fn sweep(self: &Arc<Self>) -> Result<(), String> {
         if self.cluster.orphan_cleanup_paused() {
             return Ok(());
@@ -51,12 +73,7 @@ impl Inner {
         let listed = tokio::task::spawn_blocking(move || files.list(SWEEP_MIN_AGE)).await;
         let listed = listed.map_err(|e| e.to_string())?;
         let listed = listed.map_err(|e| e.to_string())?;
-        // A node that was cut off may not know of a namespace whose files it holds.
-        let confirmed = self
-            .cluster
-            .meta()
-            .confirm(Instant::now() + CONFIRM_TIMEOUT);
-        confirmed.await.map_err(|error| error.to_string())?;
+        self.confirm_metadata().await?;
         for (directory, ids) in listed {
             // An error in one directory does not stop the others.
             if let Err(why) = self.sweep_one(&directory, ids).await {

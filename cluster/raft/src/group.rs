@@ -16,6 +16,7 @@ use prometheus::IntCounter;
 use tokio::sync::{Semaphore, watch};
 
 use super::acknowledgements::AckTracker;
+use super::apply_pool::ApplyPool;
 use super::disk_machine_driver::DiskMachineDriver;
 use super::divergence::History;
 use super::fault::{Halt, HaltReason, StorageFault};
@@ -29,6 +30,7 @@ use super::network::Network;
 use super::read::Readers;
 use super::receive::Incoming;
 use super::recover::{Recovered, Storage};
+use super::snapshot::SnapshotStore;
 use super::types::{Position, RaftEntry, Types};
 use super::watch::Observer;
 use orama_sql::disk;
@@ -173,6 +175,7 @@ pub(super) struct Shared {
     pub(super) metrics: Metrics,
     /// Room for the bytes of proposals under way.
     pub(super) room: Arc<Semaphore>,
+    pub(super) pool: ApplyPool,
     /// Whether this node may vote and be elected where there are other voters.
     pub(super) votes: Arc<watch::Sender<bool>>,
 }
@@ -201,6 +204,7 @@ pub(super) struct Inner {
     pub(super) read_rounds: IntCounter,
     pub(super) heard: LeaderContact,
     pub(super) incoming: Incoming,
+    pub(super) snapshots: Arc<SnapshotStore>,
     pub(super) views: watch::Sender<u64>,
     /// Whether the leader's place is being given away for lack of room.
     pub(super) stepping: AtomicBool,
@@ -320,7 +324,10 @@ impl Group {
         let (_, last) = recovered.log.ends();
         let history = History::of(&recovered);
         let promises = Arc::<AckTracker>::default();
-        let published = Arc::<Published>::default();
+        let published = Arc::new(Published {
+            pool: shared.pool.clone(),
+            ..Published::default()
+        });
         let halt = HaltReason::default();
         let snapshot_dir = storage.paths.snapshots.clone();
         let keeping = recovered.store.keeping();
@@ -330,7 +337,7 @@ impl Group {
         let machine = GroupMachine {
             group: id,
             store: recovered.store,
-            snapshots: recovered.snapshots,
+            snapshots: Arc::clone(&recovered.snapshots),
             snapshot_dir,
             log: recovered.log.clone(),
             published: Arc::clone(&published),
@@ -375,6 +382,7 @@ impl Group {
             read_rounds,
             heard: LeaderContact::default(),
             incoming,
+            snapshots: recovered.snapshots,
             views: watch::Sender::new(0),
             stepping: AtomicBool::new(false),
             refusing: AtomicBool::new(false),
@@ -385,6 +393,7 @@ impl Group {
             inner: Arc::new(inner),
         };
         Observer::spawn(&group, log);
+        group.stop_when_a_queue_fails();
         if let Err(error) = group
             .campaign(last.map(|l| l.index), options.ready_within)
             .await
@@ -399,6 +408,19 @@ impl Group {
             "the Raft group started"
         );
         Ok(group)
+    }
+
+    /// openraft cannot notice the failure itself, because its `apply` call has already returned.
+    fn stop_when_a_queue_fails(&self) {
+        let mut failure = self.inner.published.queues.failure.subscribe();
+        let inner = Arc::downgrade(&self.inner);
+        tokio::spawn(async move {
+            let has_failed = failure.wait_for(Option::is_some).await.is_ok();
+            if let Some(inner) = inner.upgrade().filter(|_| has_failed) {
+                // The queue has logged the cause.
+                let _ = inner.raft.shutdown().await;
+            }
+        });
     }
 
     pub(super) fn stopped(&self, fallback: &str) -> ProposeFault {
@@ -420,7 +442,7 @@ impl Group {
             .is_err()
     }
 
-    /// Index of the last applied entry.
+    /// The index up to which every entry has been applied.
     pub fn applied_index(&self) -> u64 {
         *self.inner.published.applied.borrow()
     }

@@ -9,6 +9,7 @@ use orama_proto::{GroupId, NodeId};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 
+use super::apply_pool::ApplyPool;
 use super::disk_machine::Backend;
 use super::fault::StorageFault;
 use super::group::{Group, GroupOptions, OpenFault, Shared, close};
@@ -105,6 +106,7 @@ impl Groups {
             links,
             metrics,
             room: Arc::new(Semaphore::new(ROOM_BYTES)),
+            pool: ApplyPool::default(),
             votes: Arc::new(watch::Sender::new(true)),
         };
         Ok(Self {
@@ -151,6 +153,10 @@ impl Groups {
         let group = started?;
         self.inner.running.lock().insert(id, group.clone());
         Ok(group)
+    }
+
+    pub(super) fn storage(&self) -> &Storage {
+        &self.inner.storage
     }
 
     /// The directory for the files of a group's disk machine.

@@ -6,6 +6,8 @@
 
 mod acknowledgements;
 mod admission;
+mod apply_pool;
+mod apply_queues;
 mod build;
 mod campaign;
 mod cell;
@@ -14,6 +16,7 @@ mod container;
 mod disk_machine;
 mod disk_machine_driver;
 mod divergence;
+mod erase;
 mod fault;
 mod freshness;
 #[cfg(test)]
@@ -54,7 +57,9 @@ mod watch;
 mod wire;
 
 pub use admission::{Admission, AdmissionPermit};
-pub use disk_machine::{Backend, CommandLog, CommittedEntry, DiskMachine, Manifest, Resumed};
+pub use disk_machine::{
+    Backend, CommandLog, CommittedEntry, DiskMachine, Manifest, QueueKey, Resumed, Route,
+};
 pub use divergence::LogDivergence;
 pub use fault::StorageFault;
 pub use group::{

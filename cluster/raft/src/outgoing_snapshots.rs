@@ -109,6 +109,14 @@ impl OutgoingSnapshots {
             .is_none_or(|made| made.as_ref().is_some_and(wanted))
     }
 
+    /// Deletes a body that is not of the newest snapshot. Waits for one that is being made.
+    pub(super) fn delete_old(&self, newest: Option<Position>) -> io::Result<()> {
+        match self.made.lock().take_if(|made| made.of.at != newest) {
+            Some(old) => fs::remove_file(old.path),
+            None => Ok(()),
+        }
+    }
+
     /// Deletes a body that is not of the newest snapshot, or that nobody wanted for long.
     /// Blocks, but not for one that is being made.
     pub(super) fn tidy(&self, newest: Option<Position>) {

@@ -10,11 +10,15 @@
 mod golden_tests;
 
 use std::collections::HashMap;
+use std::fs;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
+use std::sync::Arc;
 
 use orama_proto::{GroupId, NodeId};
+use orama_sql::disk;
+use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
@@ -69,7 +73,8 @@ struct AppliedRecord {
 /// The open database of all groups of the node.
 #[derive(Clone)]
 pub struct StateDb {
-    db: sled::Db,
+    /// Held for reading during every use, so that [`Self::rewrite`] can replace it.
+    db: Arc<RwLock<sled::Db>>,
 }
 
 /// Why the view cannot be used; not an error: it is rebuilt.
@@ -79,8 +84,8 @@ pub struct Unusable(pub String);
 /// The state of one group. A clone is the same state: only one of them is applied to.
 #[derive(Clone)]
 pub struct PairsState {
-    db: sled::Db,
-    tree: sled::Tree,
+    db: StateDb,
+    tree_name: String,
     pub at: Option<Position>,
     pub membership: MembershipRecord,
     pub hash: u128,
@@ -95,6 +100,15 @@ fn guarded<T>(what: &str, work: impl FnOnce() -> sled::Result<T>) -> sled::Resul
     })
 }
 
+fn config(path: &Path) -> sled::Config {
+    sled::Config::new()
+        .path(path)
+        .segment_size(SEGMENT_BYTES)
+        .cache_capacity(CACHE_BYTES)
+        // Flushed when a snapshot is made and at shutdown; nothing relies on it.
+        .flush_every_ms(None)
+}
+
 fn to_io(error: sled::Error) -> io::Error {
     match error {
         sled::Error::Io(e) => e,
@@ -105,14 +119,10 @@ fn to_io(error: sled::Error) -> io::Error {
 impl StateDb {
     /// Opens or creates the database. Blocks.
     pub fn open(path: &Path) -> Result<Result<Self, Unusable>, StorageFault> {
-        let config = sled::Config::new()
-            .path(path)
-            .segment_size(SEGMENT_BYTES)
-            .cache_capacity(CACHE_BYTES)
-            // Flushed when a snapshot is made and at shutdown; nothing relies on it.
-            .flush_every_ms(None);
-        match guarded("while opening", || config.open()) {
-            Ok(db) => Ok(Ok(Self { db })),
+        match guarded("while opening", || config(path).open()) {
+            Ok(db) => Ok(Ok(Self {
+                db: Arc::new(RwLock::new(db)),
+            })),
             Err(sled::Error::Io(e)) if e.to_string().contains("acquire lock") => {
                 Err(StorageFault::Busy {
                     path: path.to_owned(),
@@ -136,7 +146,8 @@ impl StateDb {
     pub fn group(&self, group: GroupId) -> Result<PairsState, Unusable> {
         let work = || -> Result<PairsState, Unusable> {
             let unusable = |e: sled::Error| Unusable(format!("it cannot be read: {e}"));
-            let tree = self.db.open_tree(tree_name(group)).map_err(unusable)?;
+            let db = self.db.read();
+            let tree = db.open_tree(tree_name(group)).map_err(unusable)?;
             let mut hash = 0u128;
             let mut empty = true;
             let mut applied: Option<AppliedRecord> = None;
@@ -153,8 +164,8 @@ impl StateDb {
                 }
             }
             let mut state = PairsState {
-                db: self.db.clone(),
-                tree,
+                db: self.clone(),
+                tree_name: tree_name(group),
                 at: None,
                 membership: MembershipRecord::default(),
                 hash,
@@ -186,7 +197,7 @@ fn tree_name(group: GroupId) -> String {
 impl StateDb {
     /// The state of every group there is, each verified. Blocks.
     pub fn all(&self) -> Result<HashMap<GroupId, PairsState>, Unusable> {
-        let names = catch_unwind(AssertUnwindSafe(|| self.db.tree_names()))
+        let names = catch_unwind(AssertUnwindSafe(|| self.db.read().tree_names()))
             .map_err(|_| Unusable("its structure is inconsistent".into()))?;
         names
             .iter()
@@ -200,20 +211,21 @@ impl StateDb {
 impl StateDb {
     /// Forgets everything of a group. Blocks.
     pub fn erase(&self, group: GroupId) -> io::Result<()> {
-        let work = || self.db.drop_tree(tree_name(group)).map(|_| ());
+        let work = || self.db.read().drop_tree(tree_name(group)).map(|_| ());
         guarded("while erasing", work).map_err(to_io)
     }
 
     /// The node that the directory belongs to. A new directory belongs to the given node from now
     /// on.
     pub fn owner(&self, node: NodeId) -> io::Result<Option<NodeId>> {
-        let found = self.db.get(OWNER).map_err(to_io)?;
+        let db = self.db.read();
+        let found = db.get(OWNER).map_err(to_io)?;
         match found.map(|cell| cell::open::<u64>(OWNER, OWNER_VERSION, &cell)) {
             Some(Ok(owner)) => Ok(Some(NodeId(owner))),
             // A guard against a mix-up, nothing more: an unreadable one is replaced.
             Some(Err(_)) | None => {
                 let cell = cell::seal(OWNER, OWNER_VERSION, &node.0).map_err(io::Error::other)?;
-                self.db.insert(OWNER, cell).map_err(to_io)?;
+                db.insert(OWNER, cell).map_err(to_io)?;
                 Ok(None)
             }
         }
@@ -241,16 +253,14 @@ impl PairsState {
         at: Position,
         membership: MembershipRecord,
     ) -> io::Result<()> {
+        let db = self.db.db.read();
+        let tree = db.open_tree(&self.tree_name).map_err(to_io)?;
         let mut hash = self.hash;
         let mut last: HashMap<Vec<u8>, Option<Vec<u8>>> = HashMap::new();
         for Change { key, value } in changes {
             let old = match last.get(&key) {
                 Some(earlier) => earlier.as_deref().map(|v| pair_hash(&key, v)),
-                None => self
-                    .tree
-                    .get(&key)
-                    .map_err(to_io)?
-                    .map(|v| pair_hash(&key, &v)),
+                None => tree.get(&key).map_err(to_io)?.map(|v| pair_hash(&key, &v)),
             };
             hash = hash.wrapping_sub(old.unwrap_or(0));
             if let Some(value) = &value {
@@ -266,7 +276,7 @@ impl PairsState {
             }
         }
         batch.insert(APPLIED, Self::applied_cell(at, &membership, hash)?);
-        self.tree.apply_batch(batch).map_err(to_io)?;
+        tree.apply_batch(batch).map_err(to_io)?;
         self.hash = hash;
         self.at = Some(at);
         self.membership = membership;
@@ -281,8 +291,10 @@ impl PairsState {
         at: Option<Position>,
         membership: MembershipRecord,
     ) -> io::Result<()> {
-        self.tree.remove(APPLIED).map_err(to_io)?;
-        self.tree.clear().map_err(to_io)?;
+        let db = self.db.db.read();
+        let tree = db.open_tree(&self.tree_name).map_err(to_io)?;
+        tree.remove(APPLIED).map_err(to_io)?;
+        tree.clear().map_err(to_io)?;
         let mut hash = 0u128;
         for chunk in pairs.chunks(256) {
             let mut batch = sled::Batch::default();
@@ -290,11 +302,11 @@ impl PairsState {
                 hash = hash.wrapping_add(pair_hash(key, value));
                 batch.insert(key.as_slice(), value.as_slice());
             }
-            self.tree.apply_batch(batch).map_err(to_io)?;
+            tree.apply_batch(batch).map_err(to_io)?;
         }
         if let Some(at) = at {
             let cell = Self::applied_cell(at, &membership, hash)?;
-            self.tree.insert(APPLIED, cell).map_err(to_io)?;
+            tree.insert(APPLIED, cell).map_err(to_io)?;
         }
         self.hash = hash;
         self.at = at;
@@ -305,8 +317,9 @@ impl PairsState {
     /// Every pair, in order. The copy shares memory with sled's cache; it is
     /// taken between two applies, so it is one moment's state.
     pub fn pairs(&self) -> io::Result<Vec<Pair>> {
-        self.tree
-            .iter()
+        let db = self.db.db.read();
+        let tree = db.open_tree(&self.tree_name).map_err(to_io)?;
+        tree.iter()
             .filter(|item| !matches!(item, Ok((key, _)) if key == APPLIED))
             .map(|item| item.map_err(to_io))
             .collect()
@@ -314,15 +327,56 @@ impl PairsState {
 
     /// A handle for flushing from another thread.
     pub fn db(&self) -> StateDb {
-        StateDb {
-            db: self.db.clone(),
-        }
+        self.db.clone()
     }
 }
 
 impl StateDb {
     /// Writes what sled still holds back. Blocks.
     pub fn flush(&self) -> io::Result<()> {
-        self.db.flush().map(|_| ()).map_err(to_io)
+        self.db.read().flush().map(|_| ()).map_err(to_io)
+    }
+
+    /// Replaces the directory by one with only the present pairs, because sled keeps old pages for an unknown time.
+    /// After a crash halfway the state is missing or fails its hash, and is rebuilt. Blocks.
+    pub fn rewrite(&self, path: &Path) -> io::Result<()> {
+        let old = path.with_extension("old");
+        let mut db = self.db.write();
+        // All is read first: sled finds large pages by their path.
+        let mut trees = Vec::new();
+        for name in db.tree_names() {
+            if name.starts_with(TREE_PREFIX.as_bytes()) {
+                let tree = db.open_tree(&name).map_err(to_io)?;
+                let pairs: sled::Result<Vec<Pair>> = tree.iter().collect();
+                trees.push((name, pairs.map_err(to_io)?));
+            }
+        }
+        let owner = db.get(OWNER).map_err(to_io)?;
+        db.flush().map_err(to_io)?;
+        disk::remove_dir(&old)?;
+        fs::rename(path, &old)?;
+        let fill = || {
+            let new = config(path).open()?;
+            if let Some(owner) = owner {
+                new.insert(OWNER, owner)?;
+            }
+            for (name, pairs) in trees {
+                let tree = new.open_tree(name)?;
+                for (key, value) in pairs {
+                    tree.insert(key, value)?;
+                }
+            }
+            new.flush()?;
+            Ok(new)
+        };
+        match guarded("while rewriting", fill) {
+            Ok(new) => *db = new,
+            Err(error) => {
+                disk::remove_dir(path)?;
+                fs::rename(&old, path)?;
+                return Err(to_io(error));
+            }
+        }
+        disk::remove_dir(&old)
     }
 }

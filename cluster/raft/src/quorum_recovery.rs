@@ -174,6 +174,7 @@ impl QuorumRecovery {
             halt: HaltReason::default(),
             metrics: self.metrics.clone(),
         };
+        machine.publish();
         let end = machine.log.ends().1.map_or(0, |at| at.index + 1);
         let mut next = machine.store.at().map_or(0, |at| at.index + 1);
         while next < end {
@@ -184,6 +185,8 @@ impl QuorumRecovery {
             machine.apply_batch(batch).await.map_err(fault(group))?;
             next = after;
         }
+        let drained = machine.published.queues.drained().await;
+        drained.map_err(fault(group))?;
         Ok(machine)
     }
 

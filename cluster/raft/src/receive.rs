@@ -152,6 +152,16 @@ impl Incoming {
         file
     }
 
+    /// Deletes an unfinished transfer of a snapshot that is older than `index`.
+    pub(super) fn discard_before(&self, index: u64) -> io::Result<()> {
+        let mut slot = self.slot.lock();
+        let is_old = |partial: &mut Partial| partial.id.at.is_none_or(|at| at.index < index);
+        match slot.partial.take_if(is_old) {
+            Some(_) => fs::remove_file(&self.path),
+            None => Ok(()),
+        }
+    }
+
     /// Ends the transfer after the verified snapshot was installed or declined.
     pub(super) fn done(&self) {
         // It is gone when it was installed; else it is in the way.

@@ -20,7 +20,9 @@ mod own_tables;
 mod platform_rows;
 mod raw;
 mod reader;
+mod restore;
 mod rows;
+mod scrub;
 mod statements;
 mod tokens;
 mod writer;
@@ -28,17 +30,20 @@ mod writer;
 pub use authorizer::refused_pragma;
 pub use compaction::COMPACT;
 pub use databases::{
-    Backup, DatabaseInfo, Databases, DatabasesOptions, Exchanged, Fenced, Floor, Metrics,
-    SaveFault, Staged,
+    Backup, DatabaseInfo, Databases, DatabasesOptions, Exchanged, Fenced, Floor, HistoryOptions,
+    Metrics, PastError, SaveFault, Staged,
 };
 pub use dump::{
     Dump, DumpError, DumpStatement, KeyPragma, SqlLines, SqlPiece, SqlStatement, SqlTooLong,
-    builds_index, first_word, split_sql, sql_pieces, turns_foreign_keys_off, with_arguments,
+    builds_index, first_word, is_search_table, split_sql, sql_pieces, turns_foreign_keys_off,
+    with_arguments,
 };
 pub use exports::{empty_file, make_plain, make_readable};
 pub use own_tables::rules_for;
 pub use platform_rows::{PlatformRows, restoring};
 pub use reader::{Query, query_file};
+pub use restore::{Restore, RestoreError, RestoreFile, read_copy, restores};
+pub use scrub::{SCRUB, scrubs};
 pub use writer::{Applied, Item, Mark};
 
 use reader::Reader;

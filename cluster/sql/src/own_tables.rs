@@ -304,6 +304,8 @@ impl Set {
 pub fn rules_for(sql: &str) -> (SqlRules, SqlRules) {
     if sql == COMPACT {
         (SqlRules::LargeSorts, SqlRules::LargeSorts)
+    } else if sql == crate::SCRUB || sql == crate::restore::RESTORE {
+        (SqlRules::Search, SqlRules::Search)
     } else if sql.contains("_orama_call_usage") || sql.contains("_orama_anonymous_calls") {
         (SqlRules::CallUsage, SqlRules::CallUsage)
     } else if sql.contains("_orama_event_counts") {

@@ -323,6 +323,21 @@ impl Files {
         Ok(())
     }
 
+    pub(super) fn sweep_corrupt(&self, keep: &HashSet<ContentId>) -> io::Result<()> {
+        for entry in fs::read_dir(self.corrupt_dir())? {
+            let path = entry?.path();
+            let name = path.file_stem().unwrap_or_default().to_string_lossy();
+            if ContentId::parse(&name).is_ok_and(|cid| !keep.contains(&cid)) {
+                // A directory in the place of a blob is set aside too.
+                match path.is_dir() {
+                    true => fs::remove_dir_all(&path)?,
+                    false => fs::remove_file(&path)?,
+                }
+            }
+        }
+        Ok(())
+    }
+
     pub(super) fn sweep(&self, keep: &HashSet<ContentId>, min_age: Duration) -> io::Result<u64> {
         let split_puts = *self.split_puts.lock();
         let mut unused_parts = list(&self.shared_dir())?;

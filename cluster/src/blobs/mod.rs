@@ -196,6 +196,15 @@ impl BlobStore {
             .await?
     }
 
+    /// Like [`BlobStore::sweep`], and also deletes the damaged files of blobs that `keep` does not want.
+    pub async fn erase(&self, keep: HashSet<ContentId>, min_age: Duration) -> io::Result<()> {
+        self.blocking(move |files| {
+            files.sweep(&keep, min_age)?;
+            files.sweep_corrupt(&keep)
+        })
+        .await?
+    }
+
     /// Runs `work` on a blocking thread. It holds its permit itself and runs
     /// to its end even when the caller goes away.
     async fn blocking<T: Send + 'static>(

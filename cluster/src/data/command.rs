@@ -102,19 +102,7 @@ impl Command {
         let (head, body) = bytes
             .split_at_checked(STAMP.end)
             .ok_or(CommandError::Short)?;
-        let rules = match head[0] {
-            VERSION => SqlRules::First,
-            VERSION_DEFINED_ROWIDS => SqlRules::DefinedRowids,
-            VERSION_OWN_TABLES => SqlRules::OwnTables,
-            VERSION_FILES => SqlRules::Files,
-            VERSION_PUSH_TOKENS => SqlRules::PushTokens,
-            VERSION_EVENT_COUNTS => SqlRules::EventCounts,
-            VERSION_LARGE_SORTS => SqlRules::LargeSorts,
-            VERSION_CALL_USAGE => SqlRules::CallUsage,
-            VERSION_ARRAY_ROWS => SqlRules::ArrayRows,
-            VERSION_SEARCH => SqlRules::Search,
-            other => return Err(CommandError::Version(other)),
-        };
+        let rules = rules(head[0])?;
         let command = match head[1] {
             KIND_REGISTER => {
                 let (key, value, expect) = self::body(body)?;
@@ -134,6 +122,43 @@ impl Command {
             rules,
         };
         Ok((command, stamp))
+    }
+}
+
+fn rules(version: u8) -> Result<SqlRules, CommandError> {
+    Ok(match version {
+        VERSION => SqlRules::First,
+        VERSION_DEFINED_ROWIDS => SqlRules::DefinedRowids,
+        VERSION_OWN_TABLES => SqlRules::OwnTables,
+        VERSION_FILES => SqlRules::Files,
+        VERSION_PUSH_TOKENS => SqlRules::PushTokens,
+        VERSION_EVENT_COUNTS => SqlRules::EventCounts,
+        VERSION_LARGE_SORTS => SqlRules::LargeSorts,
+        VERSION_CALL_USAGE => SqlRules::CallUsage,
+        VERSION_ARRAY_ROWS => SqlRules::ArrayRows,
+        VERSION_SEARCH => SqlRules::Search,
+        other => return Err(CommandError::Version(other)),
+    })
+}
+
+/// The part of a group's state that a command changes.
+pub(super) enum Target {
+    Registers,
+    Database(DatabaseId),
+    /// The database, and the register with the tombstones.
+    Drop(DatabaseId),
+}
+
+/// Reads the target from the first bytes of an entry. `None` means that [`Command::decode`] fails too.
+pub(super) fn target(bytes: &[u8]) -> Option<Target> {
+    let (head, body) = bytes.split_at_checked(STAMP.end)?;
+    rules(head[0]).ok()?;
+    let database = || Some(bincode::serde::decode_from_slice(body, config()).ok()?.0);
+    match head[1] {
+        KIND_REGISTER => Some(Target::Registers),
+        KIND_TRANSACTION => database().map(Target::Database),
+        KIND_DROP => database().map(Target::Drop),
+        _ => None,
     }
 }
 

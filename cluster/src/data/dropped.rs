@@ -14,7 +14,7 @@ use orama_sql::Databases;
 
 /// Registers that begin so are the group's own.
 pub(super) const OURS: char = '\0';
-const KEY: &str = "\0dropped";
+pub(super) const KEY: &str = "\0dropped";
 /// How many drops are remembered; the oldest go first. An entry that comes later than that is not
 /// to be expected, and the next look for deleted namespaces would drop what it made.
 pub(super) const DROPPED_MAX: usize = 1024;

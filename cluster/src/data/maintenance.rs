@@ -145,7 +145,7 @@ impl DataGroups {
         }
     }
 
-    fn is_orphan(&self, id: &DatabaseId) -> bool {
+    pub(super) fn is_orphan(&self, id: &DatabaseId) -> bool {
         let entry = self.0.meta.namespace(&id.namespace);
         !id.is_platform() && entry.is_none_or(|entry| entry.created_at != id.born)
     }

@@ -157,19 +157,27 @@ impl Files {
         open.retain(|((space, file), _)| space != of || *file != id);
     }
 
-    /// The files on this node's disk that are older than `age`, by the name of their namespace's
-    /// directory. Blocks.
-    pub fn list(&self, age: Duration) -> io::Result<Vec<(String, HashSet<FileId>)>> {
+    /// The names of the namespaces' directories. Blocks.
+    pub fn directories(&self) -> io::Result<Vec<String>> {
         let mut all = Vec::new();
         for space in fs::read_dir(&self.0.dir)? {
             let space = space?;
             let name = space.file_name().to_string_lossy().into_owned();
             // A disk may have directories of its own, such as `lost+found`, which the node cannot read.
-            if !name.contains('@') || !space.file_type()?.is_dir() {
-                continue;
+            if name.contains('@') && space.file_type()?.is_dir() {
+                all.push(name);
             }
+        }
+        Ok(all)
+    }
+
+    /// The files on this node's disk that are older than `age`, by the name of their namespace's
+    /// directory. Blocks.
+    pub fn list(&self, age: Duration) -> io::Result<Vec<(String, HashSet<FileId>)>> {
+        let mut all = Vec::new();
+        for name in self.directories()? {
             let mut files = HashSet::new();
-            for file in fs::read_dir(space.path())? {
+            for file in fs::read_dir(self.0.dir.join(&name))? {
                 let file = file?;
                 let id = file
                     .file_name()

@@ -165,12 +165,7 @@ impl JournalFile {
             return Ok(());
         }
         slot.opening += 1;
-        let old = slot.db.take();
-        // Closing writes, and may find the damage again.
-        let _ = guarded(|| {
-            drop(old);
-            Ok(())
-        });
+        close(slot.db.take());
         if let Some(Fault::Damaged(what)) = fault {
             self.move_aside(what)?;
         } else if let Some(Fault::Broken(what)) = fault {
@@ -181,10 +176,10 @@ impl JournalFile {
     }
 
     fn open_or_begin(&self) -> Result<Database, JournalError> {
-        match self.open_once() {
+        match open_once(&self.path) {
             Err(Fault::Damaged(what)) => {
                 self.move_aside(&what)?;
-                self.open_once()
+                open_once(&self.path)
             }
             other => other,
         }
@@ -196,22 +191,55 @@ impl JournalFile {
         })
     }
 
-    fn open_once(&self) -> Result<Database, Fault> {
-        guarded(|| {
-            let db = Database::builder()
-                .set_cache_size(CACHE_BYTES)
-                .create(&self.path)?;
-            tables::check(&db)?;
-            Ok(db)
-        })
+    fn dir(&self) -> &Path {
+        self.path.parent().unwrap_or(Path::new("."))
+    }
+
+    fn failed(&self, e: &std::io::Error) -> JournalError {
+        match e.kind() {
+            ErrorKind::StorageFull | ErrorKind::QuotaExceeded => JournalError::Full,
+            _ => JournalError::Storage(format!("{}: {e}", self.path.display())),
+        }
+    }
+
+    fn copy_path(&self) -> PathBuf {
+        self.path.with_added_extension("new")
+    }
+
+    /// Creates an empty journal beside this one.
+    pub(super) fn begin_copy(&self) -> Result<Database, JournalError> {
+        self.remove_copy()?;
+        Ok(open_once(&self.copy_path())?)
+    }
+
+    pub(super) fn remove_copy(&self) -> Result<(), JournalError> {
+        match fs::remove_file(self.copy_path()) {
+            Err(e) if e.kind() != ErrorKind::NotFound => Err(self.failed(&e)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Replaces the file by the one from [`Self::begin_copy`].
+    pub(super) fn switch_to(&self, copy: Database) -> Result<(), JournalError> {
+        let mut slot = self.slot.write();
+        fs::rename(self.copy_path(), &self.path).map_err(|e| self.failed(&e))?;
+        slot.opening += 1;
+        let old = slot.db.replace(copy);
+        drop(slot);
+        close(old);
+        // The old file may have turned out to be damaged during the copy.
+        self.remove_damaged()
+    }
+
+    /// Deletes the files that were set aside, and syncs the directory.
+    pub(super) fn remove_damaged(&self) -> Result<(), JournalError> {
+        let removed = self.trim_aside(0).and_then(|()| sync_dir(self.dir()));
+        removed.map_err(|e| self.failed(&e))
     }
 
     /// Renames the file to keep it for inspection, and stops using it.
     fn move_aside(&self, what: &str) -> Result<(), JournalError> {
-        let failed = |e: std::io::Error| match e.kind() {
-            ErrorKind::StorageFull | ErrorKind::QuotaExceeded => JournalError::Full,
-            _ => JournalError::Storage(format!("{}: {e}", self.path.display())),
-        };
+        let failed = |e: std::io::Error| self.failed(&e);
         let stem = self.damaged_stem();
         let mut at = SystemTime::now()
             .duration_since(UNIX_EPOCH)
@@ -229,9 +257,8 @@ impl JournalFile {
             "the journal is damaged; it was set aside and a new one created, so earlier \
              invocation records are not shown"
         );
-        let dir = self.path.parent().unwrap_or(Path::new("."));
-        self.trim_aside(dir, &stem).map_err(failed)?;
-        sync_dir(dir).map_err(failed)
+        self.trim_aside(DAMAGED_KEPT).map_err(failed)?;
+        sync_dir(self.dir()).map_err(failed)
     }
 
     fn damaged_stem(&self) -> String {
@@ -239,18 +266,18 @@ impl JournalFile {
         format!("{name}.damaged-")
     }
 
-    fn trim_aside(&self, dir: &Path, stem: &str) -> std::io::Result<()> {
-        let mut kept = Vec::new();
-        for entry in fs::read_dir(dir)? {
+    fn trim_aside(&self, most: usize) -> std::io::Result<()> {
+        let (mut kept, stem) = (Vec::new(), self.damaged_stem());
+        for entry in fs::read_dir(self.dir())? {
             let entry = entry?;
             let name = entry.file_name();
-            let at = name.to_str().and_then(|n| n.strip_prefix(stem));
+            let at = name.to_str().and_then(|n| n.strip_prefix(&stem));
             if let Some(at) = at.and_then(|t| t.parse::<u64>().ok()) {
                 kept.push((at, entry.path()));
             }
         }
         kept.sort();
-        let surplus = kept.len().saturating_sub(DAMAGED_KEPT);
+        let surplus = kept.len().saturating_sub(most);
         for (_, path) in kept.drain(..surplus) {
             fs::remove_file(path)?;
         }
@@ -258,9 +285,27 @@ impl JournalFile {
     }
 }
 
+fn open_once(path: &Path) -> Result<Database, Fault> {
+    guarded(|| {
+        let db = Database::builder()
+            .set_cache_size(CACHE_BYTES)
+            .create(path)?;
+        tables::check(&db)?;
+        Ok(db)
+    })
+}
+
+/// Closing writes, and may find damage again.
+pub(super) fn close(db: Option<Database>) {
+    let _ = guarded(|| {
+        drop(db);
+        Ok(())
+    });
+}
+
 /// A panic of the engine is damage: it has no other reason to panic, and the
 /// handle is not used again.
-fn guarded<T>(work: impl FnOnce() -> Result<T, Fault>) -> Result<T, Fault> {
+pub(super) fn guarded<T>(work: impl FnOnce() -> Result<T, Fault>) -> Result<T, Fault> {
     catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|panic| {
         let what = panic
             .downcast_ref::<String>()

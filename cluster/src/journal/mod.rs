@@ -9,6 +9,7 @@ mod file;
 mod golden_tests;
 mod prune;
 mod query;
+mod rewrite;
 mod tables;
 #[cfg(test)]
 mod tests;
@@ -24,9 +25,11 @@ use orama_proto::invocation::{InvocationRecord, first_id_at};
 use orama_proto::journal::{JournalQuery, JournalRange, Used};
 use orama_proto::limits::LOGS_MAX;
 use orama_proto::{Namespace, Timestamp};
+use parking_lot::RwLock;
 
 use self::file::JournalFile;
 use self::prune::{BEHIND_ALL, Cut};
+use self::rewrite::Rewrite;
 use crate::disk::{BULK_RESERVED_BYTES, leaves};
 
 /// What is added before the oldest records are removed, as a part of what may be kept.
@@ -81,6 +84,9 @@ pub struct JournalStore {
 #[derive(Debug)]
 struct Inner {
     file: JournalFile,
+    rewrite: Rewrite,
+    /// Held shared while records are removed, and exclusively during a rewrite.
+    removing: RwLock<()>,
     /// The path of the file, and the space that must stay free there.
     dir: PathBuf,
     reserve: u64,
@@ -108,6 +114,8 @@ impl JournalStore {
         Ok(Self {
             inner: Arc::new(Inner {
                 file: JournalFile::open(file)?,
+                rewrite: Rewrite::default(),
+                removing: RwLock::default(),
                 dir: file.parent().unwrap_or(Path::new(".")).to_owned(),
                 reserve,
                 most_bytes,
@@ -132,7 +140,8 @@ impl JournalStore {
         if !leaves(&self.inner.dir, bytes, self.inner.reserve) {
             return Err(JournalError::Full);
         }
-        self.inner.file.with(|db| append::append(db, &parts))?;
+        let Inner { file, rewrite, .. } = &*self.inner;
+        rewrite.add(file, |db| append::append(db, &parts))?;
         self.inner.added.fetch_add(bytes, Ordering::Relaxed);
         Ok(())
     }
@@ -162,6 +171,10 @@ impl JournalStore {
     /// damaged chunk goes as a whole, with its newest record.
     pub fn prune(&self, before: Timestamp) -> Result<u64, JournalError> {
         let Inner { file, added, .. } = &*self.inner;
+        // Appends may wait for pruning, so it does not wait for a rewrite.
+        let Some(_removing) = self.inner.removing.try_read() else {
+            return Ok(0);
+        };
         added.store(0, Ordering::Relaxed);
         let old = Cut::between(&[], first_id_at(before.0 / 1_000).as_bytes());
         let removed = prune::remove(file, &[], &old)?;
@@ -183,6 +196,7 @@ impl JournalStore {
         };
         let from = range.from.as_deref().unwrap_or_default().as_bytes();
         let to = range.before.as_deref().map_or(BEHIND_ALL, str::as_bytes);
+        let _removing = self.inner.removing.read();
         prune::remove(&self.inner.file, &start, &Cut::between(from, to))
     }
 
@@ -196,6 +210,37 @@ impl JournalStore {
             function: None,
             from: None,
             before: None,
+        })
+    }
+
+    /// Removes every byte of deleted namespaces, by rewriting the file and deleting damaged ones. `born` returns when
+    /// a namespace was created, or `None` if it does not exist. Older records belong to an earlier one of its name.
+    ///
+    /// # Errors
+    /// [`JournalError::Full`] without room for the new file. The journal stays usable.
+    pub fn erase(
+        &self,
+        born: impl Fn(&Namespace) -> Option<Timestamp>,
+    ) -> Result<(), JournalError> {
+        let Inner { file, rewrite, .. } = &*self.inner;
+        file.remove_damaged()?;
+        for namespace in self.sizes()?.into_keys() {
+            self.delete(&JournalRange {
+                before: born(&namespace).map(|at| first_id_at(at.0 / 1_000)),
+                namespace,
+                function: None,
+                from: None,
+            })?;
+        }
+        let _alone = self.inner.removing.write();
+        // redb rounds the size of a page up to a power of two.
+        let bytes = self.stats()?.bytes.saturating_mul(2);
+        if !leaves(&self.inner.dir, bytes, self.inner.reserve) {
+            return Err(JournalError::Full);
+        }
+        rewrite.run(file, |name, at| {
+            let born = Namespace::parse(name).ok().and_then(|name| born(&name));
+            born.is_some_and(|born| at >= born)
         })
     }
 
@@ -213,7 +258,8 @@ impl JournalStore {
         if !leaves(&self.inner.dir, 0, self.inner.reserve) {
             return Err(JournalError::Full);
         }
-        self.inner.file.with(|db| uses::note(db, uses))
+        let Inner { file, rewrite, .. } = &*self.inner;
+        rewrite.add(file, |db| uses::note(db, uses))
     }
 
     /// When a namespace last used what it has, as far as this node saw it.

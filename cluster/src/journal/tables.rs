@@ -37,6 +37,12 @@ pub(super) fn prefix(namespace: &Namespace, function: &FunctionName) -> Vec<u8> 
         .into_bytes()
 }
 
+/// The [`prefix`] of a chunk's key.
+pub(super) fn prefix_of(key: &[u8]) -> &[u8] {
+    let names = key.split_inclusive(|byte| *byte == 0).take(2);
+    key.split_at(names.map(<[u8]>::len).sum()).0
+}
+
 /// How the keys of all functions of a namespace begin.
 pub(super) fn namespace_prefix(namespace: &Namespace) -> Vec<u8> {
     [namespace.as_str(), "\0"].concat().into_bytes()

@@ -61,3 +61,36 @@ pub(super) fn of(db: &Database, namespace: &Namespace) -> Result<Vec<(Used, Time
     }
     Ok(uses)
 }
+
+/// The rows that `keep` accepts, by namespace and time.
+pub(super) fn rows(
+    db: &Database,
+    keep: impl Fn(&str, Timestamp) -> bool,
+) -> Result<Vec<(Vec<u8>, u64)>, Fault> {
+    let table = match db.begin_read()?.open_table(USES) {
+        Err(redb::TableError::TableDoesNotExist(_)) => return Ok(Vec::new()),
+        table => table?,
+    };
+    let mut rows = Vec::new();
+    for row in table.iter()? {
+        let (key, at) = row?;
+        let name = key.value().split(|byte| *byte == 0).next();
+        let name = String::from_utf8_lossy(name.unwrap_or_default());
+        if keep(&name, Timestamp(at.value())) {
+            rows.push((key.value().to_vec(), at.value()));
+        }
+    }
+    Ok(rows)
+}
+
+/// Writes what [`rows`] returned.
+pub(super) fn put_rows(db: &Database, rows: &[(Vec<u8>, u64)]) -> Result<(), Fault> {
+    let txn = file::begin_write(db)?;
+    {
+        let mut table = txn.open_table(USES)?;
+        for (key, at) in rows {
+            table.insert(key.as_slice(), *at)?;
+        }
+    }
+    Ok(txn.commit()?)
+}

@@ -21,6 +21,7 @@ use super::metrics::Metrics;
 use super::quorum::odd;
 use super::starts::Starts;
 use super::wire::{self, Known, Request, Response};
+use crate::Erasure;
 use crate::data::DataGroups;
 use crate::live::LiveState;
 use crate::meta::{MetaStore, ProposeError};
@@ -65,6 +66,7 @@ pub(super) struct Core {
     /// A directory on the disk that holds the node's data.
     pub(super) disk: PathBuf,
     pub(super) starts: Starts,
+    pub(super) erasure: Erasure,
     pub(super) locations: locations::LocationCache,
     pub(super) removed: watch::Sender<bool>,
     /// Why.
@@ -99,6 +101,7 @@ impl Core {
     ) -> Arc<Self> {
         Arc::new(Self {
             node,
+            erasure: Erasure::new(options.erasure_deadline),
             options,
             groups,
             meta,

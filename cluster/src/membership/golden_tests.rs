@@ -64,6 +64,7 @@ fn golden_messages_of_members() {
         ("stopping", Request::Stopping),
         ("work", work),
         ("location", Request::Location),
+        ("erasure", Request::ErasureOverdue),
     ];
     has_every_variant(asks.iter().map(|(_, it)| it));
     for (sample, request) in asks {
@@ -129,6 +130,7 @@ fn golden_messages_of_members() {
                 now: Timestamp(5),
             },
         ),
+        ("overdue", Response::ErasureOverdue(vec!["log".into()])),
         ("metadata-hashed", Response::MetadataHash(Some(0x1234))),
         (
             "located",

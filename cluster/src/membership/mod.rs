@@ -7,6 +7,8 @@ mod backup_age;
 mod bootstrap;
 mod controller;
 mod core;
+mod erased;
+mod erasure;
 #[cfg(test)]
 mod golden_tests;
 mod health;
@@ -45,9 +47,10 @@ use orama_proto::topology::{Location, Member, Topology};
 use orama_proto::{GroupId, NodeId, RequestId};
 
 use crate::data::DataGroups;
-use crate::{DataDir, LiveState, MetaStore, PubSub};
+use crate::{DataDir, Erasure, LiveState, MetaStore, PubSub};
 use core::Core;
 pub use core::MayLeave;
+pub use erased::Deletions;
 use orama_mesh::{ClusterSecrets, Mesh};
 use server::MembershipServer;
 pub(crate) use start::draw;
@@ -93,6 +96,10 @@ pub struct ClusterOptions {
     pub replace_after: Duration,
     /// A snapshot is made after this many entries.
     pub snapshot_every: u64,
+    /// How much history each database keeps for point-in-time recovery.
+    pub database_history: crate::HistoryOptions,
+    /// How long deleted data may stay in this node's files.
+    pub erasure_deadline: Duration,
     /// Memory for the caches of all namespaces.
     pub live_bytes: u64,
     /// A node for itself that is not ready after this long does not start. With peers it waits for them.
@@ -112,6 +119,8 @@ impl Default for ClusterOptions {
             voters_max: 5,
             replace_after: Duration::from_secs(300),
             snapshot_every: 5_000,
+            database_history: crate::HistoryOptions::default(),
+            erasure_deadline: Erasure::DEFAULT_DEADLINE,
             live_bytes: orama_proto::limits::CACHE_MEMORY_BYTES as u64,
             ready_within: Duration::from_secs(10),
         }
@@ -217,6 +226,10 @@ impl Cluster {
     /// Publishing and subscribing to messages.
     pub fn pubsub(&self) -> &PubSub {
         &self.core.pubsub
+    }
+    /// The erasure deadline, and the report of this node's stores.
+    pub fn erasure(&self) -> &Erasure {
+        &self.core.erasure
     }
     /// Caches and counters.
     pub fn live(&self) -> &LiveState {

@@ -138,6 +138,9 @@ impl MembershipServer {
             (Request::Location, Some(core)) => {
                 Ok(Response::Location(core.options.location.clone()))
             }
+            (Request::ErasureOverdue, Some(core)) => {
+                Ok(Response::ErasureOverdue(core.erasure.overdue()))
+            }
             (Request::Health, Some(core)) => Ok(Response::Health {
                 free_bytes: free_bytes(&core.disk),
                 now: Timestamp::now(),

@@ -10,7 +10,7 @@ use orama_proto::{GroupId, NodeId, limits};
 use super::core::Core;
 use super::metrics::Metrics;
 use super::starts::Starts;
-use super::{Cluster, ClusterError, ClusterOptions, backup_age, networked, single_node};
+use super::{Cluster, ClusterError, ClusterOptions, backup_age, erasure, networked, single_node};
 use crate::DataDir;
 use crate::data::{DataGroups, DataOptions};
 use crate::live::LiveState;
@@ -81,12 +81,15 @@ impl Opened {
             .await
             .map_err(opened)?;
         let meta = MetaStore::over(group.clone(), machine);
+        let mut options = DataOptions::new(self.databases.clone(), group_options);
+        options.history = self.options.database_history;
+        options.drop_every = options.drop_every.min(self.options.erasure_deadline / 8);
         let data = DataGroups::new(
             self.node,
             self.groups.clone(),
             meta.clone(),
             self.mesh.clone(),
-            DataOptions::new(self.databases.clone(), group_options),
+            options,
             &self.registry,
         )
         .map_err(|e| ClusterError::Mesh(MeshError::Metrics(e)))?;
@@ -189,7 +192,7 @@ pub(super) async fn start_in(
             return Err(storage(fault));
         }
     };
-    let is_worker = options.worker;
+    let (is_worker, data_dir) = (options.worker, dir.clone());
     let starts = tokio::task::spawn_blocking(move || match is_worker {
         true => Starts::uncounted(&dir, node),
         false => Starts::count(&dir, node),
@@ -210,6 +213,9 @@ pub(super) async fn start_in(
     };
     let started = started.and_then(|cluster| {
         backup_age::register(&cluster.core, registry).map_err(metered)?;
+        let core = &cluster.core;
+        core.erasure.register(registry).map_err(metered)?;
+        core.spawn(erasure::run(Arc::clone(core), data_dir));
         Ok(cluster)
     });
     if started.is_err() {

@@ -9,7 +9,7 @@ use orama_proto::{GroupId, NodeId};
 
 use super::core::Core;
 use super::wire::{Request, Response, View};
-use super::{health, locations};
+use super::{erasure, health, locations};
 use orama_raft::GroupView;
 
 /// How long members may take to report their groups.
@@ -98,10 +98,11 @@ pub(super) async fn status(core: &Core, deadline: Instant) -> ClusterStatus {
     let within = deadline.saturating_duration_since(Instant::now());
     let within = within.min(REQUEST_TIMEOUT);
     let asked = core.meta.topology();
-    let ((views, silent), mut healths, mut locations) = tokio::join!(
+    let ((views, silent), mut healths, mut locations, mut overdue) = tokio::join!(
         gather(core, within),
         health::ask(core, within),
-        locations::gather(core, &asked, within)
+        locations::gather(core, &asked, within),
+        erasure::gather(core, &asked, within)
     );
     let mut best = best(views);
     let topology = core.meta.topology();
@@ -140,6 +141,7 @@ pub(super) async fn status(core: &Core, deadline: Instant) -> ClusterStatus {
             free_bytes: health.free_bytes,
             clock_ahead_ms: health.clock_ahead_ms,
             metadata_differ: health.metadata_differ,
+            erasure_overdue: overdue.remove(&m.id).unwrap_or_default(),
         }
     };
     let mut nodes: Vec<ClusterNode> = topology.nodes.values().map(&mut describe).collect();

@@ -91,6 +91,8 @@ pub(super) enum Request {
     Work { worker: Member },
     /// Asks for the node's zone and machine. Since release 0.2.9.
     Location,
+    /// Asks which of the node's stores are past the erasure deadline. Since release 0.2.14.
+    ErasureOverdue,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -122,6 +124,7 @@ pub(super) enum Response {
     /// `None` when the node does not remember it, or has not come so far.
     MetadataHash(Option<u128>),
     Location(Location),
+    ErasureOverdue(Vec<String>),
 }
 
 /// [`GroupView`] on the wire.

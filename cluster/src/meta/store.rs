@@ -301,6 +301,16 @@ impl MetaStore {
         self.read(|c| c.spaces.values().map(|s| Arc::clone(&s.entry)).collect())
     }
 
+    /// The latest creation time of a deleted namespace, and how many namespaces are not newer than that. New
+    /// namespaces are always newer, so the pair changes with every deletion and with nothing else.
+    pub(crate) fn deleted_up_to(&self) -> (Timestamp, usize) {
+        self.read(|c| {
+            let born = c.spaces.values().map(|s| s.entry.created_at);
+            let older = born.filter(|at| *at <= c.newest_gone);
+            (c.newest_gone, older.count())
+        })
+    }
+
     /// The API key with this hash.
     pub fn api_key(&self, hash: &[u8; 32]) -> Option<Arc<ApiKeyRecord>> {
         self.read(|c| c.keys_by_hash.get(hash).cloned())

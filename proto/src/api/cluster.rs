@@ -80,6 +80,9 @@ pub struct ClusterNode {
     /// Whether the node's metadata has diverged from the responding node's. This should never happen.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub metadata_differ: bool,
+    /// The node's stores that still hold deleted data after the erasure deadline.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub erasure_overdue: Vec<String>,
 }
 
 /// A Raft group.

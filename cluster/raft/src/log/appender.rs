@@ -143,6 +143,11 @@ impl Appender {
     /// Makes all of `ops`, in order, durable.
     /// Answers how many entries that were.
     pub(super) fn commit(&mut self, ops: &[Op]) -> io::Result<usize> {
+        for op in ops {
+            if let Op::Vacate { below } = op {
+                self.vacate(*below)?;
+            }
+        }
         let mut frame = std::mem::take(&mut self.frame);
         frame::begin(&mut frame);
         let bytes: usize = ops.iter().map(Op::size).sum();
@@ -175,6 +180,27 @@ impl Appender {
         self.retire();
         self.prepare_next();
         Ok(entries)
+    }
+
+    /// Leaves the present segment if it is to be deleted, as soon as the next one exists. Writes do not wait for that,
+    /// and a failure to create it does not stop the log.
+    fn vacate(&mut self, below: u32) -> io::Result<()> {
+        self.cleaner.vacate_below = self.cleaner.vacate_below.max(below);
+        if self.number >= below {
+            return Ok(());
+        }
+        self.next = match std::mem::replace(&mut self.next, Next::Missing) {
+            Next::Making(thread) if thread.is_finished() => match thread.join() {
+                Ok(Ok((file, size))) => Next::Ready(file, size),
+                _ => Next::Failed,
+            },
+            Next::Failed => Next::Missing,
+            other => other,
+        };
+        match !self.sizes.ahead || matches!(self.next, Next::Ready(..)) {
+            true => self.roll(0),
+            false => Ok(()),
+        }
     }
 
     /// Bytes of all segments.
@@ -279,9 +305,10 @@ impl Appender {
         }
     }
 
-    /// Begins to make the next segment when half of this one is full.
+    /// Begins to make the next segment when half of this one is full, or this one is to be deleted.
     fn prepare_next(&mut self) {
-        if !self.sizes.ahead || self.at < self.size / 2 || !matches!(self.next, Next::Missing) {
+        let is_needed = self.at >= self.size / 2 || self.number < self.cleaner.vacate_below;
+        if !self.sizes.ahead || !is_needed || !matches!(self.next, Next::Missing) {
             return;
         }
         let Some(number) = self.number.checked_add(1) else {
@@ -320,6 +347,7 @@ impl Op {
             Op::Purge { group, upto } => record::put_position(out, Tag::Purged, *group, *upto),
             Op::Truncate { group, from } => record::put_truncate(out, *group, *from),
             Op::Erase { group } => record::put_bare(out, Tag::Erase, *group),
+            Op::Vacate { .. } => {}
         }
     }
 
@@ -349,6 +377,7 @@ impl Op {
             Op::Purge { group, upto } => index.purge(*group, *upto, here),
             Op::Truncate { group, from } => index.truncate(*group, *from),
             Op::Erase { group } => index.erase(*group),
+            Op::Vacate { .. } => {}
         }
         0
     }

@@ -2,7 +2,7 @@
 //!
 //! Segments are removed oldest first, so one entry of an idle group would pin all later segments. When the log
 //! exceeds twice its live data (plus some slack), the live records of the oldest segment are rewritten, a bounded
-//! amount with every batch, which frees that segment.
+//! amount with every batch, which frees that segment. Erasure has all segments freed this way.
 
 use std::collections::VecDeque;
 use std::io;
@@ -35,6 +35,8 @@ enum Moved {
 /// What is being moved.
 #[derive(Debug, Default)]
 pub(super) struct Cleaner {
+    /// Segments below this number are emptied whatever the log's size.
+    pub(super) vacate_below: u32,
     /// The segment that is being emptied.
     target: u32,
     work: VecDeque<Item>,
@@ -102,7 +104,7 @@ impl Cleaner {
     fn plan(&mut self, index: &Index, current: u32, sizes: &Sizes) {
         let oldest = index.first_alive(current);
         let allowed = index.live().saturating_mul(2).saturating_add(sizes.slack);
-        if oldest == current || index.disk() <= allowed {
+        if oldest == current || (index.disk() <= allowed && oldest >= self.vacate_below) {
             return;
         }
         self.target = oldest;

@@ -52,6 +52,10 @@ pub(super) enum Op {
     Erase {
         group: GroupId,
     },
+    /// Has no record. From now on, commits work towards deleting the segments below this number.
+    Vacate {
+        below: u32,
+    },
 }
 
 /// The open log. Cloned readers share it; only the writer thread changes it.

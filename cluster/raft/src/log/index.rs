@@ -97,6 +97,10 @@ impl Index {
     pub(super) fn base(&self) -> u32 {
         self.base
     }
+    /// The number after that of the last segment.
+    pub(super) fn end(&self) -> u32 {
+        self.base.saturating_add(self.segments.len() as u32)
+    }
     /// Bytes of records that are alive.
     pub(super) fn live(&self) -> u64 {
         self.live

@@ -24,6 +24,7 @@ use std::collections::HashMap;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use orama_proto::GroupId;
 use parking_lot::Mutex;
@@ -40,6 +41,9 @@ pub use self::files::{refuse_old_layout, segments};
 pub use self::probe::LogProbe;
 pub use self::storage::GroupLog;
 pub use self::view::LogView;
+
+/// The pause between two steps of a rewrite, which leaves the disk to other writes.
+const REWRITE_PAUSE: Duration = Duration::from_millis(10);
 
 /// How far a group's log may be purged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -117,16 +121,42 @@ impl RaftLog {
         if let Some(log) = held {
             log.retire();
         }
+        self.write(Op::Erase { group }).await?;
+        self.groups.lock().remove(&group);
+        Ok(())
+    }
+
+    /// The index up to which a group's entries are durably purged.
+    pub fn purged(&self, group: GroupId) -> Option<u64> {
+        let index = self.engine.index.lock();
+        index.groups.get(&group)?.purged.map(|(at, _)| at.index)
+    }
+
+    /// Moves all live records to new segments and deletes the present ones, with everything that was purged or
+    /// truncated. Returns the number of the first new segment.
+    pub async fn rewrite(&self, deadline: Instant) -> io::Result<u32> {
+        let below = self.engine.index.lock().end();
+        while Instant::now() < deadline {
+            // Files are deleted after the index forgets them, so one more commit is awaited.
+            let is_done = self.engine.index.lock().base() >= below;
+            self.write(Op::Vacate { below }).await?;
+            if is_done {
+                return Ok(below);
+            }
+            tokio::time::sleep(REWRITE_PAUSE).await;
+        }
+        Err(io::Error::other("the log was not rewritten in time"))
+    }
+
+    async fn write(&self, op: Op) -> io::Result<()> {
         let (reply, answer) = oneshot::channel();
         let request = Request::Write {
-            op: Op::Erase { group },
+            op,
             done: Done::Reply(reply),
         };
         let ended = || io::Error::from(io::ErrorKind::BrokenPipe);
         self.queue.send(request).await.map_err(|_| ended())?;
-        answer.await.map_err(|_| ended())??;
-        self.groups.lock().remove(&group);
-        Ok(())
+        answer.await.map_err(|_| ended())?
     }
 
     /// Writes what is still lazy and the mark of an orderly end, ends the

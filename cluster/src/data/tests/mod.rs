@@ -1,9 +1,12 @@
 //! Databases on several nodes in one process, over the real mesh and groups.
 
+mod erasure;
 mod faults;
 mod moves;
+mod queues;
 mod reads;
 mod recovered;
+mod restore;
 mod rules;
 mod scheduler;
 mod sql_time;

@@ -10,7 +10,7 @@ const OLD: &str = "0.1.0";
 /// By which rules the replica of `node` judged the last transaction of a group.
 fn last_rules(node: &Cluster, group: GroupId) -> Option<SqlRules> {
     let keeper = node.data().0.keepers.read().get(&group).cloned()?;
-    let to = keeper.progress().lock().index();
+    let to = node.data().0.groups.get(group)?.applied_index();
     let mut last = None;
     let log = keeper.log()?;
     log.commands(0, to, &mut |_, bytes| {
@@ -60,6 +60,8 @@ async fn a_cluster_uses_the_rules_of_its_oldest_member() {
     // The old one could not read it.
     let refused = own(&nodes[0], &id).await.unwrap_err();
     assert!(refused.to_string().contains("older release"), "{refused}");
+    let history = nodes[0].data().history(&id, soon(10)).await;
+    assert!(matches!(history, Err(crate::HistoryError::Unsupported)));
 
     // The last one is upgraded: it finds its old entries, and new ones follow the new rules.
     nodes.pop().unwrap().shutdown().await;

@@ -2,6 +2,7 @@
 
 mod chunks;
 mod damage;
+mod erasure;
 mod limits;
 mod model;
 mod search;

@@ -27,6 +27,7 @@ fn status(answered_by: &str, nodes: &[(&str, &str)]) -> ClusterStatus {
         free_bytes: None,
         clock_ahead_ms: None,
         metadata_differ: false,
+        erasure_overdue: Vec::new(),
     };
     ClusterStatus {
         answered_by: answered_by.into(),

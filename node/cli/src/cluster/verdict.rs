@@ -1,6 +1,7 @@
 //! Summarises cluster health in one sentence and lists the problems, worst first.
 
 use orama_proto::api::{ClusterGroup, ClusterNode, ClusterStatus};
+use orama_proto::topology::Release;
 use orama_sql::disk::RESERVED_BYTES;
 
 use super::view::{name_of, unreachable};
@@ -17,6 +18,7 @@ pub(super) enum Cause {
     Disk,
     MetadataDiffers,
     Clocks,
+    Erasure,
     Draining(String),
     Leaving,
     Indispensable,
@@ -64,6 +66,7 @@ impl Verdict {
             (text, Cause::MetadataDiffers)
         }));
         problems.extend(wrong_clocks(status).map(|text| (text, Cause::Clocks)));
+        problems.extend(overdue(status).map(|text| (text, Cause::Erasure)));
         let mut notes = Vec::new();
         let draining = nodes.iter().filter(|n| n.state == "draining");
         notes.extend(draining.map(|n| {
@@ -83,6 +86,7 @@ impl Verdict {
             let text = format!("nodes run different versions: {}", list(versions));
             notes.push((text, Cause::Versions));
         }
+        notes.extend(not_erasing(status).map(|text| (text, Cause::Versions)));
         let healthy = if status.cluster_id.is_empty() {
             "This node runs standalone, and every group has a leader".to_owned()
         } else {
@@ -114,6 +118,26 @@ impl Verdict {
     pub(super) fn into_problem(self) -> Option<String> {
         self.problems.into_iter().next().map(|(text, _)| text)
     }
+}
+
+/// The members and workers that still hold deleted data after the deadline.
+fn overdue(status: &ClusterStatus) -> impl Iterator<Item = String> {
+    let everyone = status.nodes.iter().chain(&status.workers);
+    everyone.filter(|n| !n.erasure_overdue.is_empty()).map(|n| {
+        let stores = n.erasure_overdue.join(", ");
+        format!("{} is overdue with erasing deleted data ({stores})", n.name)
+    })
+}
+
+/// The nodes that are too old to erase, in a cluster where others do.
+fn not_erasing(status: &ClusterStatus) -> Option<String> {
+    let everyone = status.nodes.iter().chain(&status.workers);
+    let (old, new): (Vec<_>, Vec<_>) =
+        everyone.partition(|n| Release::of(&n.version) < Release::ERASURE);
+    (!old.is_empty() && !new.is_empty()).then(|| {
+        let names = list(old.iter().map(|n| n.name.as_str()));
+        format!("the older release on {names} does not erase deleted data")
+    })
 }
 
 /// Whether a group has a leader that responds and can reach a quorum. A node that is cut off still reports the last

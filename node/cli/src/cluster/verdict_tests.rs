@@ -20,6 +20,7 @@ fn node(n: u8, state: &str) -> ClusterNode {
         free_bytes: None,
         clock_ahead_ms: None,
         metadata_differ: false,
+        erasure_overdue: Vec::new(),
     }
 }
 
@@ -192,6 +193,24 @@ fn full_disks_wrong_clocks_and_other_metadata_are_problems() {
     // Two of three must be able to store a change.
     let stopped = stopped_without(&status, &status.nodes[2]);
     assert_eq!(stopped, ["meta", "data-1", "data-2"]);
+}
+
+#[test]
+fn nodes_that_keep_deleted_data_are_named() {
+    let mut status = three();
+    for node in &mut status.nodes[..2] {
+        node.version = "0.2.14".into();
+    }
+    status.nodes[1].erasure_overdue = vec!["log and snapshots".into()];
+    let lines = lines(&status);
+    assert_eq!(
+        lines[0],
+        "PROBLEM: n2 is overdue with erasing deleted data (log and snapshots)."
+    );
+    assert_eq!(
+        lines.last().unwrap(),
+        "Note: the older release on n3 does not erase deleted data."
+    );
 }
 
 #[test]

@@ -115,6 +115,10 @@ fn remedy(cause: &Cause) -> (&'static str, Option<String>) {
             "Enable time synchronisation on each machine. With systemd, this does it.",
             Some("timedatectl set-ntp true".to_owned()),
         ),
+        Cause::Erasure => (
+            "The node's log says why. Erasure needs a quorum and free disk space, and waits for fenced databases.",
+            None,
+        ),
         Cause::Draining(name) => (
             "Make it active again when its maintenance is over.",
             orama(&format!("cluster drain {name} --undo")),

@@ -34,6 +34,7 @@ enum Planned {
     Truncate(Position),
     Append(Vec<RaftEntry>),
     Erase,
+    Rewrite,
 }
 
 /// A random operation that the model allows; the model is moved on.
@@ -59,6 +60,8 @@ fn plan(model: &mut Model, step: u64, random: &mut Random) -> Planned {
             *model = Model::default();
             Planned::Erase
         }
+        // Rare, because it has many points at which to cut.
+        8 if step.is_multiple_of(8) => Planned::Rewrite,
         _ => {
             let first = model.next();
             let new: Vec<_> = (first..=first + random.below(4))
@@ -113,6 +116,10 @@ async fn work(
             Planned::Truncate(at) => group.truncate_after(Some(at.into())).await.unwrap(),
             Planned::Append(new) => append(&mut group, new).await.unwrap(),
             Planned::Erase => log.erase(GROUPS[nth]).await.unwrap(),
+            Planned::Rewrite => {
+                let deadline = std::time::Instant::now() + std::time::Duration::from_secs(60);
+                log.rewrite(deadline).await.unwrap();
+            }
         }
         acknowledged.store(step + 1, Ordering::SeqCst);
     }

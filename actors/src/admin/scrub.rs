@@ -1,0 +1,36 @@
+//! Erases the deleted rows of a namespace's database.
+
+use std::time::{Duration, Instant};
+
+use orama_proto::sql::SqlOutcome;
+use orama_proto::topology::Release;
+use orama_proto::{ApiError, Namespace, RequestId};
+
+use super::Admin;
+use crate::database::{api_error, write_failed};
+use crate::errors::internal;
+
+const SCRUB_TIMEOUT: Duration = Duration::from_secs(300);
+
+impl Admin {
+    /// Rewrites the database without its deleted rows and gives up its history. Returns the time within which this
+    /// node erases them from its other files.
+    pub async fn scrub_database(
+        &self,
+        request_id: &RequestId,
+        namespace: &Namespace,
+    ) -> Result<Duration, ApiError> {
+        self.meta.require(Release::ERASURE)?;
+        let deadline = Instant::now() + SCRUB_TIMEOUT;
+        let database = self.sql.database(namespace, deadline).await;
+        let database = database.map_err(|error| api_error(&error))?;
+        let (data, request_id) = (self.cluster.data().clone(), request_id.clone());
+        // It has two steps, and the client may go away between them.
+        let scrub = tokio::spawn(async move { data.scrub(&database, &request_id, deadline).await });
+        match scrub.await.map_err(|_| internal())? {
+            Ok(SqlOutcome::Committed(_)) => Ok(self.cluster.erasure().deadline()),
+            Ok(SqlOutcome::RolledBack { error, .. }) => Err(api_error(&error)),
+            Err(error) => Err(api_error(&write_failed(error))),
+        }
+    }
+}

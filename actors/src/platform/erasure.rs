@@ -1,0 +1,135 @@
+//! Erases deleted namespaces from this node's journal, modules and stored files. The Raft log, the metadata and the
+//! databases are erased in `orama_cluster`.
+//!
+//! A pass runs a third of the deadline after a deletion. By then its last invocations and uploads have ended, and one
+//! pass serves all deletions of that time. A deletion during the wait gets the next pass, still within the deadline.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use orama_cluster::Cluster;
+use orama_proto::Timestamp;
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+
+use crate::admin::Admin;
+use crate::deploy::Deployer;
+use crate::journal::FLUSH_TIMEOUT;
+
+/// The pause between two looks at the metadata.
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+
+/// The names of the stores in the report of overdue work, in the order of [`Eraser::pass`].
+const STORES: [&str; 4] = ["files", "modules", "old data directory", "journal"];
+
+pub(super) struct Eraser {
+    pub(super) admin: Arc<Admin>,
+    pub(super) deployer: Arc<Deployer>,
+}
+
+impl Eraser {
+    pub(super) async fn run(self) {
+        let cluster = &self.admin.cluster;
+        let mut changes = cluster.meta().changes();
+        let erased = self.blocking(|cluster| Ok(cluster.erased())).await;
+        let mut erased = erased.unwrap_or_default();
+        let mut pending = [None; STORES.len()];
+        self.catch_up().await;
+        let mut was_down = cluster.deletions() != erased;
+        loop {
+            changes.borrow_and_update();
+            let (deletions, began) = (cluster.deletions(), Timestamp::now());
+            if deletions == erased {
+                if changes.changed().await.is_err() {
+                    return;
+                }
+                sleep(RETRY_DELAY).await;
+                continue;
+            }
+            for (store, since) in STORES.iter().zip(&mut pending) {
+                let since = *since.get_or_insert(began);
+                cluster.erasure().set_pending(store, Some(since));
+            }
+            // The deadline may have passed already. Only recent modules need the second pass.
+            if std::mem::take(&mut was_down) {
+                self.pass().await;
+            }
+            // A worker's records and uses must reach the members before their pass.
+            let _ = self.flush_journal().await;
+            sleep(cluster.erasure().deadline() / 3).await;
+            let done = self.pass().await;
+            let next = (cluster.deletions() != deletions).then_some(began);
+            for ((store, since), is_done) in STORES.iter().zip(&mut pending).zip(done) {
+                if is_done {
+                    *since = next;
+                    cluster.erasure().set_pending(store, next);
+                }
+            }
+            if !done.contains(&false) {
+                erased = deletions.clone();
+                let noted = self.blocking(move |cluster| cluster.note_erased(&deletions));
+                if let Err(error) = noted.await {
+                    tracing::warn!(%error, "cannot record an erasure; it is repeated at the next start");
+                }
+            }
+        }
+    }
+
+    /// Returns which of the stores are erased.
+    async fn pass(&self) -> [bool; STORES.len()] {
+        let cluster = &self.admin.cluster;
+        if cluster.orphan_cleanup_paused() {
+            tracing::warn!("deleted namespaces are not erased while the file `recovered` exists");
+            return [false; STORES.len()];
+        }
+        self.catch_up().await;
+        // A younger module may belong to a deploy that is in progress on another node.
+        let min_age = cluster.erasure().deadline() / 4;
+        let results = [
+            self.admin.storage.erase().await,
+            self.deployer.erase(min_age).await,
+            self.blocking(Cluster::remove_left_data).await,
+            self.erase_journal().await,
+        ];
+        for (store, result) in STORES.iter().zip(&results) {
+            if let Err(error) = result {
+                tracing::warn!(store, %error, "cannot erase deleted namespaces; will retry");
+            }
+        }
+        results.map(|result| result.is_ok())
+    }
+
+    /// Waits for current metadata, because a node that was cut off may not know all namespaces.
+    async fn catch_up(&self) {
+        while self.admin.meta.catch_up().await.is_err() {
+            sleep(RETRY_DELAY).await;
+        }
+    }
+
+    async fn flush_journal(&self) -> Result<(), String> {
+        let journal = self.admin.journal.clone();
+        journal.flush(FLUSH_TIMEOUT).await;
+        self.blocking(move |_| journal.write_uses().map_err(std::io::Error::other))
+            .await
+    }
+
+    async fn erase_journal(&self) -> Result<(), String> {
+        self.flush_journal().await?;
+        let store = self.admin.journal_store.clone();
+        self.blocking(move |cluster| {
+            let meta = cluster.meta();
+            let erased = store.erase(|name| meta.namespace(name).map(|entry| entry.created_at));
+            erased.map_err(std::io::Error::other)
+        })
+        .await
+    }
+
+    async fn blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Cluster) -> std::io::Result<T> + Send + 'static,
+    ) -> Result<T, String> {
+        let cluster = self.admin.cluster.clone();
+        let done = spawn_blocking(move || work(&cluster)).await;
+        done.map_err(|e| e.to_string())?.map_err(|e| e.to_string())
+    }
+}

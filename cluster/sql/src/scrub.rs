@@ -1,0 +1,81 @@
+//! Rewrites a database without any trace of deleted rows.
+//!
+//! A compaction drops free pages and the unused bytes inside pages. Deleted values also survive in live rows: an FTS5
+//! index keeps their terms until its segments are merged, and `sqlite_stat4` keeps samples of index keys.
+
+use std::path::Path;
+
+use orama_proto::sql::{OpKind, SqlCode, SqlError, SqlTransaction};
+use rusqlite::{Connection as Sqlite, OpenFlags, ffi};
+
+use super::compaction::write_compact;
+use super::raw;
+
+/// The platform's statement that scrubs a database. Like [`COMPACT`](crate::COMPACT), it is alone in its transaction.
+/// Since [`SqlRules::Search`](orama_proto::sql::SqlRules::Search).
+pub const SCRUB: &str = "SCRUB";
+
+/// An FTS5 table is a virtual table with shadow tables. An `fts5vocab` table has none.
+const TABLES: &str =
+    "SELECT name FROM sqlite_schema WHERE type = 'table' AND (name = 'sqlite_stat4'
+    OR (rootpage = 0 AND name || '_idx' IN (SELECT name FROM sqlite_schema))) ORDER BY name";
+
+/// Whether a transaction is the platform's order to scrub the database.
+pub fn scrubs(transaction: &SqlTransaction) -> bool {
+    matches!(&transaction.ops[..], [op] if op.kind == OpKind::Own && op.sql == SCRUB)
+}
+
+/// Writes the scrubbed database to the new file `to`, by way of the new file `draft`. Returns the error of an index
+/// that could not be merged, which is the same on every replica. The rest is scrubbed nevertheless.
+pub(super) fn write_scrubbed(
+    from: &Path,
+    draft: &Path,
+    to: &Path,
+) -> rusqlite::Result<Option<SqlError>> {
+    write_compact(from, draft)?;
+    let failed = delete_traces(draft)?;
+    write_compact(draft, to)?;
+    // At most two copies exist at a time: the next one is in the write-ahead log.
+    let _ = std::fs::remove_file(draft);
+    Ok(failed)
+}
+
+fn delete_traces(file: &Path) -> rusqlite::Result<Option<SqlError>> {
+    let sql = Sqlite::open_with_flags_and_vfs(file, OpenFlags::SQLITE_OPEN_READ_WRITE, raw::VFS)?;
+    sql.pragma_update(None, "synchronous", "OFF")?;
+    let tables: Vec<String> = sql
+        .prepare(TABLES)?
+        .query_map([], |row| row.get(0))?
+        .collect::<Result<_, _>>()?;
+    let mut failed = None;
+    for table in tables {
+        let name = table.replace('"', "\"\"");
+        let statement = match table.as_str() {
+            "sqlite_stat4" => "DELETE FROM sqlite_stat4".to_owned(),
+            _ => format!("INSERT INTO \"{name}\"(\"{name}\") VALUES ('optimize')"),
+        };
+        match sql.execute(&statement, []) {
+            Ok(_) => {}
+            Err(error) if is_about_contents(&error) => {
+                let text =
+                    format!("the full-text index {table} may still have deleted terms: {error}");
+                failed = Some(SqlError::new(SqlCode::InvalidArgument, text));
+            }
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(failed)
+}
+
+/// Whether the tenant's data caused an error, and not this machine. It must not stop the group then.
+fn is_about_contents(error: &rusqlite::Error) -> bool {
+    error.sqlite_error().is_none_or(|error| {
+        let of_statement = [
+            ffi::SQLITE_ERROR,
+            ffi::SQLITE_CONSTRAINT,
+            ffi::SQLITE_TOOBIG,
+        ];
+        error.extended_code == ffi::SQLITE_CORRUPT_VTAB
+            || of_statement.contains(&(error.extended_code & 0xff))
+    })
+}

@@ -1,0 +1,72 @@
+//! Applies a scrub entry. As in a compaction, the new contents replace the old ones in one transaction together with
+//! the mark.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use orama_proto::sql::{SqlLimits, SqlOutcome};
+use rusqlite::backup::StepResult;
+
+use super::{Applied, Item, Writer, settled};
+use crate::databases::sqlite_fault;
+use crate::scrub::write_scrubbed;
+use crate::{EngineFault, compaction};
+
+impl Writer {
+    pub(super) fn scrub(&mut self, item: &Item<'_>) -> Result<Applied, EngineFault> {
+        let begun = Instant::now();
+        // After a crash the next start deletes them, because no row names them.
+        let draft = self.path.with_extension("draft");
+        let scrubbed = self.path.with_extension("scrubbed");
+        let remove = || {
+            for file in [&draft, &scrubbed] {
+                let _ = std::fs::remove_file(file);
+            }
+        };
+        remove();
+        let applied = self.scrub_through(item, &draft, &scrubbed);
+        remove();
+        applied.map(|applied| Applied {
+            took: begun.elapsed(),
+            ..applied
+        })
+    }
+
+    fn scrub_through(
+        &mut self,
+        item: &Item<'_>,
+        draft: &Path,
+        scrubbed: &Path,
+    ) -> Result<Applied, EngineFault> {
+        let failed = write_scrubbed(&self.path, draft, scrubbed);
+        let outcome = match failed.map_err(|error| sqlite_fault(&error))? {
+            None => SqlOutcome::Committed(Vec::new()),
+            Some(error) => SqlOutcome::RolledBack {
+                failed: 0,
+                error,
+                before: Vec::new(),
+            },
+        };
+        let mut mark = self.mark;
+        let applied = settled(&mut mark, item, 0, outcome, Duration::ZERO);
+        // The connection still has the quota of whichever entry it ran last, and a merged index can be larger.
+        let limits = SqlLimits {
+            pages: u32::MAX,
+            ..item.transaction.limits
+        };
+        let lifted = self.conn.begin_entry(&item.stamp, &limits);
+        self.conn.end_entry();
+        lifted?;
+        let taken = compaction::set_mark(scrubbed, mark)
+            .and_then(|()| compaction::take_contents(scrubbed, self.conn.sql_mut()))
+            .map_err(|error| sqlite_fault(&error))?;
+        if taken != StepResult::Done {
+            return Err(EngineFault::Io(format!(
+                "a scrub did not finish: {taken:?}"
+            )));
+        }
+        self.mark = mark;
+        self.conn.rolled_back();
+        Ok(applied)
+    }
+}

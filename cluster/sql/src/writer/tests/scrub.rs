@@ -1,0 +1,58 @@
+//! A scrub leaves no trace of deleted rows, and has the same result on every replica.
+
+use super::*;
+use crate::{COMPACT, SCRUB};
+
+/// FTS5 and indexes store it whole, because no other term begins like it.
+const MARKER: &str = "zqdeletedword";
+
+fn has_marker(db: &Db) -> bool {
+    let file = rusqlite::Connection::open(db.path()).unwrap();
+    let checkpoint = "PRAGMA wal_checkpoint(TRUNCATE)";
+    assert_eq!(file.query_row(checkpoint, [], |row| row.get(0)), Ok(0));
+    let bytes = std::fs::read(db.path()).unwrap();
+    String::from_utf8_lossy(&bytes).contains(MARKER)
+}
+
+#[test]
+fn a_scrub_erases_what_a_compaction_keeps() {
+    let search = [
+        "CREATE VIRTUAL TABLE t USING fts5(a)",
+        "CREATE VIRTUAL TABLE terms USING fts5vocab(t, row)",
+    ];
+    let statistics = ["CREATE TABLE t(a)", "CREATE INDEX by_a ON t(a)"];
+    for schema in [search, statistics] {
+        let insert = format!("INSERT INTO t VALUES ('kept'), ('{MARKER}')");
+        let delete = format!("DELETE FROM t WHERE a = '{MARKER}'");
+        let steps = schema.into_iter().chain([&*insert, "ANALYZE", &*delete]);
+        let mut all: Vec<_> = steps.map(|sql| transaction(vec![exec(sql)])).collect();
+        all.push(transaction(vec![op(OpKind::Own, COMPACT, vec![])]));
+        let mut one = Db::new();
+        for transaction in &all {
+            one.done(transaction.ops.clone());
+        }
+        assert!(has_marker(&one), "{schema:?}");
+        for next in [
+            op(OpKind::Own, SCRUB, vec![]),
+            exec("INSERT INTO t VALUES ('new')"),
+        ] {
+            all.push(transaction(vec![next.clone()]));
+            one.done(vec![next]);
+        }
+        assert!(!has_marker(&one), "{schema:?}");
+
+        let mut other = Db::new();
+        let items = all.iter().zip(1..).map(|(entry, at)| item(at, entry));
+        other.writer.apply(&items.collect::<Vec<_>>()).unwrap();
+        assert_eq!(other.writer.mark(), one.writer.mark());
+        assert_eq!(
+            one.json("SELECT a FROM t ORDER BY a"),
+            r#"[{"a":"kept"},{"a":"new"}]"#
+        );
+        if schema == search {
+            assert_eq!(one.json("SELECT rowid FROM t('kept')"), r#"[{"rowid":1}]"#);
+        }
+        // The database, its log and the log's index.
+        assert_eq!(std::fs::read_dir(one.dir.path()).unwrap().count(), 3);
+    }
+}

@@ -1,0 +1,202 @@
+//! Deleted data leaves the log, the snapshots, sled and the files that were set aside.
+
+use orama_proto::SecretName;
+use orama_proto::sealed::SealedValue;
+
+use super::*;
+use crate::ClusterOptions;
+
+const DELETED_ROW: &str = "rowofadeletedtenant";
+const DELETED_SECRET: &str = "SECRET_OF_A_DELETED_TENANT";
+const SCRUBBED_ROW: &str = "rowthatwasscrubbed";
+const KEPT_ROW: &str = "rowthatstays";
+
+/// The files under a directory that contain one of the markers.
+fn files_with(dir: &Path, markers: &[&str]) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    for entry in std::fs::read_dir(dir).into_iter().flatten().flatten() {
+        let path = entry.path();
+        found.extend(files_with(&path, markers));
+        let bytes = std::fs::read(&path).unwrap_or_default();
+        let text = String::from_utf8_lossy(&bytes);
+        if markers.iter().any(|marker| text.contains(marker)) {
+            found.push(path);
+        }
+    }
+    found
+}
+
+async fn erased(site: &Site, markers: &[&str]) {
+    let deadline = soon(90);
+    // Twice in a row, since a search misses a file that is being renamed.
+    let mut clean = 0;
+    while clean < 2 {
+        let found = files_with(site.dir.path(), markers);
+        assert!(Instant::now() < deadline, "{found:#?}");
+        clean = if found.is_empty() { clean + 1 } else { 0 };
+        tokio::time::sleep(Duration::from_millis(300)).await;
+    }
+}
+
+fn options(site: &Site, join: &[&Site], expect: u32) -> ClusterOptions {
+    ClusterOptions {
+        data_groups: 1,
+        erasure_deadline: Duration::from_secs(2),
+        replace_after: Duration::from_secs(600),
+        ..site.options(join, expect)
+    }
+}
+
+async fn delete(node: &Cluster, id: &DatabaseId) {
+    let namespace = id.namespace.clone();
+    change(node, MetaCommand::DeleteNamespace { namespace }).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn deleted_data_is_erased_from_an_idle_cluster_and_from_a_node_that_was_down() {
+    let sites = ["a", "b", "c"].map(Site::new);
+    let [a, b, c] = &sites;
+    let start =
+        |site, join| async move { Site::start(site, options(site, join, 3)).await.unwrap() };
+    let seeds = [[b, c], [a, c], [a, b]];
+    let (one, two, three) = tokio::join!(
+        start(a, &seeds[0][..]),
+        start(b, &seeds[1][..]),
+        start(c, &seeds[2][..])
+    );
+    settled(&one, 3).await;
+    let all = [&one, &two, &three];
+    let (gone, stays) = (
+        namespace(&all, "gone").await,
+        namespace(&all, "stays").await,
+    );
+    let secret = MetaCommand::PutSecret {
+        namespace: gone.namespace.clone(),
+        name: SecretName::parse(DELETED_SECRET).unwrap(),
+        value: SealedValue::flag(),
+    };
+    change(&one, secret).await;
+    for (id, row) in [(&gone, DELETED_ROW), (&stays, SCRUBBED_ROW)] {
+        write(&one, id, "CREATE TABLE t(a)").await;
+        write(
+            &one,
+            id,
+            &format!("INSERT INTO t VALUES ('{row}'), ('{KEPT_ROW}')"),
+        )
+        .await;
+    }
+    // An earlier erasure puts all of it into both snapshots.
+    delete(&one, &namespace(&all, "first").await).await;
+    one.data().scrub(&stays, &rid(), soon(60)).await.unwrap();
+    let is_in = |site: &Site, dir: &str, marker| {
+        !files_with(&site.dir.path().join(dir), &[marker]).is_empty()
+    };
+    for site in &sites {
+        until("it is in the snapshots and in sled", || {
+            is_in(site, "snapshots", DELETED_SECRET)
+                && is_in(site, "state", DELETED_SECRET)
+                && is_in(site, "databases/00000001/backups", DELETED_ROW)
+        })
+        .await;
+    }
+    write(
+        &one,
+        &gone,
+        &format!("INSERT INTO t VALUES ('{DELETED_ROW}')"),
+    )
+    .await;
+    read(&three, &gone, "SELECT 1", at(ReadLevel::Linearizable)).await;
+    three.shutdown().await;
+    drop(three);
+    for aside in [
+        "state.damaged/db",
+        "snapshots/00000001-1.damaged",
+        "databases/00000001/damaged/gone.1.db",
+    ] {
+        let path = c.dir.path().join(aside);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(path, DELETED_ROW).unwrap();
+    }
+
+    write(
+        &one,
+        &stays,
+        &format!("DELETE FROM t WHERE a = '{SCRUBBED_ROW}'"),
+    )
+    .await;
+    one.data().scrub(&stays, &rid(), soon(60)).await.unwrap();
+    delete(&one, &gone).await;
+    let markers = [DELETED_ROW, DELETED_SECRET, SCRUBBED_ROW];
+    erased(a, &markers).await;
+    erased(b, &markers).await;
+
+    let three = start(c, &seeds[2][..]).await;
+    erased(c, &markers).await;
+    equal(&three, GroupId(1), 3).await;
+    let rows = read(
+        &three,
+        &stays,
+        "SELECT a FROM t",
+        at(ReadLevel::Linearizable),
+    )
+    .await;
+    assert_eq!(rows, format!("[{{\"a\":\"{KEPT_ROW}\"}}]"));
+    stop(vec![one, two, three]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn erasure_that_cannot_finish_is_overdue_and_continues_after_a_restart() {
+    let site = Site::new("a");
+    let alone = || ClusterOptions {
+        links: None,
+        ..options(&site, &[], 0)
+    };
+    let node = site.start(alone()).await.unwrap();
+    let (gone, stays) = (
+        namespace(&[&node], "gone").await,
+        namespace(&[&node], "stays").await,
+    );
+    for (id, row) in [(&gone, DELETED_ROW), (&stays, KEPT_ROW)] {
+        write(&node, id, "CREATE TABLE t(a)").await;
+        write(&node, id, &format!("INSERT INTO t VALUES ('{row}')")).await;
+    }
+    // A directory cannot be deleted like a snapshot file.
+    let obstacle = site.dir.path().join("snapshots/00000001-1.damaged");
+    std::fs::create_dir(&obstacle).unwrap();
+    delete(&node, &gone).await;
+    until("the database is dropped", || {
+        node.data().undropped().is_empty()
+    })
+    .await;
+    let deadline = soon(60);
+    while node.status(soon(2)).await.nodes[0].erasure_overdue != ["log and snapshots"] {
+        assert!(Instant::now() < deadline, "it is not reported");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    node.shutdown().await;
+    drop(node);
+
+    std::fs::remove_dir(obstacle).unwrap();
+    let left = site.dir.path().join("snapshots/00000001-2.damaged");
+    std::fs::write(left, DELETED_ROW).unwrap();
+    let node = site.start(alone()).await.unwrap();
+    erased(&site, &[DELETED_ROW]).await;
+    until("nothing is overdue", || node.erasure().overdue().is_empty()).await;
+    node.shutdown().await;
+    drop(node);
+
+    // What is left suffices to rebuild the metadata and the databases.
+    std::fs::remove_dir_all(site.dir.path().join("state")).unwrap();
+    std::fs::remove_file(site.dir.path().join("databases/00000001/group.db")).unwrap();
+    let node = site.start(alone()).await.unwrap();
+    assert!(node.meta().namespace(&stays.namespace).is_some());
+    let rows = read(
+        &node,
+        &stays,
+        "SELECT a FROM t",
+        at(ReadLevel::Linearizable),
+    )
+    .await;
+    assert!(rows.contains(KEPT_ROW), "{rows}");
+    node.shutdown().await;
+}

@@ -1,0 +1,95 @@
+//! Erasing namespaces from the journal's files.
+
+use std::sync::atomic::AtomicBool;
+
+use super::*;
+
+const MARKER: &str = "marker-of-a-deleted-tenant";
+
+fn marked(ns: &str, ms: u64, counter: u64) -> InvocationRecord {
+    InvocationRecord {
+        error_message: MARKER.repeat(1_000),
+        ..record(ns, "f", ms, counter)
+    }
+}
+
+fn files_with_marker(place: &Place) -> usize {
+    let files = fs::read_dir(place.dir.path()).unwrap();
+    let contents = files.map(|file| fs::read(file.unwrap().path()).unwrap());
+    let has_marker = |bytes: &Vec<u8>| String::from_utf8_lossy(bytes).contains(MARKER);
+    contents.filter(has_marker).count()
+}
+
+/// `gone` was deleted, and `again` was deleted and created again.
+fn born(namespace: &Namespace) -> Option<Timestamp> {
+    match namespace.as_str() {
+        "gone" => None,
+        "again" => Some(at(500)),
+        _ => Some(at(0)),
+    }
+}
+
+#[test]
+fn no_file_keeps_the_bytes_of_a_deleted_namespace() {
+    let place = place();
+    let store = &place.store;
+    let stay = [
+        record("again", "f", T0 + 500, 3),
+        record("aa", "f", T0 + 1, 4),
+    ];
+    let records = [marked("gone", T0, 1), marked("again", T0 + 499, 2)];
+    store.append(&[records, stay.clone()].concat()).unwrap();
+    let ns = |name| Namespace::parse(name).unwrap();
+    let used = |name: &str| Used::File(name.to_owned());
+    let uses = [
+        (ns("gone"), used(MARKER), at(1)),
+        (ns("again"), used(MARKER), at(499)),
+        (ns("again"), used("new"), at(500)),
+    ];
+    store.note_uses(&uses).unwrap();
+    for left in ["journal.redb.damaged-7", "journal.redb.new"] {
+        fs::write(place.dir.path().join(left), MARKER).unwrap();
+    }
+    assert_eq!(files_with_marker(&place), 3);
+
+    store.erase(born).unwrap();
+    assert_eq!(files_with_marker(&place), 0);
+    let place = place.reopen();
+    for record in stay {
+        let query = ask(record.namespace.as_str(), "f", 10);
+        assert_eq!(place.store.query(&query).unwrap(), [record]);
+    }
+    let uses = place.store.uses(&ns("again")).unwrap();
+    assert_eq!(uses, [(used("new"), at(500))]);
+    assert_eq!(place.store.stats().unwrap().records, 2);
+}
+
+#[test]
+fn records_that_arrive_during_a_rewrite_are_kept_once() {
+    const BEFORE: u64 = 40;
+    let place = place();
+    let store = &place.store;
+    let large = |n| with_logs(record("mm", "f", T0 + n, n), 200 * 1024);
+    let records: Vec<_> = (0..BEFORE).map(large).collect();
+    store.append(&records).unwrap();
+    let is_done = AtomicBool::new(false);
+    let appended = std::thread::scope(|scope| {
+        let appender = scope.spawn(|| {
+            let mut n = 0;
+            while !is_done.load(Ordering::Relaxed) {
+                // One is behind the position of the copy, and one ahead of it.
+                let records = ["aa", "zz"].map(|ns| record(ns, "f", T0 + n, n));
+                store.append(&records).unwrap();
+                n += 1;
+            }
+            2 * n
+        });
+        let erased = store.erase(born);
+        is_done.store(true, Ordering::Relaxed);
+        erased.unwrap();
+        appender.join().unwrap()
+    });
+    let place = place.reopen();
+    assert_eq!(place.store.stats().unwrap().records, BEFORE + appended);
+    assert_eq!(place.store.prune(at(MANY)).unwrap(), BEFORE + appended);
+}

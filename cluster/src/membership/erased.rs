@@ -1,0 +1,43 @@
+//! The file `erased`: up to which deletion of a namespace this node has erased its logs, modules and stored files.
+//! With it, a node notices deletions that it missed or did not finish before a restart.
+
+use std::io;
+use std::path::Path;
+
+use super::Cluster;
+use crate::data_dir::{DataDir, read_small, write_small};
+
+const FILE: &str = "erased";
+
+/// A value that changes whenever a namespace is deleted, and never otherwise.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Deletions(String);
+
+impl Cluster {
+    /// The deletions in this node's copy of the metadata.
+    pub fn deletions(&self) -> Deletions {
+        match self.meta().deleted_up_to() {
+            (newest, _) if newest.0 == 0 => Deletions::default(),
+            (newest, older) => Deletions(format!("{} {older}\n", newest.0)),
+        }
+    }
+
+    /// The value that [`Self::note_erased`] stored last. Blocks.
+    pub fn erased(&self) -> Deletions {
+        Deletions(read_small(&self.data_dir().join(FILE)).unwrap_or_default())
+    }
+
+    /// Records that the data of these deletions is erased. Blocks.
+    pub fn note_erased(&self, deletions: &Deletions) -> io::Result<()> {
+        write_small(self.data_dir(), FILE, &deletions.0)
+    }
+
+    /// See [`DataDir::remove_left`]. Blocks.
+    pub fn remove_left_data(&self) -> io::Result<()> {
+        DataDir::remove_left(self.data_dir())
+    }
+
+    fn data_dir(&self) -> &Path {
+        self.core.disk.parent().unwrap_or(&self.core.disk)
+    }
+}

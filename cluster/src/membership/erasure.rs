@@ -1,0 +1,248 @@
+//! Erases deleted namespaces and scrubbed rows from this node's snapshots, log and sled.
+//!
+//! Each group's replicated state has a value that changes with every deletion. The file `erased-raft` has the values
+//! for which this node has finished, so the pending work survives restarts and needs no coordination. One pass, half the
+//! deadline after the oldest pending deletion, serves all groups.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use orama_proto::command::{COMMAND_VERSION, MetaCommand, MetaEnvelope};
+use orama_proto::sql::DatabaseId;
+use orama_proto::topology::{Release, Topology};
+use orama_proto::{GroupId, Namespace, NodeId, RequestId, Timestamp, record};
+
+use super::core::Core;
+use super::wire::{Request, Response};
+use crate::erasure::Deletions;
+
+const FILE: &str = "erased-raft";
+const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(100);
+const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(60);
+/// A step gets a quarter of the deadline, but at least this.
+const STEP_TIMEOUT_MIN: Duration = Duration::from_secs(30);
+/// A replica within these bounds of its leader would know of a deletion.
+const CURRENT_CONTACT: Duration = Duration::from_secs(2);
+const CURRENT_ENTRIES: u64 = 1024;
+
+struct Eraser {
+    core: Arc<Core>,
+    dir: PathBuf,
+    /// The contents of [`FILE`]: every group with a replica here, and its deletions that are erased.
+    erased: BTreeMap<GroupId, Deletions>,
+    /// When each replica was last seen to be up to date. A deletion that it learns of later is no older than this.
+    current_at: BTreeMap<GroupId, Timestamp>,
+    /// The groups with work, and since when.
+    pending: BTreeMap<GroupId, Timestamp>,
+    undropped: BTreeMap<DatabaseId, Timestamp>,
+}
+
+pub(super) async fn run(core: Arc<Core>, dir: PathBuf) {
+    let deadline = core.erasure.deadline();
+    let file = dir.join(FILE);
+    // Without the file, the work is done again.
+    let text = tokio::task::spawn_blocking(move || std::fs::read_to_string(file)).await;
+    let text = text.ok().and_then(Result::ok).unwrap_or_default();
+    let mut eraser = Eraser {
+        core,
+        dir,
+        erased: text.lines().filter_map(parse_line).collect(),
+        current_at: BTreeMap::new(),
+        pending: BTreeMap::new(),
+        undropped: BTreeMap::new(),
+    };
+    let mut saved = eraser.erased.clone();
+    let mut retry_at = Instant::now();
+    loop {
+        tokio::time::sleep((deadline / 60).clamp(CHECK_INTERVAL_MIN, CHECK_INTERVAL_MAX)).await;
+        let work = eraser.find_work();
+        let due = ago(deadline / 2);
+        if Instant::now() >= retry_at && eraser.pending.values().any(|since| *since <= due) {
+            if let Err(error) = eraser.pass(work).await {
+                tracing::warn!(%error, "cannot erase deleted data yet; will retry");
+                retry_at = Instant::now() + (deadline / 12).min(5 * CHECK_INTERVAL_MAX);
+            }
+            eraser.report();
+        }
+        if eraser.erased != saved {
+            let (dir, erased) = (eraser.dir.clone(), eraser.erased.clone());
+            if let Ok(Ok(())) = tokio::task::spawn_blocking(move || save(&dir, &erased)).await {
+                saved.clone_from(&eraser.erased);
+            }
+        }
+    }
+}
+
+fn ago(time: Duration) -> Timestamp {
+    let micros = u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
+    Timestamp(Timestamp::now().0.saturating_sub(micros))
+}
+
+fn parse_line(line: &str) -> Option<(GroupId, Deletions)> {
+    let mut words = line.split(' ');
+    let group = GroupId(words.next()?.parse().ok()?);
+    Some((
+        group,
+        [words.next()?.parse().ok()?, words.next()?.parse().ok()?],
+    ))
+}
+
+fn save(dir: &Path, erased: &BTreeMap<GroupId, Deletions>) -> io::Result<()> {
+    let lines = erased
+        .iter()
+        .map(|(id, [a, b])| format!("{} {a} {b}\n", id.0));
+    let new = dir.join(FILE).with_extension("new");
+    std::fs::write(&new, lines.collect::<Vec<_>>().concat())?;
+    std::fs::rename(new, dir.join(FILE))
+}
+
+/// A metadata command that every release reads and that changes nothing, since no key has an empty id.
+fn no_op() -> io::Result<Vec<u8>> {
+    let envelope = MetaEnvelope {
+        request_id: RequestId::from("erasure"),
+        at: Timestamp::now(),
+        command: MetaCommand::RevokeApiKey {
+            namespace: Namespace::parse("erasure").map_err(io::Error::other)?,
+            key_id: String::new(),
+        },
+    };
+    record::encode(COMMAND_VERSION, &envelope).map_err(io::Error::other)
+}
+
+impl Eraser {
+    /// The groups with deletions that are not erased, and with `None` those whose replica was removed.
+    fn find_work(&mut self) -> Vec<(GroupId, Option<Deletions>)> {
+        let (core, now) = (Arc::clone(&self.core), Timestamp::now());
+        // After a start, nobody knows how old a deletion is: it is due at once.
+        let unknown = ago(core.erasure.deadline() / 2);
+        let mut work = Vec::new();
+        for id in (0..=core.meta.topology().data_groups).map(GroupId) {
+            let is_current = core.groups.get(id).is_some_and(|group| {
+                let contact = group.since_leader_contact();
+                contact.is_some_and(|it| it <= CURRENT_CONTACT) && group.behind() <= CURRENT_ENTRIES
+            });
+            let deletions = match id == GroupId::META {
+                true => {
+                    let (newest, older) = core.meta.deleted_up_to();
+                    Some([newest.0, older as u64])
+                }
+                false => core.data.deletions(id),
+            };
+            let has_work = match deletions {
+                Some(deletions) => *self.erased.entry(id).or_default() != deletions,
+                None => {
+                    self.erased.contains_key(&id) && core.groups.is_pristine(id).unwrap_or(false)
+                }
+            };
+            if has_work {
+                let since = self.current_at.get(&id).copied().unwrap_or(unknown);
+                self.pending.entry(id).or_insert(since);
+                work.push((id, deletions));
+            } else if deletions.is_some() {
+                self.pending.remove(&id);
+            }
+            if is_current {
+                self.current_at.insert(id, now);
+            }
+        }
+        let since = |id: DatabaseId| {
+            let since = self.undropped.get(&id).copied().unwrap_or(now);
+            (id, since)
+        };
+        self.undropped = core.data.undropped().into_iter().map(since).collect();
+        self.report();
+        work
+    }
+
+    fn report(&self) {
+        let erasure = &self.core.erasure;
+        erasure.set_pending("log and snapshots", self.pending.values().min().copied());
+        erasure.set_pending("databases", self.undropped.values().min().copied());
+    }
+
+    /// A group that fails does not hold up the others.
+    async fn pass(&mut self, work: Vec<(GroupId, Option<Deletions>)>) -> io::Result<()> {
+        let (began, mut result, mut done) = (Instant::now(), Ok(()), Vec::new());
+        for (id, deletions) in work {
+            match self.erase_group(id, deletions).await {
+                Ok(()) => done.push((id, deletions)),
+                Err(error) => result = Err(io::Error::other(format!("group {id}: {error}"))),
+            }
+        }
+        if done.is_empty() {
+            return result;
+        }
+        self.core.groups.rewrite_log(self.step_deadline()).await?;
+        let millis = began.elapsed().as_millis() as u64;
+        tracing::info!(
+            groups = done.len(),
+            millis,
+            "erased deleted data from the log and the snapshots"
+        );
+        for (id, deletions) in done {
+            self.pending.remove(&id);
+            match deletions {
+                Some(deletions) => self.erased.insert(id, deletions),
+                None => self.erased.remove(&id),
+            };
+        }
+        result
+    }
+
+    async fn erase_group(&self, id: GroupId, deletions: Option<Deletions>) -> io::Result<()> {
+        let (core, deadline) = (&self.core, self.step_deadline());
+        match deletions {
+            Some(_) if id == GroupId::META => {
+                // The applied index could be too low: the catalog changes before it is published.
+                let group = &core.meta_group;
+                let no_op = no_op()?;
+                let proposed = group.propose(no_op.clone()).await;
+                let index = proposed.map_err(io::Error::other)?.index;
+                core.groups
+                    .purge_through(group, index, &no_op, deadline)
+                    .await?;
+                core.groups.rewrite_state().await
+            }
+            Some([_, scrubs]) => {
+                let was_scrubbed = self.erased.get(&id).is_none_or(|[_, old]| *old != scrubs);
+                core.data.erase_deleted(id, was_scrubbed, deadline).await
+            }
+            None if core.groups.files_of(id).exists() => Err(io::Error::other(format!(
+                "{} is left from a replica that was removed: delete it",
+                core.groups.files_of(id).display()
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    fn step_deadline(&self) -> Instant {
+        let quarter = self.core.erasure.deadline() / 4;
+        Instant::now() + quarter.clamp(STEP_TIMEOUT_MIN, 60 * CHECK_INTERVAL_MAX)
+    }
+}
+
+/// The overdue stores of every member and worker that responds.
+pub(super) async fn gather(
+    core: &Core,
+    topology: &Topology,
+    within: Duration,
+) -> BTreeMap<NodeId, Vec<String>> {
+    let linked = core.everyone_linked(topology);
+    let asked = topology.everyone().filter(|node| {
+        node.id != core.node
+            && linked.contains(&node.id)
+            && Release::of(&node.version) >= Release::ERASURE
+    });
+    let responses = asked.map(|node| async move {
+        match core.ask(node.id, &Request::ErasureOverdue, within).await {
+            Ok(Response::ErasureOverdue(stores)) => Some((node.id, stores)),
+            _ => None,
+        }
+    });
+    let responses = futures::future::join_all(responses).await;
+    let own = (core.node, core.erasure.overdue());
+    responses.into_iter().flatten().chain([own]).collect()
+}

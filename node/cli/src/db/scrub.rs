@@ -1,0 +1,38 @@
+//! `orama db scrub`: erases deleted rows from all files of the cluster.
+
+use std::time::Duration;
+
+use orama_proto::api::database::DatabaseScrubbed;
+use reqwest::Method;
+
+use crate::client::Client;
+use crate::error::CliError;
+use crate::{App, prompt};
+
+/// Longer than the gateway's own limit.
+const TIMEOUT: Duration = Duration::from_secs(330);
+
+pub(super) async fn run(app: &mut App, client: &Client, yes: bool) -> Result<(), CliError> {
+    let target = app.target()?;
+    let place = match target.namespace() {
+        Ok(namespace) => format!("{namespace} at {}", target.key()),
+        Err(_) => target.key(),
+    };
+    let question = format!(
+        "Erase the deleted rows and the history of the database of {place}? It can then no longer be restored to an \
+         earlier time."
+    );
+    prompt::confirm_unless(app, yes, "--yes", &question).await?;
+    let body = serde_json::json!({});
+    let sent = client.json_within(Method::POST, &["rqlite", "scrub"], &body, TIMEOUT);
+    let response = sent.await?;
+    if app.out.json() {
+        return app.out.raw(&response.body);
+    }
+    let scrubbed: DatabaseScrubbed = response.parse()?;
+    app.out.line(format!(
+        "Scrubbed the database. The nodes erase its deleted rows from their files by {}.\nBackups and exports still \
+         have them.",
+        scrubbed.erased_by
+    ))
+}

@@ -1,0 +1,70 @@
+//! `orama db scrub` erases deleted rows from all files of a node.
+
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use orama_proto::{ErrorCode, Timestamp};
+use orama_tests::cluster::{Cluster, Options};
+use orama_tests::{Orama, Tenant};
+use reqwest::Method;
+use serde_json::json;
+
+const MARKER: &str = "zqdeletedword";
+
+async fn exec(tenant: &Tenant, sql: &str) {
+    let body = json!({ "sql": sql });
+    let reply = tenant.json(Method::POST, "/v1/rqlite/exec", &body).await;
+    reply.expect(200);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_scrub_erases_deleted_rows_and_the_history() {
+    let options = Options {
+        env: vec![("ORAMA_ERASURE_DEADLINE".into(), "2s".into())],
+        ..Options::default()
+    };
+    let cluster = Cluster::start(1, options).await;
+    let node = cluster.node(0);
+    let shop = node.tenant("shop").await;
+    exec(&shop, "CREATE VIRTUAL TABLE notes USING fts5(text)").await;
+    exec(
+        &shop,
+        &format!("INSERT INTO notes VALUES('kept'), ('{MARKER}')"),
+    )
+    .await;
+    let before = Timestamp::now().to_string();
+    exec(&shop, "DELETE FROM notes WHERE rowid = 2").await;
+    let remains = || {
+        let mut grep = Command::new("grep");
+        let found = grep.args(["-rlaF", MARKER]).arg(node.data_dir()).output();
+        String::from_utf8(found.unwrap().stdout).unwrap()
+    };
+
+    let scopes = json!({"scopes": ["read", "deploy"]});
+    let key = node.admin(Method::POST, "/v1/admin/namespaces/shop/keys", Some(scopes));
+    let key = key.await.expect(201).json();
+    let reader = shop.with_credential(key["api_key"].as_str().unwrap());
+    let forbidden = reader.call(Method::POST, "/v1/rqlite/scrub", "").await;
+    forbidden.expect_error(ErrorCode::Forbidden, &["admin"]);
+    let orama = Orama::of(&shop);
+    let unasked = orama.run(&["db", "scrub"]).await;
+    assert!(unasked.expect_code(2).stderr.contains("add --yes"));
+    let past = ["db", "query", "SELECT text FROM notes", "--at", &before];
+    assert!(orama.ok(&past).await.contains(MARKER));
+    assert_ne!(remains(), "");
+
+    let said = orama.ok(&["db", "scrub", "--yes"]).await;
+    assert!(said.starts_with("Scrubbed the database."), "{said}");
+    let forgotten = orama.run(&past).await;
+    assert!(forgotten.stderr.contains("history"), "{}", forgotten.stdout);
+    let began = Instant::now();
+    while !remains().is_empty() {
+        assert!(began.elapsed() < Duration::from_secs(90), "{}", remains());
+        tokio::time::sleep(Duration::from_millis(300)).await;
+    }
+    let kept = ["db", "query", "SELECT text FROM notes('kept')"];
+    assert!(orama.ok(&kept).await.contains("kept"));
+    let audit = shop.get("/v1/audit?action=database.scrub&result=success");
+    let audit = audit.await.expect(200).json();
+    assert_eq!(audit["events"].as_array().unwrap().len(), 1, "{audit}");
+}
