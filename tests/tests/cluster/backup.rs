@@ -2,6 +2,7 @@
 
 mod bucket;
 mod copy;
+mod forget;
 mod mock_s3;
 mod retention;
 

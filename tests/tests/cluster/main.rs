@@ -4,6 +4,7 @@ mod audit;
 mod backup;
 mod basics;
 mod deploys;
+mod erasure;
 mod faults;
 mod last_use;
 mod leader;

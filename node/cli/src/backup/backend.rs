@@ -89,6 +89,17 @@ impl Backend {
         }
     }
 
+    /// Makes the deletions in a directory durable.
+    pub fn sync(&self, below: &str) -> Result<(), CliError> {
+        match self {
+            Self::Directory { dir, .. } if dir.join(below).is_dir() => {
+                let synced = File::open(dir.join(below)).and_then(|dir| dir.sync_all());
+                synced.map_err(CliError::file("cannot sync", dir))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// The names of all files, with their sizes, whose names begin with this directory's.
     pub fn list(&self, below: &str) -> Result<Vec<(String, u64)>, CliError> {
         match self {

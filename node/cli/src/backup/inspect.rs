@@ -171,14 +171,7 @@ pub fn prune(
             clusters.len()
         ));
     }
-    let (mut needed, mut result) = (BTreeSet::new(), Ok(()));
-    for (_, manifest) in &stay {
-        each_piece(store, manifest, &mut |found| match found {
-            Ok((id, _)) => drop(needed.insert(id)),
-            Err(error) => result = Err(error.and("nothing was deleted")),
-        });
-    }
-    result?;
+    let needed = needed_pieces(store, &stay).map_err(|error| error.and("nothing was deleted"))?;
     for name in &old {
         store.delete_backup(name)?;
     }
@@ -194,6 +187,24 @@ pub fn prune(
         brief(bytes),
         stay.len()
     ))
+}
+
+/// All pieces of these backups.
+///
+/// # Errors
+/// When a piece that names others cannot be read.
+pub(super) fn needed_pieces(
+    store: &Store,
+    backups: &[(String, Manifest)],
+) -> Result<BTreeSet<PieceId>, CliError> {
+    let (mut needed, mut result) = (BTreeSet::new(), Ok(()));
+    for (_, manifest) in backups {
+        each_piece(store, manifest, &mut |found| match found {
+            Ok((id, _)) => drop(needed.insert(id)),
+            Err(error) => result = Err(error),
+        });
+    }
+    result.map(|()| needed)
 }
 
 /// A piece with its owner, or the error that hides further pieces.

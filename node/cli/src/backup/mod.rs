@@ -3,6 +3,7 @@
 mod aws_settings;
 mod backend;
 mod bucket;
+mod forget;
 mod inspect;
 mod key;
 mod pieces;
@@ -72,6 +73,16 @@ enum BackupCommand {
         #[arg(long)]
         all_clusters: bool,
     },
+    /// Remove the namespace given by --namespace from all backups, with the data that only it references
+    ///
+    /// Its audit and usage records stay. If the command is interrupted, run it again.
+    Forget {
+        /// The directory or bucket
+        dir: PathBuf,
+        /// Do not ask for confirmation
+        #[arg(long, short)]
+        force: bool,
+    },
 }
 
 /// `orama restore …`
@@ -102,6 +113,9 @@ pub async fn run(app: &mut App, args: BackupArgs) -> Result<(), CliError> {
             }),
             _,
         ) => inspect::prune(app, &Store::open(&dir, key)?, keep as usize, all_clusters),
+        (Some(BackupCommand::Forget { dir, force }), _) => {
+            forget::run(app, &Store::open(&dir, key)?, force).await
+        }
         (None, Some(dir)) => take::run(app, &Store::create(&dir, key)?, &dir).await,
         (None, None) => Err(CliError::Usage("name a directory for the backup".into())),
     }

@@ -164,11 +164,16 @@ impl Store {
         // The name must sort after the other backups of this second, even if the first of them was pruned.
         let last = taken.iter().rfind(|name| name.starts_with(&time));
         let name = names.find(|name| Some(name) > last).unwrap_or(time);
+        self.write_manifest(&name, manifest)?;
+        Ok(name)
+    }
+
+    /// Writes or atomically replaces the manifest of a backup.
+    pub fn write_manifest(&self, name: &str, manifest: &Manifest) -> Result<(), CliError> {
         let file = format!("{BACKUPS}/{name}");
         let bytes = manifest.encode().map_err(unwritable)?;
         let sealed = self.key.seal(&file, &bytes)?;
-        self.backend.write(&file, sealed)?;
-        Ok(name)
+        self.backend.write(&file, sealed)
     }
 
     /// The names of all complete backups, oldest first.
@@ -223,6 +228,8 @@ impl Store {
 
     /// Deletes all pieces except these, and unfinished files. Returns how many, and their size.
     pub fn sweep(&self, needed: &BTreeSet<PieceId>) -> Result<(u64, u64), CliError> {
+        // A deleted manifest must not come back after a power cut, when its pieces are gone.
+        self.backend.sync(BACKUPS)?;
         let needed: BTreeSet<String> = needed.iter().map(|id| piece(*id)).collect();
         let (mut count, mut bytes) = (0, 0);
         for (name, size) in self.backend.list(PIECES)? {

@@ -1,0 +1,77 @@
+//! `orama backup forget`: removes a namespace from all backups.
+//!
+//! The manifests change first, each atomically, and only then are the pieces deleted that none of them names. So every
+//! backup is intact wherever the command is interrupted, and running it again finishes the work.
+
+use super::inspect::needed_pieces;
+use super::store::Store;
+use super::{brief, contains};
+use crate::error::CliError;
+use crate::{App, prompt};
+
+/// Runs the command.
+///
+/// # Errors
+/// When the rest of the backups cannot be read: then nothing is changed.
+pub async fn run(app: &mut App, store: &Store, force: bool) -> Result<(), CliError> {
+    let Some(namespace) = app.global.namespace.clone() else {
+        return Err(CliError::Usage(
+            "name the namespace to remove with --namespace".into(),
+        ));
+    };
+    let unchanged = |error: CliError| {
+        error.and("nothing was removed; `orama backup verify` lists all damaged files")
+    };
+    let (mut changed, mut deleted, mut stay) = (Vec::new(), Vec::new(), Vec::new());
+    for name in store.backups()? {
+        let mut manifest = store.manifest(&name).map_err(unchanged)?;
+        if contains(&manifest, &namespace) {
+            let namespaces = &mut manifest.namespaces;
+            namespaces.retain(|(known, _)| known.as_str() != namespace);
+            // A full backup still has the cluster's keys, usage and audit log.
+            if namespaces.is_empty() && manifest.cluster_keys.is_none() {
+                deleted.push(name);
+                continue;
+            }
+            changed.push(name.clone());
+        }
+        stay.push((name, manifest));
+    }
+    let needed = needed_pieces(store, &stay).map_err(unchanged)?;
+    let count = changed.len() + deleted.len();
+    let question = match count {
+        0 => format!(
+            "No backup has a namespace {namespace:?}. Delete the data that interrupted commands left behind?"
+        ),
+        _ => format!(
+            "Remove namespace {namespace:?} from {count} backup(s)? It cannot be restored afterwards."
+        ),
+    };
+    prompt::confirm(app, force, &question).await?;
+
+    for (name, manifest) in stay.iter().filter(|(name, _)| changed.contains(name)) {
+        store.write_manifest(name, manifest)?;
+    }
+    for name in &deleted {
+        store.delete_backup(name)?;
+    }
+    let (pieces, bytes) = store.sweep(&needed)?;
+    if count == 0 && pieces == 0 {
+        return Err(CliError::NotFound(format!(
+            "no backup here has a namespace {namespace:?}"
+        )));
+    }
+    app.out.warn(format_args!(
+        "not removed: the audit and usage records of {namespace}, data that other namespaces have too, and copies \
+         elsewhere, such as earlier object versions in a bucket or snapshots of a disk"
+    ));
+    if app.out.json() {
+        let done =
+            serde_json::json!({ "changed": changed, "deleted": deleted, "bytes_freed": bytes });
+        return app.out.value(&done);
+    }
+    app.out.line(format!(
+        "Removed {namespace} from {count} backup(s), and deleted {pieces} piece(s), {}.",
+        brief(bytes)
+    ))
+}

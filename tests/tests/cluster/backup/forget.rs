@@ -1,0 +1,86 @@
+//! `orama backup forget` removes a tenant from backups.
+
+use std::collections::BTreeSet;
+
+use orama_tests::{Deploy, Node, guests};
+use reqwest::Method;
+use serde_json::json;
+
+use super::mock_s3::{Fault, MockS3};
+use super::{operator, pieces, said, upload};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_forgotten_tenant_leaves_only_shared_data_and_the_others_restore() {
+    let home = tempfile::tempdir().unwrap();
+    let dir = home.path().to_str().unwrap();
+    let node = Node::start().await;
+    let orama = operator(&node);
+    let greet = || Deploy::new("greet", &guests::constant("hello"));
+    let blog = node.tenant("blog").await;
+    blog.deploy(greet()).await;
+    let shared = upload(&blog, "logo.png", b"shared".to_vec()).await;
+    orama.ok(&["backup", dir, "-n", "blog"]).await;
+    let stored = || BTreeSet::from_iter(pieces(home.path()));
+    let of_blog = stored();
+
+    let shop = node.tenant("shop").await;
+    shop.deploy(greet()).await;
+    upload(&shop, "logo.png", b"shared".to_vec()).await;
+    upload(&shop, "orders.csv", b"private".to_vec()).await;
+    let single = orama.json(&["backup", dir, "-n", "shop"]).await;
+    let of_shop = &stored() - &of_blog;
+    assert!(of_shop.len() >= 3, "{of_shop:?}");
+    let full = orama.json(&["backup", dir]).await;
+    let all = stored();
+
+    let forget = |name| ["backup", "forget", dir, "--force", "-n", name];
+    let unnamed = orama.run(&forget("")[..4]).await.expect_code(2);
+    assert!(unnamed.stderr.contains("--namespace"), "{unnamed:?}");
+    let unasked = orama.run(&["backup", "forget", dir, "-n", "shop"]).await;
+    assert!(unasked.expect_code(2).stderr.contains("--force"));
+    orama.run(&forget("shpo")).await.expect_code(4);
+    // An unreadable backup may need any piece.
+    let damaged = home.path().join("backups/damaged");
+    std::fs::write(&damaged, "?").unwrap();
+    let refused = orama.run(&forget("shop")).await.expect_code(1);
+    assert!(
+        refused.stderr.contains("nothing was removed"),
+        "{refused:?}"
+    );
+    std::fs::remove_file(damaged).unwrap();
+    assert_eq!(stored(), all);
+
+    let done = orama.json(&forget("shop")).await;
+    assert_eq!(done["changed"], json!([full["backup"]]));
+    assert_eq!(done["deleted"], json!([single["backup"]]));
+    assert!(stored().is_disjoint(&of_shop) && stored().is_superset(&of_blog));
+    assert_eq!(orama.json(&["backup", "verify", dir]).await["backups"], 2);
+
+    // In a bucket, the command fails before and after the manifest has changed.
+    let (s3, place) = (MockS3::start(), "s3://backups/orama");
+    let bucket = s3
+        .for_cli(operator(&node))
+        .env("AWS_ACCESS_KEY_ID", "key")
+        .env("AWS_SECRET_ACCESS_KEY", "secret");
+    bucket.ok(&["backup", place]).await;
+    let forget = ["backup", "forget", place, "--force", "-n", "shop"];
+    for request in ["PUT /backups/orama/backups/", "POST /backups?delete"] {
+        s3.fail(move |line| line.starts_with(request).then_some(Fault::Status(403)));
+        bucket.run(&forget).await.expect_code(1);
+        bucket.ok(&["backup", "verify", place]).await;
+    }
+    s3.fail(|_| None);
+    assert_ne!(bucket.json(&forget).await["bytes_freed"], 0);
+    bucket.ok(&["backup", "verify", place]).await;
+    bucket.run(&forget).await.expect_code(4);
+
+    for name in ["blog", "shop"] {
+        let path = format!("/v1/admin/namespaces/{name}");
+        node.admin(Method::DELETE, &path, None).await.expect(200);
+    }
+    let restored = orama.json(&["restore", dir]).await;
+    assert_eq!(restored["restored"], json!(["blog"]));
+    assert_eq!(said(&blog, "greet", "").await, b"\"hello\"");
+    let file = blog.get(&format!("/v1/storage/get/{shared}")).await;
+    assert_eq!(file.expect(200).body, b"shared");
+}
