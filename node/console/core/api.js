@@ -79,7 +79,7 @@ export function client(signal, only) {
   async function send(method, path, options = {}) {
     const kind = only ?? (path.startsWith("/v1/admin/") ? "admin" : "key");
     const secret = credential(kind);
-    const isRead = method === "GET" || path === "/v1/rqlite/query";
+    const isRead = method === "GET" || path === "/v1/rqlite/query" || path === "/v1/rqlite/history/query";
     const headers = { ...options.headers, ...(secret && { authorization: `Bearer ${secret}` }) };
     const request = new Request(url(path, options.params), {
       method,

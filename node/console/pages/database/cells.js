@@ -20,9 +20,11 @@ export const aliased = ({ name }) => `${quoted(name)} AS ${ALIAS}`;
 /** Without the alias, SQLite would read the name of a dropped column as a string. @param {string} name */
 export const column = (name) => `${ALIAS}.${quoted(name)}`;
 
-/** @param {View} view @param {string} sql @param {unknown[]} [args] */
-export async function query(view, sql, args = []) {
-  const { items, columns } = await view.api.post("/v1/rqlite/query", {}, { sql, args });
+/** @param {View} view @param {string} sql @param {unknown[]} [args] @param {string} [at] an earlier time to read */
+export async function query(view, sql, args = [], at) {
+  const { items, columns } = await (at
+    ? view.api.post("/v1/rqlite/history/query", {}, { sql, args, at })
+    : view.api.post("/v1/rqlite/query", {}, { sql, args }));
   return { columns, items: /** @type {Record<string, Scalar>[]} */ (items) };
 }
 
@@ -38,7 +40,7 @@ export async function write(view, statements) {
 
 /**
  * Selects expressions as cells.
- * @param {View} view @param {string[]} expressions @param {Sql} from the rest of the statement
+ * @param {View} view @param {string[]} expressions @param {Sql & { at?: string }} from the rest of the statement
  * @param {(at: number) => boolean} [isShortened] whether only the start of a long value is needed
  * @returns {Promise<Cell[][]>}
  */
@@ -47,7 +49,7 @@ export async function selectCells(view, expressions, from, isShortened) {
     const value = isShortened?.(at) ? `iif(octet_length(${one}) > 400, substr(${one}, 1, 100), ${one})` : one;
     return `${value} AS v${at}, typeof(${one}) || ' ' || ifnull(octet_length(${one}), 0) AS t${at}`;
   });
-  const { items } = await query(view, `SELECT ${list.join(", ")} ${from.sql}`, from.args);
+  const { items } = await query(view, `SELECT ${list.join(", ")} ${from.sql}`, from.args, from.at);
   return items.map((item) =>
     expressions.map((_, at) => {
       const [type, bytes] = String(item[`t${at}`]).split(" ");

@@ -1,16 +1,23 @@
 // The Database page: its tabs, and the list of tables.
-import { button, code, empty, h, header, link, namespace, saveFile, stylesheet, tabs } from "../../ui.js";
+import { button, can, code, empty, h, header, link, namespace, saveFile, stylesheet, tabs } from "../../ui.js";
 import { browser } from "./browser.js";
 import { editor } from "./editor.js";
+import { recovery } from "./history.js";
 import { rowPage } from "./row.js";
-import { describe, schema } from "./schema.js";
+import { describe, schema, tableMenu } from "./schema.js";
 import { slowStatements } from "./slow.js";
 
 await stylesheet(import.meta.resolve("./database.css"));
 
 /** @param {View} view */
 export default async function database(view) {
-  const titles = { rows: "Rows", schema: "Schema", sql: "SQL editor", slow: "Slow statements" };
+  const titles = {
+    rows: "Rows",
+    schema: "Schema",
+    sql: "SQL editor",
+    slow: "Slow statements",
+    history: can("admin") && "History",
+  };
   const { current, element } = tabs(view, titles, ["table"]);
   const download = async () =>
     saveFile(`${namespace()}.db`, await (await view.api.send("GET", "/v1/rqlite/export")).blob());
@@ -20,6 +27,7 @@ export default async function database(view) {
   ];
   if (current === "sql") return [top, editor(view)];
   if (current === "slow") return [top, slowStatements(view)];
+  if (current === "history") return [top, await recovery(view)];
 
   const tables = /** @type {import("./schema.js").Entry[]} */ ((await view.api.get("/v1/rqlite/schema")).tables);
   if (!tables.length) {
@@ -31,17 +39,11 @@ export default async function database(view) {
   const entry = tables.find((one) => one.name === name);
   if (entry && (view.query.has("row") || view.query.has("offset"))) return rowPage(view, await describe(view, entry));
 
-  const links = tables.map((one) => {
-    const attributes = {
-      href: link("database", { tab: view.query.get("tab"), table: one.name }),
-      "aria-current": one === entry && "true",
-    };
-    return h("a", attributes, h("bdi", { title: one.name }, one.name), one.type === "view" && h("small", "view"));
-  });
+  const menu = tableMenu(tables, entry, (table) => link("database", { tab: view.query.get("tab"), table }));
   const missing = h(
     "div.card",
     empty("There is no such table", "It may have been dropped or renamed. Choose a table from the list."),
   );
   const content = entry ? (current === "schema" ? schema : browser)(view, entry) : missing;
-  return [top, h("div.split", h("nav.menu.tables", { "aria-label": "Tables and views" }, links), content)];
+  return [top, h("div.split", menu, content)];
 }

@@ -12,7 +12,9 @@ import { ALIAS, query } from "./cells.js";
 
 /** @param {View} view @param {Entry} entry @returns {Promise<Table>} */
 export async function describe(view, entry) {
-  const sql = `SELECT ${ALIAS}.*, wr FROM pragma_table_list(?1), pragma_table_xinfo(?1) AS ${ALIAS} ORDER BY cid`;
+  // A full-text table has hidden columns, such as `rank`, that hold no data.
+  const sql = `SELECT ${ALIAS}.*, wr FROM pragma_table_list(?1), pragma_table_xinfo(?1) AS ${ALIAS}
+    WHERE hidden != 1 ORDER BY cid`;
   const columns = /** @type {(TableColumn & { wr: number })[]} */ ((await query(view, sql, [entry.name])).items);
   if (!columns.length) throw new Error("The table no longer exists.");
   // The primary key of a rowid table may be NULL in several rows. A column can shadow each name of the rowid.
@@ -22,6 +24,18 @@ export async function describe(view, entry) {
   const primary = columns.filter(({ pk }) => pk).sort((a, b) => a.pk - b.pk);
   const key = entry.type === "view" ? [] : columns[0].wr ? primary.map(({ name }) => name) : rowid.slice(0, 1);
   return { ...entry, columns, key, hasRowid: key.length > 0 && !columns[0].wr };
+}
+
+/**
+ * @param {{ name: string, type?: string }[]} tables @param {object | undefined} current
+ * @param {(name: string) => string} hrefOf
+ */
+export function tableMenu(tables, current, hrefOf) {
+  const links = tables.map((one) => {
+    const attributes = { href: hrefOf(one.name), "aria-current": one === current && "true" };
+    return h("a", attributes, h("bdi", { title: one.name }, one.name), one.type === "view" && h("small", "view"));
+  });
+  return h("nav.menu.tables", { "aria-label": "Tables and views" }, links);
 }
 
 /** @param {TableColumn} column */

@@ -190,3 +190,63 @@ async fn rows_are_edited_exactly_and_exported_as_text() {
     page.sees("Writing needs the scope").await;
     page.check().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_mistake_is_previewed_restored_and_the_restore_undone() {
+    let node = console::node().start().await;
+    let shop = node.tenant("shop").await;
+    let db = Database::of(&shop);
+    for sql in [
+        "CREATE TABLE customers(name TEXT)",
+        "CREATE TABLE orders(id INTEGER PRIMARY KEY, item TEXT)",
+        "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 120) \
+         INSERT INTO orders SELECT i, '<b>lamp ' || i FROM n",
+        "DELETE FROM orders",
+        "INSERT INTO customers VALUES ('came later')",
+    ] {
+        db.exec(sql, vec![]).await.done();
+    }
+    let counts = "SELECT (SELECT count(*) FROM orders) || ' ' || count(*) FROM customers";
+    let mut page = Console::start(&node).await;
+    page.sign_in(&shop.credential).await;
+    page.visit("database?tab=history&q=delete").await;
+    page.sees("DELETE FROM orders\t120").await;
+    page.check().await;
+    page.press("Preview before").await;
+    page.sees("1\t<b>lamp 1").await;
+    page.sees("The first 50 of 120 rows").await;
+    page.check().await;
+    let preview = page.value("location.search").await;
+
+    page.press("Restore table").await;
+    page.sees("Passwords and sessions").await;
+    page.check().await;
+    assert_eq!(db.value(counts, vec![]).await, "0 1");
+    page.press("Restore table").await;
+    page.sees("orders was restored").await;
+    assert_eq!(db.value(counts, vec![]).await, "120 1");
+
+    let first_undo = page.value("location.search").await;
+    page.press("Undo restore").await;
+    page.press("Undo restore").await;
+    let has_moved = format!("location.search != {first_undo}");
+    page.until(&has_moved, json!(true)).await;
+    assert_eq!(db.value(counts, vec![]).await, "0 1");
+
+    page.resize(390).await;
+    page.visit(&format!("database{}", preview.as_str().unwrap()))
+        .await;
+    page.press("Restore database").await;
+    page.press("Restore database").await;
+    page.sees("The database was restored").await;
+    assert_eq!(db.value(counts, vec![]).await, "120 0");
+    page.check().await;
+
+    page.expect_error("400");
+    page.press("Choose a time").await;
+    page.enter("at", "2999-01-01T00:00").await;
+    page.press("Preview").await;
+    page.sees("future").await;
+    page.lacks("Restore database").await;
+    page.check().await;
+}

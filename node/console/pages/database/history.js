@@ -1,0 +1,156 @@
+// Point-in-time recovery: the list of changes, a preview of a table at an earlier time, and the restore.
+import {
+  badge,
+  button,
+  card,
+  confirm,
+  empty,
+  field,
+  format,
+  formDialog,
+  grid,
+  h,
+  input,
+  link,
+  namespace,
+  notice,
+  region,
+  table,
+  text,
+} from "../../ui.js";
+import { aliased, column, query, quoted, selectCells, showCell } from "./cells.js";
+import { tableMenu } from "./schema.js";
+
+const PREVIEW_ROWS = 50;
+/** Every query of the past may have to rebuild the database, so this one also returns the columns. */
+const TABLES = `SELECT name, (SELECT json_group_array(name) FROM pragma_table_xinfo(t.name) WHERE hidden != 1) AS names
+  FROM pragma_table_list AS t WHERE type IN ('table', 'virtual') AND name NOT GLOB 'sqlite_*'
+  AND name NOT GLOB '_orama_*' ORDER BY name = 'orama_migrations', name`;
+/** The table that a statement changes, unless its name is unusual. */
+const TARGET = /\b(?:FROM|INTO|UPDATE|TABLE(?: IF EXISTS)?)\s+["`[]?(\w+)/i;
+/** @type {Record<Schemas["ChangeKind"], Tone>} */
+const TONES = { rows: "neutral", schema: "info", restore: "warn" };
+
+/** @param {Query} [query] */
+const here = (query) => link("database", { tab: "history", ...query });
+
+/** The API's text has microseconds, which a `Date` would lose. @param {string} at */
+const moment = (at) => h("time", { title: at }, format.dateTime(at) || text(at, 40));
+
+/** @param {View} view */
+export function recovery(view) {
+  const at = view.query.get("at");
+  return at ? preview(view, at) : changes(view);
+}
+
+/**
+ * Asks, restores, and then offers the undo.
+ * @param {View} view @param {string} label @param {string} at @param {string | null} name of a table, or null for all
+ */
+async function restore(view, label, at, name) {
+  const what = name === null ? "All tables return" : "The table returns";
+  const consequence = h(
+    "div.stack",
+    h("p", `${what} to the state of `, moment(at), ". Later changes are undone. You can undo this restore."),
+    notice(
+      "warn",
+      "Passwords and sessions that your application stores there go back too, so revoked ones work again. ",
+      "Stored files, API keys and wallet sessions stay current.",
+    ),
+  );
+  let undo = "";
+  const action = async () => {
+    const body = name === null ? { at } : { at, tables: [name] };
+    undo = (await view.api.post("/v1/rqlite/history/restore", {}, body)).undo_at;
+  };
+  if (await confirm(label, name ?? namespace(), consequence, action)) view.go(here({ undo, restored: name }));
+}
+
+/** @param {View} view */
+async function changes(view) {
+  const { since, bytes, changes } = await view.api.get("/v1/rqlite/history");
+  if (!since)
+    return h("div.card", empty("No history", "History starts with the next write, unless the operator turned it off."));
+
+  const [undo, name] = [view.query.get("undo"), view.query.get("restored")];
+  const restored =
+    undo &&
+    notice(
+      "good",
+      name === null ? "The database" : h("code", text(name, 60)),
+      " was restored at ",
+      moment(undo),
+      ". ",
+      button("Undo restore", () => restore(view, "Undo restore", undo, name), { kind: "link" }),
+    );
+
+  const time = input("at", { type: "datetime-local", step: 1, required: true });
+  const choose = () =>
+    formDialog("Preview an earlier time", field("Time", time, "In your browser's time zone."), "Preview", ({ at }) =>
+      view.go(here({ at: new Date(at).toISOString() })),
+    );
+  /** @param {Schemas["HistoryChange"]} change */
+  const before = ({ at, statement }) =>
+    h("a", { href: here({ at, table: TARGET.exec(statement)?.[1] }) }, "Preview before");
+  return [
+    restored,
+    h(
+      "div.row.spread",
+      h("p.muted", "You can restore any time since ", moment(since), `. The history uses ${format.bytes(bytes)}.`),
+      button("Choose a time", choose),
+    ),
+    table(view, {
+      label: "Changes",
+      load: async () => changes,
+      search: ({ statement }) => statement,
+      columns: [
+        { title: "Time", cell: ({ at }) => moment(at), sort: ({ at }) => at },
+        { title: "Kind", class: "optional", cell: ({ kind }) => badge(kind, TONES[kind]) },
+        { title: "Statement", class: "wide", cell: ({ statement }) => h("span.mono", text(statement, 160)) },
+        {
+          title: "Rows",
+          class: "number",
+          cell: ({ kind, rows_affected }) => kind === "rows" && format.number(rows_affected),
+          sort: ({ rows_affected }) => rows_affected,
+        },
+        { title: "Actions", class: "actions", cell: before },
+      ],
+      empty: empty("No large changes", "Statements that change many rows or the schema appear here."),
+    }),
+  ];
+}
+
+/** @param {View} view @param {string} at */
+function preview(view, at) {
+  const content = region(view, async () => {
+    const tables = /** @type {{ name: string, names: string }[]} */ ((await query(view, TABLES, [], at)).items);
+    const chosen = tables.find(({ name }) => name === view.query.get("table")) ?? tables[0];
+    const top = h(
+      "div.row.spread",
+      h("p", "The database as it was at ", h("strong", moment(at)), "."),
+      button("Restore database", () => restore(view, "Restore database", at, null), { kind: "danger" }),
+    );
+    if (!chosen) return [top, h("div.card", empty("No tables", "The database was empty at that time."))];
+    const menu = tableMenu(tables, chosen, (table) => here({ at, table }));
+    return [top, h("div.split", menu, pastRows(view, at, chosen.name, JSON.parse(chosen.names)))];
+  });
+  return [h("p", h("a", { href: here() }, "Back to the changes")), content];
+}
+
+/** @param {View} view @param {string} at @param {string} name @param {string[]} names of its columns */
+function pastRows(view, at, name, names) {
+  const rows = region(view, async () => {
+    const expressions = [`(SELECT count(*) FROM ${quoted(name)})`, ...names.map(column)];
+    const from = { sql: `FROM ${aliased({ name })} LIMIT ${PREVIEW_ROWS}`, args: [], at };
+    const found = await selectCells(view, expressions, from, (nth) => nth > 0);
+    if (!found.length) return empty("No rows", "The table was empty at that time.");
+    /** @type {Column<import("./cells.js").Cell[]>[]} */
+    const columns = names.map((title, nth) => ({ title, cell: (row) => showCell(row[nth + 1]) }));
+    const total = Number(found[0][0].value);
+    const summary = `${total > found.length ? `The first ${found.length} of ` : ""}${format.plural(total, "row")}`;
+    return [grid("Rows", columns, found), h("div.pager.muted", summary)];
+  });
+  rows.classList.add("flush", "cells");
+  const action = button("Restore table", () => restore(view, "Restore table", at, name), { kind: "small" });
+  return card(text(name, 60), rows, action);
+}
