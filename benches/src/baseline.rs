@@ -28,7 +28,10 @@ pub fn fdatasync_rate(bytes: usize, length: Duration) -> anyhow::Result<f64> {
 }
 
 /// A new database of SQLite's own, WAL and synchronous=FULL, with a table `t(id, v)`.
-fn sqlite(dir: &Path) -> anyhow::Result<rusqlite::Connection> {
+///
+/// # Errors
+/// SQLite's.
+pub fn sqlite(dir: &Path) -> anyhow::Result<rusqlite::Connection> {
     let conn = rusqlite::Connection::open(dir.join("alone.db"))?;
     conn.pragma_update(None, "journal_mode", "wal")?;
     conn.pragma_update(None, "synchronous", "full")?;

@@ -3,7 +3,10 @@
 //! `SQL_SECONDS` (2) is the time for each measurement, and `SQL_NAMESPACES` (2000) the size of `sql/databases`.
 
 pub(crate) mod databases;
+pub(crate) mod history;
+pub(crate) mod neighbour;
 pub(crate) mod reads;
+pub(crate) mod search;
 pub(crate) mod transactions;
 pub(crate) mod writes;
 
@@ -27,6 +30,12 @@ pub(crate) fn length() -> Duration {
 pub(crate) fn exec(tenant: &Tenant, sql: &str, args: Value) -> Request {
     let body = json!({ "sql": sql, "args": args }).to_string();
     Request::post("/v1/rqlite/exec", &tenant.credential, body.as_bytes())
+}
+
+/// A linearizable read for `/v1/rqlite/query`.
+pub(crate) fn query(tenant: &Tenant, sql: &str, args: Value) -> Request {
+    let body = json!({ "sql": sql, "args": args, "level": "linearizable" }).to_string();
+    Request::post("/v1/rqlite/query", &tenant.credential, body.as_bytes())
 }
 
 /// Makes a namespace with a table `t(id, v)`.

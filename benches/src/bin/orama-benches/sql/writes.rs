@@ -21,7 +21,7 @@ const CLIENTS: [usize; 4] = [1, 16, 64, 256];
 const NAMESPACES: usize = 8;
 
 /// Inserts by `clients` clients: a third of them through each node, each into one of `tenants`.
-async fn inserts(
+pub(super) async fn inserts(
     cluster: &Cluster,
     tenants: &[Tenant],
     clients: usize,

@@ -1,0 +1,141 @@
+//! The latency of one database while another database of its data group does expensive work.
+//!
+//! `SQL_NEIGHBOUR_ROWS` (2000000) is the size of the other database's table.
+
+use std::cell::Cell;
+use std::fmt::Write as _;
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use orama_benches::figures::{Latencies, shown};
+use orama_benches::load::{Connection, Request};
+use orama_benches::nodes::settled;
+use orama_benches::report::goal;
+use orama_tests::setting;
+use serde_json::json;
+
+use super::{exec, query, run, with_table};
+
+/// Rows that one statement inserts or updates.
+const BATCH: u64 = 200_000;
+/// The time between two reads, and between two writes.
+const INTERVAL: Duration = Duration::from_millis(10);
+/// They take turns, so that requests which meet the goal never wait for each other.
+const CONNECTIONS: u32 = 10;
+const GOAL: Duration = Duration::from_millis(50);
+
+/// Repeats a request at a fixed rate until `end`. A request that has to wait for its connection counts from the time
+/// when it was due. Otherwise a stall of seconds would be a few samples, and would not show in the p99.
+async fn paced(
+    to: SocketAddr,
+    request: &Request,
+    end: &Cell<Option<Instant>>,
+) -> anyhow::Result<Latencies> {
+    let start = Instant::now();
+    let client = |nth: u32| async move {
+        let mut connection = Connection::open(to).await?;
+        let (mut due, mut nanos) = (start + INTERVAL * nth, Vec::new());
+        while end.get().is_none_or(|end| due < end) {
+            let mut began = due;
+            if Instant::now() < due {
+                tokio::time::sleep_until(due.into()).await;
+                began = Instant::now();
+            }
+            connection.exchange(request).await?;
+            nanos.push(u64::try_from(began.elapsed().as_nanos())?);
+            due += INTERVAL * CONNECTIONS;
+        }
+        anyhow::Ok(nanos)
+    };
+    let nanos = futures::future::try_join_all((0..CONNECTIONS).map(client)).await?;
+    Ok(Latencies::new(nanos.concat()))
+}
+
+/// The time that `work` takes, and the latencies of both requests meanwhile.
+async fn during(
+    to: SocketAddr,
+    [read, write]: &[Request; 2],
+    work: impl Future<Output = anyhow::Result<()>>,
+) -> anyhow::Result<(Duration, [Latencies; 2])> {
+    let (began, end) = (Instant::now(), Cell::new(None));
+    let work = async {
+        work.await?;
+        end.set(Some(Instant::now()));
+        anyhow::Ok(began.elapsed())
+    };
+    let (took, reads, writes) =
+        tokio::try_join!(work, paced(to, read, &end), paced(to, write, &end))?;
+    Ok((took, [reads, writes]))
+}
+
+pub(crate) async fn section() -> anyhow::Result<String> {
+    let length = super::length() * 2;
+    let rows = setting("SQL_NEIGHBOUR_ROWS", 2_000_000).max(1);
+    let batch = BATCH.min(rows);
+    let rows = rows / batch * batch;
+    let cluster = settled(3, &["--data-groups", "1"]).await;
+    let busy = with_table(&cluster, "busy").await?;
+    let neighbour = with_table(&cluster, "neighbour").await?;
+    let fill = format!(
+        "INSERT INTO t(v) WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT {batch}) \
+         SELECT hex(randomblob(8)) FROM n"
+    );
+    for _ in 0..rows / batch {
+        run(&busy, &fill).await?;
+    }
+    let requests = [
+        query(&neighbour, "SELECT v FROM t WHERE id = ?", json!([1])),
+        exec(&neighbour, "INSERT INTO t(v) VALUES (?)", json!(["v"])),
+    ];
+    let to = cluster.node(0).addr();
+
+    let pause = async |length: Duration| {
+        tokio::time::sleep(length).await;
+        anyhow::Ok(())
+    };
+    let updates = async {
+        let sql = format!("UPDATE t SET v = hex(randomblob(8)) WHERE id <= {batch}");
+        let began = Instant::now();
+        while began.elapsed() < length {
+            run(&busy, &sql).await?;
+        }
+        anyhow::Ok(())
+    };
+    let index = run(&busy, "CREATE INDEX by_v ON t(v)");
+    during(to, &requests, pause(length / 4)).await?;
+    let phases = [
+        ("Idle", during(to, &requests, pause(length)).await?),
+        ("UPDATEs", during(to, &requests, updates).await?),
+        ("CREATE INDEX", during(to, &requests, index).await?),
+    ];
+
+    let mut text = format!(
+        "## A busy neighbour\n\n\
+         Two databases share a data group on three nodes. One gets a linearizable read and an insert every {} ms, \
+         which are timed from when they were due. The other updates {batch} rows in one statement after another, and \
+         then indexes {rows} rows.\n\n\
+         | The other database | Duration | Reads, p50 | p99 | Longest | Writes, p50 | p99 | Longest |\n\
+         |---|---|---|---|---|---|---|---|\n",
+        INTERVAL.as_millis()
+    );
+    let mut worst = Duration::ZERO;
+    for (name, (took, latencies)) in phases {
+        write!(text, "| {name} | {:.1} s |", took.as_secs_f64())?;
+        for latencies in latencies {
+            let [p50, p99, longest] = [0.5, 0.99, 1.0].map(|at| shown(latencies.percentile(at)));
+            write!(text, " {p50} | **{p99}** | {longest} |")?;
+            worst = worst.max(latencies.percentile(0.99));
+        }
+        text.push('\n');
+    }
+    text.push('\n');
+    text.push_str(&goal(
+        &format!(
+            "a p99 under {} ms for reads and writes (highest: {})",
+            GOAL.as_millis(),
+            shown(worst)
+        ),
+        worst < GOAL,
+    ));
+    Ok(text)
+}
