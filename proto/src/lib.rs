@@ -44,6 +44,7 @@ pub mod rate_limit;
 pub mod record;
 pub mod sealed;
 pub mod sql;
+pub mod sql_history;
 pub mod time;
 pub mod topic;
 pub mod topology;

@@ -2,11 +2,13 @@
 
 mod backup;
 mod domains;
+mod history;
 mod limits;
 pub(crate) mod master_keys;
 mod members;
 pub(crate) mod namespaces;
 mod restore;
+mod scrub;
 mod usage;
 
 use std::sync::Arc;

@@ -100,6 +100,11 @@ pub(super) fn statements<'a>(
     Ok(())
 }
 
+/// The same for a single query.
+pub(crate) fn check_query(query: &SqlQuery) -> Result<(), SqlError> {
+    statements(std::iter::once(query.into()))
+}
+
 /// The steps that a transaction may take. One that builds a single index has more, since that cannot be divided.
 /// (PRAGMAs may stand before it, as an import sends them.)
 pub(super) fn steps(ops: &[SqlOp]) -> u64 {

@@ -29,7 +29,7 @@ use orama_proto::sql::{
 use orama_proto::{Namespace, RequestId};
 use prometheus::Registry;
 
-pub(crate) use check::sql_too_large;
+pub(crate) use check::{check_query, sql_too_large};
 pub use errors::api_error;
 pub(crate) use failure::told_to_guests;
 pub use host::SqlStore;

@@ -50,7 +50,7 @@ impl Sql {
         self.0.databases.max_bytes(namespace, self.max_bytes())
     }
 
-    pub(super) fn limits_of(&self, namespace: &Namespace) -> SqlLimits {
+    pub(crate) fn limits_of(&self, namespace: &Namespace) -> SqlLimits {
         let pages = u32::try_from(self.max_bytes_of(namespace) / PAGE_BYTES);
         SqlLimits {
             pages: pages.unwrap_or(u32::MAX).max(1),

@@ -9,7 +9,8 @@ use std::time::Duration;
 use clap::{Args, Parser, Subcommand};
 
 pub use self::db::{
-    ColumnType, CopyArgs, DbCommand, ImportArgs, MigrateArgs, ReadArgs, StatementArgs,
+    ColumnType, CopyArgs, DbCommand, DbRestoreArgs, ImportArgs, MigrateArgs, ReadArgs,
+    StatementArgs,
 };
 pub use self::function::{
     DeadLetterFilterArgs, DeadLettersCommand, DeployAllArgs, DeployArgs, FunctionCommand,

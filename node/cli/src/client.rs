@@ -211,7 +211,22 @@ impl Client {
         name: &std::path::Path,
         limit: Duration,
     ) -> Result<u64, CliError> {
-        let url = self.path(path)?;
+        self.download_where(path, &[], to, name, limit).await
+    }
+
+    /// Like [`Self::download`], with query parameters.
+    pub async fn download_where(
+        &self,
+        path: &[&str],
+        query: &[(&str, &str)],
+        to: &mut (impl std::io::Write + ?Sized),
+        name: &std::path::Path,
+        limit: Duration,
+    ) -> Result<u64, CliError> {
+        let mut url = self.path(path)?;
+        if !query.is_empty() {
+            url.query_pairs_mut().extend_pairs(query);
+        }
         let request = self.request(Method::GET, url, limit);
         let mut response = request.send().await.map_err(|e| self.unreachable(&e))?;
         let status = response.status();

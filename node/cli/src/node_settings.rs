@@ -219,10 +219,22 @@ setting_args! {
         /// [default: 5m]
         #[arg(long, value_name = "TIME")]
         replace_after,
+        /// Erase deleted namespaces and scrubbed rows from this node's files within this time
+        /// [env: ORAMA_ERASURE_DEADLINE] [default: 1h]
+        #[arg(long, value_name = "TIME")]
+        erasure_deadline,
         /// Database size limit per namespace, in bytes or with KiB, MiB, GiB [env: ORAMA_DATABASE_MAX_BYTES]
         /// [default: 1GiB]
         #[arg(long, value_name = "SIZE")]
         database_max_bytes,
+        /// How far back a database can be restored, such as 6h or 7d; 0 turns point-in-time recovery off
+        /// [env: ORAMA_DATABASE_HISTORY_MAX_AGE] [default: 24h]
+        #[arg(long, value_name = "TIME")]
+        database_history_max_age,
+        /// Size limit of each database's history, not counting three copies of the database; 0 turns point-in-time
+        /// recovery off [env: ORAMA_DATABASE_HISTORY_MAX_BYTES] [default: 1GiB]
+        #[arg(long, value_name = "SIZE")]
+        database_history_max_bytes,
         /// File storage quota per namespace, in bytes or with KiB, MiB, GiB [env: ORAMA_STORAGE_MAX_BYTES]
         /// [default: 10GiB]
         #[arg(long, value_name = "SIZE")]

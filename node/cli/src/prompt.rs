@@ -18,13 +18,23 @@ const LINE_MAX_BYTES: u64 = 64 * 1024;
 /// # Errors
 /// When the answer is not yes, or nobody can be asked.
 pub async fn confirm(app: &mut App, force: bool, question: &str) -> Result<(), CliError> {
-    if force {
+    confirm_unless(app, force, "--force", question).await
+}
+
+/// Like [`confirm`], for a command whose `flag` skips the question.
+pub async fn confirm_unless(
+    app: &mut App,
+    is_given: bool,
+    flag: &str,
+    question: &str,
+) -> Result<(), CliError> {
+    if is_given {
         return Ok(());
     }
     if !std::io::stdin().is_terminal() {
-        return Err(CliError::Usage(
-            "cannot ask for confirmation because stdin is not a terminal; add --force".into(),
-        ));
+        return Err(CliError::Usage(format!(
+            "cannot ask for confirmation because stdin is not a terminal; add {flag}"
+        )));
     }
     app.out.ask(format_args!("{question} [y/N] "));
     let answer = line().await?;

@@ -201,8 +201,10 @@ fn cluster_options(config: &mut Config) -> ClusterOptions {
         worker: config.worker,
         location: config.location.clone(),
         snapshot_every: config.snapshot_every,
+        database_history: config.database_history,
         data_groups: config.data_groups,
         replace_after: config.replace_after,
+        erasure_deadline: config.erasure_deadline,
         live_bytes: config.cache_memory,
         ..ClusterOptions::default()
     }

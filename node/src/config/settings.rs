@@ -8,7 +8,7 @@ use orama_actors::outbound::AllowRule;
 use orama_actors::push::PushDefaults;
 use orama_cli::node_settings::{DevArgs, NodeRunArgs, SettingArgs};
 use orama_cli::quantities::{parse_duration, parse_size, whole_number};
-use orama_cluster::LinkOptions;
+use orama_cluster::{HistoryOptions, LinkOptions};
 use orama_proto::limits::{
     BODY_MEMORY_BYTES, DATABASE_MAX_BYTES, INVOKE_BODY_LARGEST_BYTES, INVOKE_BODY_MAX_BYTES, KIB,
     LOGS_KEPT_DAYS, LOGS_MAX_BYTES, MIB, STORAGE_MAX_BYTES,
@@ -116,8 +116,12 @@ pub struct Config {
     pub data_groups: u32,
     /// The replicas of a member are replaced after it was out of contact for this long.
     pub replace_after: Duration,
+    /// How long deleted data may stay in this node's files.
+    pub erasure_deadline: Duration,
     /// Most bytes of a namespace's SQL database.
     pub database_max_bytes: u64,
+    /// How much history each database keeps for point-in-time recovery.
+    pub database_history: HistoryOptions,
     /// Most bytes of all files of a namespace.
     pub storage_max_bytes: u64,
     /// How long the records of invocations are kept.
@@ -246,8 +250,10 @@ impl Config {
             snapshot_every: number(&layers, "snapshot_every", 5_000, 1, 1_000_000)? as u64,
             // At most 256, so the cast keeps the number.
             data_groups: number(&layers, "data_groups", 4, 1, DATA_GROUPS_MAX)? as u32,
-            replace_after: replace_after(&layers)?,
+            replace_after: at_least_a_second(&layers, "replace_after", 300)?,
+            erasure_deadline: at_least_a_second(&layers, "erasure_deadline", 3600)?,
             database_max_bytes: database_max_bytes(&layers)?,
+            database_history: database_history(&layers)?,
             storage_max_bytes: storage_max_bytes(&layers)?,
             logs_max_age: logs_max_age(&layers)?,
             logs_max_bytes: logs_max_bytes(&layers)?,
@@ -321,10 +327,14 @@ fn shed_above(layers: &Layers<'_>) -> Result<Option<Duration>, ConfigError> {
         .ok_or_else(|| found.wrong("must be off, or a duration from 100ms to 60s such as 500ms"))
 }
 
-fn replace_after(layers: &Layers<'_>) -> Result<Duration, ConfigError> {
-    let time = duration(layers, "replace_after", Duration::from_secs(300))?;
-    match layers.find("replace_after") {
-        // If this were shorter than an election, every short interruption would move data.
+fn at_least_a_second(
+    layers: &Layers<'_>,
+    name: &'static str,
+    default_secs: u64,
+) -> Result<Duration, ConfigError> {
+    let time = duration(layers, name, Duration::from_secs(default_secs))?;
+    match layers.find(name) {
+        // A shorter time would be over before an election is.
         Some(found) if time < Duration::from_secs(1) => Err(found.wrong("must be at least 1s")),
         _ => Ok(time),
     }
@@ -373,6 +383,23 @@ fn storage_max_bytes(layers: &Layers<'_>) -> Result<u64, ConfigError> {
     parse_size(&found.text)
         .filter(|bytes| *bytes <= 1 << 50)
         .ok_or_else(|| found.wrong("must be a size such as 10737418240, 512MiB or 10GiB"))
+}
+
+fn database_history(layers: &Layers<'_>) -> Result<HistoryOptions, ConfigError> {
+    let mut options = HistoryOptions::default();
+    if let Some(found) = layers.find("database_history_max_age") {
+        let off = (found.text == "0").then_some(Duration::ZERO);
+        options.max_age = off
+            .or_else(|| parse_duration(&found.text))
+            .filter(|age| *age <= Duration::from_secs(365 * 86_400))
+            .ok_or_else(|| found.wrong("must be 0, or a duration up to 365d such as 6h or 7d"))?;
+    }
+    if let Some(found) = layers.find("database_history_max_bytes") {
+        options.max_bytes = parse_size(&found.text)
+            .filter(|bytes| *bytes == 0 || (1 << 20..=1 << 40).contains(bytes))
+            .ok_or_else(|| found.wrong("must be 0, or a size from 1MiB to 1024GiB such as 2GiB"))?;
+    }
+    Ok(options)
 }
 
 fn logs_max_age(layers: &Layers<'_>) -> Result<Duration, ConfigError> {

@@ -204,6 +204,18 @@ fn wrong_values_name_flag_variable_or_key() {
         let config = Config::for_node(&args, &environment).unwrap();
         assert_eq!(config.database_max_bytes, bytes);
     }
+    for (age, size, seconds, bytes) in [("7d", "0", 604_800, 0), ("0", "2GiB", 0, 2 << 30)] {
+        let args = with(&[
+            ("database_history_max_age", age),
+            ("database_history_max_bytes", size),
+        ]);
+        let config = Config::for_node(&args, &environment).unwrap();
+        assert_eq!(config.database_history.max_age.as_secs(), seconds);
+        assert_eq!(config.database_history.max_bytes, bytes);
+    }
+    for name in ["database_history_max_age", "database_history_max_bytes"] {
+        assert!(problem(&with(&[(name, "366d")]), "").contains("must be 0, or a"));
+    }
     for (name, wrong) in [
         ("body_max_bytes", "129MiB"),
         ("body_max_bytes", "ten"),

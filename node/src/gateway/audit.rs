@@ -63,7 +63,10 @@ impl Audit {
             E::CreateToken => Request("token.issue"),
             E::ConsoleLink => Request("console.link"),
             E::DbExec | E::DbTransaction | E::DbCreateTable | E::DbDropTable => Schema,
-            E::DbExport => Request("database.export"),
+            E::DbExport | E::DbExportPast => Request("database.export"),
+            E::DbQueryPast => Sampled("database.read_past"),
+            E::DbRestore => Request("database.restore"),
+            E::DbScrub => Request("database.scrub"),
             E::DeleteLogs => Request("logs.delete"),
             E::RetryDeadLetters | E::RetryChosenDeadLetters => Request("dead_letters.retry"),
             E::DiscardDeadLetters | E::DiscardChosenDeadLetters => Request("dead_letters.discard"),
@@ -115,7 +118,7 @@ impl Audit {
             | E::ListNamespaces | E::Usage | E::ListKeys | E::ListDomains | E::MasterKeyStatus | E::Actors
             | E::Limits | E::OwnLimits | E::RequestRateLimit
             | E::ClusterStatus | E::GetRegister | E::GroupDatabases
-            | E::DbQuery | E::DbFind | E::DbFindOne | E::DbSelect | E::DbSchema | E::DbStatements
+            | E::DbQuery | E::DbFind | E::DbFindOne | E::DbSelect | E::DbSchema | E::DbStatements | E::DbHistory
             | E::Presence | E::Topics | E::OpenTopics | E::WhoAmI | E::Jwks | E::WalletSettings | E::ListIssuers
             | E::OpenApi | E::Health | E::Version | E::Status | E::NetworkStatus | E::Peers
             | E::Stats | E::ClusterStats | E::Warnings | E::Queues | E::OwnKeys

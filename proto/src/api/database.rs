@@ -244,6 +244,46 @@ pub struct RolledBack {
     pub request_id: String,
 }
 
+/// The body of `POST /v1/rqlite/history/query`.
+#[derive(Debug, JsonSchema)]
+#[schemars(deny_unknown_fields)]
+pub struct PastQueryRequest {
+    /// The time to read, with a time zone. The query sees every transaction before it.
+    pub at: Timestamp,
+    /// One read-only statement.
+    pub sql: String,
+    /// The parameter values: null, booleans, numbers, strings or `{"blob":"<base64>"}`.
+    pub args: Option<Vec<Value>>,
+}
+
+/// The body of `POST /v1/rqlite/history/restore`.
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(deny_unknown_fields)]
+pub struct DatabaseRestoreRequest {
+    /// The time to return to, with a time zone. Transactions at this time or later are undone.
+    pub at: Timestamp,
+    /// Restore only these tables, 1 to 100. Default: the whole database.
+    pub tables: Option<Vec<String>>,
+}
+
+/// The response to `POST /v1/rqlite/history/restore`.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct DatabaseRestored {
+    /// The time that the database returned to.
+    pub at: Timestamp,
+    /// The restored tables. Empty if the whole database was restored.
+    pub tables: Vec<String>,
+    /// Restoring the same tables to this time undoes the restore.
+    pub undo_at: Timestamp,
+}
+
+/// The response to `POST /v1/rqlite/scrub`.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct DatabaseScrubbed {
+    /// The deadline by which the nodes erase the deleted rows from their logs and snapshots.
+    pub erased_by: Timestamp,
+}
+
 /// The response to `GET /v1/rqlite/statements`.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct StatementList {

@@ -219,7 +219,7 @@ async fn a_dump_of_the_sqlite3_shell_concerns_its_own_tables_only() {
 
     file(
         "search.sql",
-        "CREATE TABLE before(a);\nCREATE VIRTUAL TABLE found USING fts5(text);\n",
+        "CREATE TABLE before(a);\nCREATE VIRTUAL TABLE found USING fts4(text);\n",
     );
     let refused = orama.run(&["db", "import", "search.sql"]).await;
     assert!(refused.stderr.contains("virtual tables"), "{refused:?}");

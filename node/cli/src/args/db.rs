@@ -4,6 +4,9 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use encoding_rs::Encoding;
+use orama_proto::Timestamp;
+
+use crate::quantities::parse_duration;
 
 /// `orama db …`
 #[derive(Debug, Subcommand)]
@@ -20,6 +23,9 @@ pub enum DbCommand {
         /// Print the rows as CSV (RFC 4180) with a header; NULL is an empty field, an empty string is ""
         #[arg(long, conflicts_with = "json")]
         csv: bool,
+        /// Read the database as of this time: 2026-01-31T18:00:00Z, or 10m for ten minutes ago
+        #[arg(long, value_name = "TIME", value_parser = past_time, conflicts_with_all = ["level", "freshness"])]
+        at: Option<Timestamp>,
     },
     /// Run a write statement and print the number of affected rows
     #[command(after_long_help = EXEC_HELP)]
@@ -72,6 +78,32 @@ pub enum DbCommand {
         /// Overwrite the file if it exists
         #[arg(long, short)]
         force: bool,
+        /// Export the database as of this time: 2026-01-31T18:00:00Z, or 10m for ten minutes ago
+        #[arg(long, value_name = "TIME", value_parser = past_time)]
+        at: Option<Timestamp>,
+    },
+    /// List large changes, schema changes and restores, and show how far back the database can be restored
+    ///
+    /// Pass the time of a change to --at of `restore`, `query` or `export` to get the database just before that change.
+    History {
+        /// The number of changes to show, newest first
+        #[arg(long, value_name = "N", default_value = "50")]
+        limit: usize,
+    },
+    /// Restore the database, or some tables, to an earlier time (point-in-time recovery)
+    ///
+    /// The restore is atomic, and prints the command that undoes it. Files, queued events and the platform's sessions
+    /// stay current. Passwords and sessions in your own tables go back.
+    #[command(after_long_help = RESTORE_HELP)]
+    Restore(DbRestoreArgs),
+    /// Erase deleted rows from all files of the cluster, and give up the database's history
+    ///
+    /// The database is rewritten at once, and its writes wait meanwhile. The nodes erase their logs and snapshots within
+    /// their --erasure-deadline. Backups are not changed.
+    Scrub {
+        /// Skip the confirmation prompt
+        #[arg(long, short, alias = "force")]
+        yes: bool,
     },
 }
 
@@ -137,6 +169,47 @@ const EXPORT_HELP: &str = "\
 Examples:
   orama db export backup.db
   orama db export backup.sql --force";
+
+const RESTORE_HELP: &str = "\
+Examples:
+  orama db history
+  orama db query --at 10m 'SELECT count(*) FROM orders'
+  orama db restore --at 2026-01-31T18:00:00.123456Z --table orders
+  orama db restore --at 10m --yes";
+
+/// `orama db restore`
+#[derive(Debug, Clone, Args)]
+pub struct DbRestoreArgs {
+    /// The time to return to: one from `orama db history`, 2026-01-31T18:00:00Z, or 10m for ten minutes ago
+    #[arg(long, value_name = "TIME", value_parser = past_time)]
+    pub at: Timestamp,
+    /// Restore only this table, and keep the others as they are; can be repeated
+    #[arg(long = "table", value_name = "NAME")]
+    pub tables: Vec<String>,
+    /// Skip the confirmation prompt
+    #[arg(long, short, alias = "force")]
+    pub yes: bool,
+}
+
+/// Parses a time with a zone, or an age with a unit. Guessing either could restore the wrong moment.
+fn past_time(text: &str) -> Result<Timestamp, String> {
+    if let Some(at) = Timestamp::parse(text) {
+        return Ok(at);
+    }
+    if let Some(age) = parse_duration(text).filter(|_| text.ends_with(char::is_alphabetic)) {
+        let micros = u64::try_from(age.as_micros()).unwrap_or(u64::MAX);
+        return Ok(Timestamp(Timestamp::now().0.saturating_sub(micros)));
+    }
+    let completed = |end: &str| Timestamp::parse(&(text.replace(' ', "T") + end));
+    Err(
+        match ["Z", ":00Z", "T00:00:00Z"].into_iter().find_map(completed) {
+            Some(utc) => format!(
+                "it has no time zone; write {utc} for UTC, or an offset such as +01:00 in place of Z"
+            ),
+            None => "expected a time such as 2026-01-31T18:00:00Z, or an age such as 10m".into(),
+        },
+    )
+}
 
 /// `orama db import`
 #[derive(Debug, Clone, Default, Args)]

@@ -5,12 +5,14 @@ mod csv;
 mod csv_import;
 mod export;
 mod grid;
+mod history;
 mod import;
 mod large_csv;
 mod line_ends;
 pub(crate) mod migrate;
 mod progress;
 mod response;
+mod scrub;
 mod shell;
 mod slow;
 mod values;
@@ -54,12 +56,18 @@ pub async fn run(app: &mut App, command: DbCommand) -> Result<(), CliError> {
             statement,
             read,
             csv,
+            at,
         } => {
             let statement = Statement::of(statement)?;
             let began = Instant::now();
-            let answer = match query(&client, &statement, &read).await {
+            let answer = match at {
+                Some(at) => history::query(&client, &statement, at).await,
+                None => query(&client, &statement, &read).await,
+            };
+            let answer = match answer {
                 Err(error) if csv && large_csv::is_too_long(&error) => {
-                    return large_csv::write(app, &client, statement, &mut Interrupt::new()?).await;
+                    let interrupt = &mut Interrupt::new()?;
+                    return large_csv::write(app, &client, statement, at, interrupt).await;
                 }
                 answer => answer.map_err(advised)?,
             };
@@ -81,12 +89,15 @@ pub async fn run(app: &mut App, command: DbCommand) -> Result<(), CliError> {
             }
             show_effect(&mut app.out, &answer, Some(began.elapsed()))
         }
+        DbCommand::Scrub { yes } => scrub::run(app, &client, yes).await,
         DbCommand::Shell { read } => shell::run(app, &client, read).await,
         DbCommand::Import(args) => import::run(app, &client, args, &mut Interrupt::new()?).await,
         DbCommand::Migrate(args) => migrate::run(app, &client, args).await,
-        DbCommand::Export { file, force } => {
-            export::run(app, &client, &file, force, &mut Interrupt::new()?).await
+        DbCommand::Export { file, force, at } => {
+            export::run(app, &client, &file, force, at, &mut Interrupt::new()?).await
         }
+        DbCommand::History { limit } => history::list(app, &client, limit).await,
+        DbCommand::Restore(args) => history::restore(app, &client, args).await,
     }
 }
 

@@ -317,6 +317,11 @@ endpoints! { |api, call|
     DbCreateTable => api.db_create_table(call).await,
     DbDropTable => api.db_drop_table(call).await,
     DbExport => api.db_export(&call).await,
+    DbHistory => api.db_history(&call).await,
+    DbQueryPast => api.db_query_past(call).await,
+    DbExportPast => api.db_export_past(&call).await,
+    DbRestore => api.db_restore(call).await,
+    DbScrub => api.db_scrub(&call).await,
 
     FunctionSocket => api.function_socket(call).await,
     Subscribe => api.subscribe(call).await,

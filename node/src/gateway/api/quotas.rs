@@ -65,6 +65,10 @@ fn kind(endpoint: Endpoint) -> Kind {
         | E::DbCreateTable
         | E::DbDropTable
         | E::DbExport
+        | E::DbQueryPast
+        | E::DbExportPast
+        | E::DbRestore
+        | E::DbScrub
         | E::HostCall => Kind::Sql,
         _ => Kind::Other,
     }

@@ -10,8 +10,9 @@ use orama_proto::api::cache::{
     CacheKeysRequest, CachePutRequest, CacheResults, CacheScanRequest,
 };
 use orama_proto::api::database::{
-    Committed, CreateTableRequest, DatabaseList, Done, DropTableRequest, Executed, FindRequest,
-    Items, RolledBack, SelectRequest, SqlExecRequest, SqlQueryRequest, StatementList, Tables,
+    Committed, CreateTableRequest, DatabaseList, DatabaseRestoreRequest, DatabaseRestored,
+    DatabaseScrubbed, Done, DropTableRequest, Executed, FindRequest, Items, PastQueryRequest,
+    RolledBack, SelectRequest, SqlExecRequest, SqlQueryRequest, StatementList, Tables,
     TransactionRequest,
 };
 use orama_proto::api::events::{
@@ -45,6 +46,7 @@ use orama_proto::api::{
 };
 use orama_proto::audit::AuditPage;
 use orama_proto::function::FunctionInfo;
+use orama_proto::sql_history::DatabaseHistory;
 use serde_json::Value;
 
 use super::Policy::{self, Admin, AnyCredential, Key, Optional, Owner, Public, Topic, User};
@@ -527,6 +529,19 @@ pub(crate) const ROUTES: &[Route] = &[
         .returns("Drops a table if it exists.", &[(200, json::<Done>)]),
     on(GET, "/v1/rqlite/export", READ, Endpoint::DbExport)
         .returns("Downloads the database as an SQLite file.", &[(200, database)]),
+    on(GET, "/v1/rqlite/history", Owner, Endpoint::DbHistory)
+        .returns("Lists large changes, schema changes and restores, and how far back the database can be restored.", &[(200, json::<DatabaseHistory>)]),
+    on(POST, "/v1/rqlite/history/query", Owner, Endpoint::DbQueryPast)
+        .takes(json::<PastQueryRequest>)
+        .returns("Runs one read-only SQL statement on the database as of an earlier time.", &[(200, json::<Items>)]),
+    on(GET, "/v1/rqlite/history/export", Owner, Endpoint::DbExportPast)
+        .with(&[query("at", "Required. The time, with a time zone, such as `2026-01-31T18:00:00Z`.")])
+        .returns("Downloads the database as of an earlier time, as an SQLite file.", &[(200, database)]),
+    on(POST, "/v1/rqlite/history/restore", Owner, Endpoint::DbRestore)
+        .takes(json::<DatabaseRestoreRequest>)
+        .returns("Atomically restores the database, or some of its tables, to an earlier time.", &[(200, json::<DatabaseRestored>)]),
+    on(POST, "/v1/rqlite/scrub", Owner, Endpoint::DbScrub)
+        .returns("Erases deleted rows from the database, its history, the Raft log and snapshots.", &[(200, json::<DatabaseScrubbed>)]),
 
     on(GET, "/v1/pubsub/ws", Topic(Scope::Read), Endpoint::Subscribe)
         .with(OF_SUBSCRIBE)

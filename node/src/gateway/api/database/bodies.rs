@@ -5,9 +5,9 @@ use std::borrow::Cow;
 
 use orama_actors::database::{Fields, TransactionRequest, Unknown};
 use orama_cluster::{SqlQuery, first_word};
-use orama_proto::ApiError;
 use orama_proto::limits::SQL_TRANSACTION_OPS_MAX;
 use orama_proto::sql::{OpKind, SqlError, SqlOp};
+use orama_proto::{ApiError, Timestamp};
 use serde_json::value::RawValue;
 
 use super::freshness::{self, RequestedFreshness};
@@ -18,6 +18,8 @@ use super::select::{Join, Options, Select, Where, given, quoted};
 const LIST_MAX: usize = 2_000;
 /// Most columns in `criteria`.
 const CRITERIA_MAX: usize = 1_000;
+/// Most tables that one restore names.
+const RESTORED_TABLES_MAX: usize = 100;
 /// The fields of [`Options`].
 const OPTIONS: &[&str] = &[
     "select", "joins", "where", "group_by", "order_by", "limit", "offset",
@@ -153,6 +155,46 @@ pub(super) fn drop_table(body: &[u8]) -> Result<SqlOp, ApiError> {
     let table = required(&request(body, &[&["table"]])?, "table")?;
     let name = quoted(table.trim(), "table")?;
     Ok(plain(format!("DROP TABLE IF EXISTS {name}")))
+}
+
+/// `history/query`.
+pub(super) fn past_query(body: &[u8]) -> Result<(Timestamp, SqlQuery), ApiError> {
+    let fields = request(body, &[&["at", "sql", "args"]])?;
+    let at = time(&required(&fields, "at")?)?;
+    let query = SqlQuery {
+        sql: required(&fields, "sql")?,
+        args: fields.args("args").map_err(refused)?,
+    };
+    Ok((at, query))
+}
+
+/// `history/restore`: the time and the tables. No tables stand for the whole database.
+pub(super) fn restore(body: &[u8]) -> Result<(Timestamp, Vec<String>), ApiError> {
+    let fields = request(body, &[&["at", "tables"]])?;
+    let at = time(&required(&fields, "at")?)?;
+    let tables = fields.texts("tables", RESTORED_TABLES_MAX);
+    let Some(tables) = tables.map_err(refused)? else {
+        return Ok((at, Vec::new()));
+    };
+    // A script whose list came out empty must not restore everything.
+    if tables.is_empty() {
+        return Err(ApiError::validation(
+            "tables: is empty; omit it to restore the whole database",
+        ));
+    }
+    for (index, table) in tables.iter().enumerate() {
+        given(table, &format!("tables[{index}]"))?;
+    }
+    Ok((at, tables.into_iter().map(Cow::into_owned).collect()))
+}
+
+/// Parses `at`. A time without a zone could be hours away from what its sender meant.
+pub(super) fn time(text: &str) -> Result<Timestamp, ApiError> {
+    Timestamp::parse(text).ok_or_else(|| {
+        ApiError::validation(
+            "at: must be an RFC 3339 time with a time zone, such as 2026-01-31T18:00:00Z",
+        )
+    })
 }
 
 fn request<'a>(body: &'a [u8], known: &[&[&'static str]]) -> Result<Fields<'a>, ApiError> {

@@ -168,4 +168,6 @@ fn the_reference_has_the_fields_that_are_read() {
     same::<described::TransactionRequest, _>(super::transaction);
     same::<described::CreateTableRequest, _>(create_table);
     same::<described::DropTableRequest, _>(drop_table);
+    same::<described::PastQueryRequest, _>(past_query);
+    same::<described::DatabaseRestoreRequest, _>(restore);
 }

@@ -2,6 +2,7 @@
 
 mod bodies;
 mod freshness;
+mod history;
 mod responses;
 mod schema_audit;
 mod select;
@@ -17,10 +18,12 @@ use futures::stream;
 use orama_actors::database::{self, SqlCaller};
 use orama_actors::invoke::Share;
 use orama_cluster::{Export, SqlQuery};
-use orama_proto::api::database::{DatabaseInfo, DatabaseList, StatementInfo, StatementList};
+use orama_proto::api::database::{
+    DatabaseInfo, DatabaseList, DatabaseScrubbed, StatementInfo, StatementList,
+};
 use orama_proto::limits::{SQL_BODY_MAX_BYTES, SQL_INDEX_MAX_SECS, SQL_READ_MAX_SECS};
 use orama_proto::sql::{OpDone, ReadOptions, Rows, SqlCode, SqlError, SqlHint, SqlOp, SqlOutcome};
-use orama_proto::{ApiError, ErrorCode, Namespace};
+use orama_proto::{ApiError, ErrorCode, Namespace, Timestamp};
 
 use super::Api;
 use super::cluster::group_of;
@@ -172,6 +175,15 @@ impl Api {
         };
         let export = self.platform.sql().export(caller).await.map_err(refused)?;
         Ok(database_file(export, &namespace))
+    }
+
+    pub(super) async fn db_scrub(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+        let (admin, namespace) = (self.platform.admin(), call.namespace()?);
+        let within = admin.scrub_database(&call.request_id, &namespace).await?;
+        let micros = u64::try_from(within.as_micros()).unwrap_or(u64::MAX);
+        respond::ok(&DatabaseScrubbed {
+            erased_by: Timestamp(Timestamp::now().0.saturating_add(micros)),
+        })
     }
 
     pub(super) async fn group_databases(&self, call: &Call) -> Result<HttpResponse, ApiError> {

@@ -1,0 +1,101 @@
+//! Point-in-time recovery of a namespace's database.
+
+use std::time::{Duration, Instant};
+
+use orama_cluster::{DataError, Export, HistoryError, ProposeError, SqlQuery};
+use orama_proto::sql::{DatabaseId, Rows, SqlError};
+use orama_proto::sql_history::DatabaseHistory;
+use orama_proto::topology::Release;
+use orama_proto::{ApiError, Namespace, Timestamp};
+
+use super::Admin;
+use crate::database::{api_error, check_query, read_failed, write_failed};
+use crate::errors::{internal, propose};
+
+const LIST_TIMEOUT: Duration = Duration::from_secs(30);
+/// Covers copying the whole database and replaying the writes after that copy.
+const REPLAY_TIMEOUT: Duration = Duration::from_secs(600);
+
+impl Admin {
+    /// How far back the database can be restored, and its notable changes.
+    pub async fn database_history(
+        &self,
+        namespace: &Namespace,
+    ) -> Result<DatabaseHistory, ApiError> {
+        let deadline = Instant::now() + LIST_TIMEOUT;
+        let database = self.existing_database(namespace, deadline).await?;
+        let history = self.cluster.data().history(&database, deadline).await;
+        history.map_err(|error| failed(error, Timestamp::now(), read_failed))
+    }
+
+    /// Runs a query on the database as of `at`. The inner error is the statement's.
+    pub async fn query_at(
+        &self,
+        namespace: &Namespace,
+        at: Timestamp,
+        query: SqlQuery,
+    ) -> Result<Result<Rows, SqlError>, ApiError> {
+        check_query(&query).map_err(|error| api_error(&error))?;
+        let deadline = Instant::now() + REPLAY_TIMEOUT;
+        let database = self.existing_database(namespace, deadline).await?;
+        let data = self.cluster.data();
+        let response = data.query_at(&database, at, vec![query], deadline).await;
+        let mut response = response.map_err(|error| failed(error, at, read_failed))?;
+        response.results.pop().ok_or_else(internal)
+    }
+
+    /// The database as of `at`, as an SQLite file.
+    pub async fn export_at(
+        &self,
+        namespace: &Namespace,
+        at: Timestamp,
+    ) -> Result<Export, ApiError> {
+        let deadline = Instant::now() + REPLAY_TIMEOUT;
+        let database = self.existing_database(namespace, deadline).await?;
+        let export = self.cluster.data().export_at(&database, at, deadline).await;
+        export.map_err(|error| failed(error, at, read_failed))
+    }
+
+    /// Restores `tables`, or without any the whole database. Returns the time that undoes this.
+    pub async fn restore_at(
+        &self,
+        namespace: &Namespace,
+        at: Timestamp,
+        tables: Vec<String>,
+    ) -> Result<Timestamp, ApiError> {
+        let deadline = Instant::now() + REPLAY_TIMEOUT;
+        let database = self.existing_database(namespace, deadline).await?;
+        let (data, limits) = (self.cluster.data(), self.sql.limits_of(namespace));
+        match data.restore(&database, at, tables, limits, deadline).await {
+            Ok(restored) => Ok(restored.undo_at),
+            Err(error) => Err(failed(error, at, write_failed)),
+        }
+    }
+
+    async fn existing_database(
+        &self,
+        namespace: &Namespace,
+        deadline: Instant,
+    ) -> Result<DatabaseId, ApiError> {
+        let database = self.sql.database(namespace, deadline).await;
+        database.map_err(|error| api_error(&error))
+    }
+}
+
+fn failed(error: HistoryError, at: Timestamp, explain: fn(DataError) -> SqlError) -> ApiError {
+    match error {
+        HistoryError::Future => ApiError::validation(format!(
+            "{at} is in the future; the cluster's time is {}",
+            Timestamp::now()
+        )),
+        HistoryError::Before(Some(since)) => ApiError::validation(format!(
+            "{at} is before the database's history, which reaches back to {since}"
+        )),
+        HistoryError::Before(None) => ApiError::validation(
+            "the database has no history: the operator has turned point-in-time recovery off",
+        ),
+        HistoryError::Rejected(error) => api_error(&error),
+        HistoryError::Data(error) => api_error(&explain(error)),
+        HistoryError::Unsupported => propose(ProposeError::TooEarly(Release::DATABASE_HISTORY)),
+    }
+}

@@ -1,0 +1,158 @@
+//! Point-in-time recovery: `orama db history`, `orama db restore`, and `--at` of `query` and `export`.
+
+use std::fs::File;
+use std::path::Path;
+use std::time::Duration;
+
+use orama_proto::Timestamp;
+use orama_proto::api::database::{DatabaseRestoreRequest, DatabaseRestored};
+use orama_proto::sql_history::{ChangeKind, DatabaseHistory};
+use reqwest::Method;
+use serde::Serialize;
+
+use super::Statement;
+use super::export::EXPORT_TIMEOUT;
+use crate::App;
+use crate::args::DbRestoreArgs;
+use crate::client::{Client, Response};
+use crate::error::CliError;
+use crate::output::{printable, short_time};
+use crate::prompt;
+use crate::table::Table;
+
+/// Longer than the gateway's own limit, so that the gateway reports the outcome.
+const REPLAY_TIMEOUT: Duration = Duration::from_secs(660);
+
+pub(super) async fn list(app: &mut App, client: &Client, limit: usize) -> Result<(), CliError> {
+    let response = client.get(&["rqlite", "history"], &[]).await?;
+    if app.out.json() {
+        return app.out.raw(&response.body);
+    }
+    let history: DatabaseHistory = response.parse()?;
+    let Some(since) = history.since else {
+        return app.out.line(
+            "The database has no history: the operator has turned point-in-time recovery off.",
+        );
+    };
+    let mut table = Table::new(&["TIME", "CHANGE", "ROWS", "STATEMENT"]);
+    for change in history.changes.iter().take(limit) {
+        let (kind, rows) = match change.kind {
+            ChangeKind::Rows => ("rows", change.rows_affected.to_string()),
+            ChangeKind::Schema => ("schema", String::new()),
+            ChangeKind::Restore => ("restore", String::new()),
+        };
+        let words: Vec<&str> = change.statement.split_whitespace().collect();
+        table.row([exact(change.at), kind.to_owned(), rows, words.join(" ")]);
+    }
+    app.out
+        .table(&table, "No large changes or schema changes.")?;
+    if let older @ 1.. = history.changes.len().saturating_sub(limit) {
+        app.out
+            .line(format!("({older} more; raise --limit to see them)"))?;
+    }
+    let (orama, kib) = (app.orama(), history.bytes.div_ceil(1024));
+    app.out.line(format!(
+        "\nHistory reaches back to {} ({kib} KiB).\n\
+         To return to the moment before a change: {orama} db restore --at TIME [--table NAME]",
+        exact(since)
+    ))
+}
+
+pub(super) async fn restore(
+    app: &mut App,
+    client: &Client,
+    args: DbRestoreArgs,
+) -> Result<(), CliError> {
+    let what = match args.tables.as_slice() {
+        [] => "the database".to_owned(),
+        [table] => format!("table {}", printable(table)),
+        tables => format!("tables {}", printable(&tables.join(", "))),
+    };
+    let (at, target) = (exact(args.at), app.target()?);
+    let place = match target.namespace() {
+        Ok(namespace) => format!("{namespace} at {}", target.key()),
+        Err(_) => target.key(),
+    };
+    app.out.warn(format_args!(
+        "every change to {what} since {at} is reverted. Passwords and sessions that your application stores there \
+         go back too: old passwords and revoked sessions become valid again."
+    ));
+    let question = format!("Restore {what} of {place} to {at}?");
+    prompt::confirm_unless(app, args.yes, "--yes", &question).await?;
+
+    let body = DatabaseRestoreRequest {
+        at: args.at,
+        tables: Some(args.tables).filter(|tables| !tables.is_empty()),
+    };
+    let (path, orama) = (["rqlite", "history", "restore"], app.orama());
+    let sent = client.json_within(Method::POST, &path, &body, REPLAY_TIMEOUT);
+    let response = sent.await.map_err(|error| match &error {
+        CliError::Api(failure) if failure.changed_nothing() => error,
+        _ => error.and(format_args!(
+            "`{orama} db history` lists the restore if it took place"
+        )),
+    })?;
+    if app.out.json() {
+        return app.out.raw(&response.body);
+    }
+    let restored: DatabaseRestored = response.parse()?;
+    let mut undo = format!("{orama} db restore --at {}", exact(restored.undo_at));
+    for table in &restored.tables {
+        undo.push_str(&table_flag(table));
+    }
+    app.out
+        .line(format!("Restored {what} to {at}.\nTo undo this: {undo}"))
+}
+
+/// Sends a statement that reads the database as of `at`.
+pub(super) async fn query(
+    client: &Client,
+    statement: &Statement,
+    at: Timestamp,
+) -> Result<Response, CliError> {
+    #[derive(Serialize)]
+    struct Body<'a> {
+        at: Timestamp,
+        #[serde(flatten)]
+        statement: &'a Statement,
+    }
+    let (path, body) = (["rqlite", "history", "query"], Body { at, statement });
+    client
+        .json_within(Method::POST, &path, &body, REPLAY_TIMEOUT)
+        .await
+}
+
+/// Downloads the database as of `at`, or else as it is now. Returns its size.
+pub(super) async fn download(
+    client: &Client,
+    at: Option<Timestamp>,
+    to: &mut File,
+    name: &Path,
+) -> Result<u64, CliError> {
+    let Some(at) = at.map(exact) else {
+        let path = ["rqlite", "export"];
+        return client.download(&path, to, name, EXPORT_TIMEOUT).await;
+    };
+    let (path, query) = (["rqlite", "history", "export"], [("at", at.as_str())]);
+    client
+        .download_where(&path, &query, to, name, EXPORT_TIMEOUT)
+        .await
+}
+
+/// RFC 3339, always with six decimals.
+fn exact(at: Timestamp) -> String {
+    let seconds = short_time(at);
+    format!("{}.{:06}Z", seconds.trim_end_matches('Z'), at.0 % 1_000_000)
+}
+
+/// ` --table NAME`, quoted so that a POSIX shell takes the name literally.
+fn table_flag(name: &str) -> String {
+    match name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') {
+        true => format!(" --table {name}"),
+        false => format!(" --table='{}'", printable(name).replace('\'', r"'\''")),
+    }
+}
+
+#[cfg(test)]
+#[path = "history_tests.rs"]
+mod tests;

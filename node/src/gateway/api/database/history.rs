@@ -1,0 +1,66 @@
+//! `/v1/rqlite/history`: point-in-time recovery of the caller's database.
+
+use actix_web::HttpResponse;
+use orama_actors::audit::AuditScope;
+use orama_proto::ApiError;
+use orama_proto::api::database::DatabaseRestored;
+
+use super::{Api, bodies, database_file, refused, responses};
+use crate::gateway::api::logs::only;
+use crate::gateway::pipeline::Call;
+use crate::gateway::{path, respond};
+
+impl Api {
+    pub(in crate::gateway::api) async fn db_history(
+        &self,
+        call: &Call,
+    ) -> Result<HttpResponse, ApiError> {
+        let namespace = call.namespace()?;
+        respond::ok(&self.platform.admin().database_history(&namespace).await?)
+    }
+
+    pub(in crate::gateway::api) async fn db_query_past(
+        &self,
+        mut call: Call,
+    ) -> Result<HttpResponse, ApiError> {
+        let (body, _share) = self.sql_body(&mut call).await?;
+        let (at, query) = bodies::past_query(&body)?;
+        AuditScope::describe(|record| record.detail("at", at));
+        let (admin, namespace) = (self.platform.admin(), call.namespace()?);
+        let rows = admin.query_at(&namespace, at, query).await?;
+        responses::items(rows.map_err(refused)?, "items")
+    }
+
+    pub(in crate::gateway::api) async fn db_export_past(
+        &self,
+        call: &Call,
+    ) -> Result<HttpResponse, ApiError> {
+        let query = call.request.query_string();
+        only(query, &["at"])?;
+        let at = bodies::time(&path::query(query, "at")?.unwrap_or_default())?;
+        AuditScope::describe(|record| record.detail("at", at));
+        let namespace = call.namespace()?;
+        let export = self.platform.admin().export_at(&namespace, at).await?;
+        Ok(database_file(export, &namespace))
+    }
+
+    pub(in crate::gateway::api) async fn db_restore(
+        &self,
+        mut call: Call,
+    ) -> Result<HttpResponse, ApiError> {
+        let (body, _share) = self.sql_body(&mut call).await?;
+        let (at, tables) = bodies::restore(&body)?;
+        AuditScope::describe(|record| {
+            record.resource = tables.join(", ");
+            record.detail("at", at);
+        });
+        let (admin, namespace) = (self.platform.admin(), call.namespace()?);
+        let undo_at = admin.restore_at(&namespace, at, tables.clone()).await?;
+        AuditScope::describe(|record| record.detail("undo_at", undo_at));
+        respond::ok(&DatabaseRestored {
+            at,
+            tables,
+            undo_at,
+        })
+    }
+}

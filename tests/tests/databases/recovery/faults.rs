@@ -1,0 +1,187 @@
+//! Recovery on three nodes: during writes, and with nodes that fail, join or run an older release.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use orama_proto::ErrorCode;
+use orama_tests::cluster::{Cluster, Options};
+use orama_tests::{Rng, older_release, orama_binary, seed};
+
+use super::*;
+
+const SHOP: [&str; 5] = [
+    "CREATE TABLE orders(id INTEGER PRIMARY KEY, body BLOB)",
+    "CREATE TABLE stock(n INTEGER)",
+    "CREATE TABLE visits(n INTEGER PRIMARY KEY)",
+    "INSERT INTO orders WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 500) \
+     SELECT i, randomblob(4000) FROM n",
+    "INSERT INTO stock VALUES(7)",
+];
+const MISTAKE: [&str; 2] = ["DELETE FROM orders", "UPDATE stock SET n = 0"];
+const STATE: &str = "SELECT (SELECT count(*) FROM orders) || ' ' || n FROM stock";
+const GOOD: &str = "500 7";
+const BAD: &str = "0 0";
+
+/// Waits until all three replicas have the same hash and the same rows. Returns [`STATE`].
+async fn agreed_state(cluster: &Cluster, shop: &Tenant) -> Value {
+    cluster.converged(THREE, SETTLED).await;
+    cluster.replicas_equal(0, "shop", 3, false, SETTLED).await;
+    let rows = "SELECT id, hex(substr(body, 1, 8)) FROM orders UNION ALL SELECT n, '' FROM visits";
+    cluster.dumps_equal_of(&[0, 1, 2], shop, rows).await;
+    value(shop, STATE).await
+}
+
+/// Restores while a client inserts visits. Returns the time for the undo, and how many inserts were acknowledged.
+async fn restore_during_writes(shop: &Tenant, at: Timestamp, tables: &[&str]) -> (Timestamp, u64) {
+    let (written, is_done) = (AtomicU64::new(0), AtomicBool::new(false));
+    let count = || written.load(Ordering::SeqCst);
+    let writing = async {
+        while !is_done.load(Ordering::SeqCst) {
+            let insert = json!({"sql": "INSERT INTO visits VALUES(?)", "args": [count() + 1]});
+            post(shop, "/v1/rqlite/exec", &insert).await.expect(200);
+            written.fetch_add(1, Ordering::SeqCst);
+        }
+    };
+    let restoring = async {
+        until("writes run", async || count() > 0).await;
+        let undo_at = restore(shop, at, tables).await;
+        let then = count();
+        until("writes continue", async || count() > then + 1).await;
+        is_done.store(true, Ordering::SeqCst);
+        undo_at
+    };
+    let ((), undo_at) = tokio::join!(writing, restoring);
+    (undo_at, count())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_is_atomic_during_writes_and_crashes() {
+    let mut rng = Rng::new(seed());
+    let mut cluster = Cluster::start(3, Options::default()).await;
+    cluster.converged(THREE, SETTLED).await;
+    let shop = cluster.node(0).tenant("shop").await;
+    let at = write(&shop, &SHOP).await;
+    write(&shop, &MISTAKE).await;
+
+    // Each write is either after the restore, or in the state that the undo returns to.
+    let (undo_at, written) = restore_during_writes(&shop, at, &[]).await;
+    let range = "SELECT min(n) || ' ' || max(n) || ' ' || count(*) FROM visits";
+    let undone = value_at(&shop, undo_at, "SELECT count(*) FROM visits").await;
+    let undone = undone.as_u64().unwrap();
+    let kept = format!("{} {written} {}", undone + 1, written - undone);
+    assert_eq!(value(&shop, range).await, kept);
+    assert_eq!(agreed_state(&cluster, &shop).await, GOOD);
+
+    // The restore of one table loses no write to another.
+    write(&shop, &[MISTAKE[0], MISTAKE[1], "DELETE FROM visits"]).await;
+    let began = Instant::now();
+    let (_, written) = restore_during_writes(&shop, at, &["orders"]).await;
+    let took = u64::try_from(began.elapsed().as_micros()).unwrap();
+    assert_eq!(value(&shop, range).await, format!("1 {written} {written}"));
+    assert_eq!(agreed_state(&cluster, &shop).await, "500 0");
+
+    // One crash in each half of the time that a restore takes.
+    for half in 0..2 {
+        write(&shop, &MISTAKE).await;
+        let request = shop.request(Method::POST, RESTORE).json(&json!({"at": at}));
+        let restoring = tokio::spawn(request.send());
+        let delay = (half * took + rng.below(took)) / 2;
+        tokio::time::sleep(Duration::from_micros(delay)).await;
+        cluster.kill_all();
+        let response = restoring.await.unwrap();
+        let is_acknowledged = response.is_ok_and(|response| response.status() == 200);
+        for node in 0..3 {
+            cluster.begin(node);
+        }
+        for node in 0..3 {
+            cluster.await_ready(node).await;
+        }
+        let state = agreed_state(&cluster, &shop).await;
+        println!("killed after {delay} of {took} µs: {state}");
+        assert!(
+            state == GOOD || (state == BAD && !is_acknowledged),
+            "{state}"
+        );
+    }
+    write(&shop, &MISTAKE).await;
+    restore(&shop, at, &[]).await;
+    assert_eq!(agreed_state(&cluster, &shop).await, GOOD);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_works_without_the_old_leader_and_through_a_new_member() {
+    let mut cluster = Cluster::start(3, Options::default()).await;
+    cluster.converged(THREE, SETTLED).await;
+    let shop = cluster.node(0).tenant("shop").await;
+    let at = write(&shop, &SHOP).await;
+    let group = cluster.group_of(0, "shop").await;
+    cluster.make_leader(0, group, 1).await;
+    write(&shop, &MISTAKE).await;
+
+    // The replica that missed the restore gets it when it returns.
+    cluster.kill(1);
+    until("there is a new leader", async || {
+        cluster.leader(0, group).await.is_some_and(|node| node != 1)
+    })
+    .await;
+    let undo_at = restore(&shop, at, &[]).await;
+    assert_eq!(value(&shop, STATE).await, GOOD);
+    cluster.start_node(1).await;
+    assert_eq!(agreed_state(&cluster, &shop).await, GOOD);
+
+    // A member that joins with an empty disk, and then leads, serves times from before it existed.
+    cluster.kill(2);
+    cluster.wipe(2);
+    cluster.start_node(2).await;
+    assert_eq!(agreed_state(&cluster, &shop).await, GOOD);
+    cluster.make_leader(0, group, 2).await;
+    let joined = cluster.node(2).tenant_of(&shop);
+    assert!(history(&joined).await.since.unwrap() <= at);
+    assert_eq!(value_at(&joined, at, STATE).await, GOOD);
+    restore(&joined, undo_at, &[]).await;
+    assert_eq!(agreed_state(&cluster, &shop).await, BAD);
+
+    let worker = cluster.add_worker().await;
+    let worker = cluster.node(worker).tenant_of(&shop);
+    restore(&worker, at, &["stock"]).await;
+    assert_eq!(value(&shop, STATE).await, "0 7");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs release 0.2.9; `./check --full` runs it"]
+async fn recovery_waits_until_every_member_is_upgraded() {
+    let options = Options {
+        program: Some(older_release("0.2.9")),
+        ..Options::default()
+    };
+    let mut cluster = Cluster::start(3, options).await;
+    let shop = cluster.node(0).tenant("shop").await;
+    let at = write(&shop, &SHOP).await;
+    for upgraded in [0, 1, 2] {
+        cluster.stop(upgraded).await;
+        let node = cluster.node_mut(upgraded);
+        node.reconfigure(|builder| builder.binary(orama_binary()));
+        cluster.start_node(upgraded).await;
+        if upgraded != 1 {
+            continue;
+        }
+        let (query, restore) = (json!({"at": at, "sql": STATE}), json!({"at": at}));
+        for reply in [
+            shop.get(HISTORY).await,
+            shop.get(&format!("{HISTORY}/export?at={at}")).await,
+            shop.json(Method::POST, QUERY, &query).await,
+            shop.json(Method::POST, RESTORE, &restore).await,
+            shop.call(Method::POST, "/v1/rqlite/scrub", "").await,
+        ] {
+            reply.expect_error(ErrorCode::ServiceUnavailable, &["older release"]);
+        }
+    }
+    cluster.converged(THREE, SETTLED).await;
+    until("the upgrade is complete", async || {
+        shop.get(HISTORY).await.status == 200
+    })
+    .await;
+    // The first write after the upgrade may already be the mistake.
+    write(&shop, &MISTAKE).await;
+    restore(&shop, history(&shop).await.changes[0].at, &[]).await;
+    assert_eq!(agreed_state(&cluster, &shop).await, GOOD);
+}

@@ -1,0 +1,86 @@
+//! Point-in-time recovery: a database's history, reading its past, and restoring it.
+
+mod commands;
+mod faults;
+mod model;
+
+use std::time::{Duration, Instant};
+
+use orama_proto::Timestamp;
+use orama_proto::api::database::DatabaseRestored;
+use orama_proto::sql_history::DatabaseHistory;
+use orama_tests::cluster::Convergence;
+use orama_tests::sql::{Database, Op, first_column};
+use orama_tests::{Reply, Tenant};
+use reqwest::Method;
+use serde_json::{Value, json};
+
+const HISTORY: &str = "/v1/rqlite/history";
+const QUERY: &str = "/v1/rqlite/history/query";
+const RESTORE: &str = "/v1/rqlite/history/restore";
+const THREE: Convergence = Convergence {
+    members: 3,
+    voters: 3,
+};
+const SETTLED: Duration = Duration::from_secs(60);
+
+/// Commits statements as one transaction. Returns a time after it, and before any later one: the nodes of a test share
+/// its clock.
+async fn write(tenant: &Tenant, statements: &[&str]) -> Timestamp {
+    let ops = statements.iter().map(|sql| Op::exec(*sql, Vec::new()));
+    let ops: Vec<Op> = ops.collect();
+    let database = Database::of(tenant).patience(SETTLED);
+    database.transaction(&ops).await.done();
+    Timestamp::now()
+}
+
+/// Repeats a request while the node says that nothing happened, as during an election.
+async fn post(tenant: &Tenant, path: &str, body: &Value) -> Reply {
+    let began = Instant::now();
+    loop {
+        let reply = tenant.json(Method::POST, path, body).await;
+        let is_retryable = reply.status == 503 && reply.json()["error"]["retryable"] == true;
+        if !is_retryable || began.elapsed() > SETTLED {
+            return reply;
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
+fn single_value(reply: Reply) -> Value {
+    first_column(reply.expect(200).json()["items"].as_array().unwrap())
+}
+
+async fn value(tenant: &Tenant, sql: &str) -> Value {
+    single_value(post(tenant, "/v1/rqlite/query", &json!({"sql": sql})).await)
+}
+
+async fn value_at(tenant: &Tenant, at: Timestamp, sql: &str) -> Value {
+    single_value(post(tenant, QUERY, &json!({"at": at, "sql": sql})).await)
+}
+
+async fn try_restore(tenant: &Tenant, at: Timestamp, tables: &[&str]) -> Reply {
+    let body = match tables {
+        [] => json!({"at": at}),
+        _ => json!({"at": at, "tables": tables}),
+    };
+    post(tenant, RESTORE, &body).await
+}
+
+/// Returns the time that undoes the restore.
+async fn restore(tenant: &Tenant, at: Timestamp, tables: &[&str]) -> Timestamp {
+    let reply = try_restore(tenant, at, tables).await.expect(200);
+    reply.parse::<DatabaseRestored>().undo_at
+}
+
+async fn history(tenant: &Tenant) -> DatabaseHistory {
+    tenant.get(HISTORY).await.expect(200).parse()
+}
+
+async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) {
+    let began = Instant::now();
+    while !is_so().await {
+        assert!(began.elapsed() < SETTLED, "timed out waiting until {what}");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
