@@ -16,10 +16,12 @@ use tokio::sync::watch;
 use super::disk_machine::{CommittedEntry, QueueKey, Resumed};
 use super::types::{MembershipRecord, Position, Types};
 
-/// Limits of a group's unfinished entries. Beyond them dispatching waits, which delays every queue. The leader's
-/// admission window keeps a single queue well below both.
-const UNFINISHED_ENTRIES_MAX: usize = 8192;
+/// Memory for a group's unfinished entries. Beyond it dispatching waits, which delays every queue. On the leader, the
+/// admission window keeps a single queue well below it. A follower that finishes a long entry later than the leader
+/// also needs room for the writes that the leader admits meanwhile.
 pub(super) const UNFINISHED_BYTES_MAX: usize = 32 << 20;
+/// Memory that an unfinished entry takes beside its command.
+const ENTRY_BYTES: usize = 512;
 /// Limits of one batch. It has at least one entry.
 const BATCH_ENTRIES: usize = 512;
 const BATCH_BYTES: usize = 4 << 20;
@@ -34,7 +36,7 @@ pub(super) type LogPoint = (Option<Position>, Arc<MembershipRecord>);
 /// The queues of one group. They stay empty in a group without a disk machine.
 pub struct ApplyQueues {
     state: Mutex<State>,
-    /// Announces every change of `state` that somebody may wait for.
+    /// Announces dispatched entries, finished batches and the failure.
     changed: watch::Sender<()>,
     /// Why applying has failed. No batch starts afterwards.
     pub(super) failure: watch::Sender<Option<io::Error>>,
@@ -61,6 +63,9 @@ struct Queue {
     /// The first unfinished entry. While there is one, exactly one thread runs this queue or is about to.
     oldest: Option<u64>,
     is_slow: bool,
+    /// Dropped when the next batch has finished. Thousands of reads may wait behind a long entry, and the entries of
+    /// other queues must not wake them.
+    next_batch: Option<watch::Sender<()>>,
 }
 
 impl Default for ApplyQueues {
@@ -81,7 +86,7 @@ fn size(entry: &CommittedEntry) -> usize {
 
 impl State {
     pub(super) fn has_room(&self) -> bool {
-        self.unfinished.len() < UNFINISHED_ENTRIES_MAX && self.bytes < UNFINISHED_BYTES_MAX
+        self.bytes + self.unfinished.len() * ENTRY_BYTES < UNFINISHED_BYTES_MAX
     }
 
     pub(super) fn unfinished(&self) -> usize {
@@ -134,6 +139,28 @@ impl ApplyQueues {
                 return Ok(());
             }
             changed.changed().await.map_err(io::Error::other)?;
+        }
+    }
+
+    /// Waits until one queue's entries up to `index` have finished. Returns false once applying has failed.
+    pub(super) async fn finished(&self, key: QueueKey, index: u64) -> bool {
+        loop {
+            let mut changed = {
+                let mut state = self.state.lock();
+                if self.has_failed() {
+                    return false;
+                }
+                if state.finished_in(key) >= index {
+                    return true;
+                }
+                let busy = state.queues.get_mut(&key).filter(|q| q.oldest.is_some());
+                match busy {
+                    Some(queue) => queue.next_batch.get_or_insert_default().subscribe(),
+                    None => self.changed.subscribe(),
+                }
+            };
+            // An error means that the batch has finished.
+            let _ = changed.changed().await;
         }
     }
 
@@ -226,10 +253,14 @@ impl ApplyQueues {
         queue.oldest = queue.waiting.front().map(|(entry, _)| entry.at.index);
         queue.is_slow = is_slow;
         let has_more = queue.oldest.is_some();
-        if !has_more && !is_slow {
-            state.queues.remove(&key);
+        let waiters = queue.next_batch.take();
+        match (has_more, is_slow) {
+            (true, _) => {}
+            (false, true) => queue.waiting.shrink_to_fit(),
+            (false, false) => drop(state.queues.remove(&key)),
         }
         drop(state);
+        drop(waiters);
         self.announce();
         has_more
     }
@@ -241,6 +272,7 @@ impl ApplyQueues {
         });
         for queue in self.state.lock().queues.values_mut() {
             queue.waiting.clear();
+            queue.next_batch = None;
         }
         self.announce();
     }

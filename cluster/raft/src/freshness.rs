@@ -85,6 +85,12 @@ impl Group {
         known.saturating_sub(queues.look(|state| state.finished_in(queue)))
     }
 
+    /// Whether a queue has unfinished entries on this replica.
+    pub fn is_applying(&self, queue: QueueKey) -> bool {
+        let queues = &self.inner.published.queues;
+        queues.look(|state| !state.is_idle(queue))
+    }
+
     fn known_committed(&self) -> u64 {
         let known = {
             let metrics = self.inner.raft.metrics();

@@ -28,7 +28,6 @@ use orama_proto::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::apply_queues::State;
 use super::disk_machine::QueueKey;
 use super::group::{Group, ReadFault};
 use super::types::{RaftMembers, Types, VoteRecord};
@@ -161,10 +160,9 @@ impl Group {
         let Some(queue) = queue else {
             return self.wait_applied(index, deadline).await;
         };
-        let queues = &self.inner.published.queues;
-        let reached = queues.until(|state: &State| state.finished_in(queue) >= index);
+        let reached = self.inner.published.queues.finished(queue, index);
         let reached = tokio::time::timeout_at(deadline.into(), reached).await;
-        matches!(reached, Ok(Ok(())))
+        reached.unwrap_or(false)
     }
 
     fn readers(&self, confirmation: ReadConfirmation) -> &Readers {

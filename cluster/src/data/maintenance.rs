@@ -152,7 +152,7 @@ impl DataGroups {
 
     /// Drops the databases of deleted namespaces on all replicas. The leader's task, for ever: an
     /// entry that was under way when the namespace went makes one anew.
-    async fn drop_orphans(&self, group: GroupId) {
+    pub(super) async fn drop_orphans(&self, group: GroupId) {
         let Some(replica) = self.replica(group) else {
             return;
         };
@@ -180,6 +180,10 @@ impl DataGroups {
             return;
         }
         for id in orphans.into_iter().filter(|id| self.is_orphan(id)) {
+            // The whole group waits for a drop, so it must not queue behind a long entry.
+            if replica.group.is_applying(replica.keeper.queue_of(&id)) {
+                continue;
+            }
             let command = match Command::Drop(id.clone()).encode() {
                 Ok(command) => command,
                 Err(error) => {

@@ -33,7 +33,7 @@ pub(super) use queue_budget::QueueBudget;
 
 /// How long the in-flight writes of a group may be expected to take together.
 const BACKLOG: Duration = Duration::from_millis(200);
-/// Writes of one database under way at its leader, and their bytes. Both are a fraction of what a group's apply
+/// Writes of one database under way at its leader, and their bytes. They are a fraction of what a group's apply
 /// queues hold, so the writes behind one long entry cannot fill those.
 const WINDOW_MAX: usize = 512;
 const WINDOW_BYTES_MAX: usize = 8 << 20;
@@ -218,10 +218,10 @@ impl Drop for WriteScheduler {
 }
 
 impl State {
-    /// Forgets the accounts of another term, and answers them: they must be dropped while the state
-    /// is not locked.
+    /// Forgets the accounts of an earlier term, and returns them: they must be dropped while the state is not locked.
+    /// A caller may have read its term just before an election, so the term never goes back.
     fn of_term(&mut self, term: u64) -> Option<HashMap<DatabaseId, Account>> {
-        if self.term == term {
+        if self.term >= term {
             return None;
         }
         let before = std::mem::take(self);

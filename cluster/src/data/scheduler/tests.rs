@@ -275,6 +275,7 @@ async fn a_new_term_begins_anew_and_those_who_wait_ask_again() {
     let after = now(ask(2));
     assert!(waits.await.is_err());
     drop(before);
+    drop(now(ask(1)));
     assert_eq!(
         shares.state.lock().active,
         1,

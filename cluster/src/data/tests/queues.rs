@@ -1,5 +1,7 @@
 //! One database's entry is held on every replica, and its neighbour is used meanwhile.
 
+use futures::stream::{FuturesUnordered, StreamExt as _};
+
 use super::super::Expect;
 use super::scheduler::pair;
 use super::*;
@@ -70,4 +72,44 @@ async fn a_neighbour_writes_and_reads_on_every_replica_while_an_entry_is_held() 
         assert_eq!(count, r#"[{"c":1}]"#);
     }
     equal(&nodes[0], group, 3).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_long_entry_with_more_writes_and_a_deletion_behind_it_does_not_stop_the_group() {
+    let site = Site::new("a");
+    let node = site.start(site.options(&[], 1)).await.unwrap();
+    settled(&node, 1).await;
+    let (slow, quick) = pair(&[&node]).await;
+    let group = group_of(&node, &slow);
+    write(&node, &slow, "CREATE TABLE t (n INTEGER)").await;
+    let replica = node.data().replica(group).unwrap();
+    let queue = replica.keeper.queue_of(&slow);
+    let lock = replica.keeper.locks.lock(&slow);
+    let data = node.data().clone();
+    let insert = transaction(&slow, vec![op("INSERT INTO t VALUES (1)", Vec::new())]);
+    tokio::spawn(async move { data.execute(insert, soon(10)).await });
+    until("the entry is held", || replica.group.is_applying(queue)).await;
+
+    // More than the apply queues hold. Those that neither fit the window nor may wait are rejected.
+    let large = SqlValue::Text("x".repeat(1_000_000));
+    let large = transaction(&slow, vec![op("INSERT INTO t VALUES (?)", vec![large])]);
+    let flood = (0..48).map(|_| node.data().execute(large.clone(), soon(10)));
+    let mut flood: FuturesUnordered<_> = flood.collect();
+    for _ in 0..32 {
+        let rejected = flood.next().await.unwrap();
+        assert!(matches!(rejected, Err(DataError::Busy(_))));
+    }
+    drop(flood);
+
+    let namespace = slow.namespace.clone();
+    change(&node, MetaCommand::DeleteNamespace { namespace }).await;
+    node.data().drop_orphans(group).await;
+    write(&node, &quick, "CREATE TABLE t (n INTEGER)").await;
+    assert_eq!(files_of(&site, group).len(), 2);
+
+    drop(lock);
+    until("the entry ends", || !replica.group.is_applying(queue)).await;
+    node.data().drop_orphans(group).await;
+    until("it is dropped", || files_of(&site, group).len() == 1).await;
+    stop(vec![node]).await;
 }

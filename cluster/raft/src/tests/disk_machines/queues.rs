@@ -72,8 +72,10 @@ async fn a_sole_member_waits_for_entries_that_another_leader_acknowledged() {
     .await;
     heir.group.confirm_in(OTHER, soon(10)).await.unwrap();
     assert!(heir.group.confirm_in(HELD, briefly()).await.is_err());
-    drop(hold);
-    heir.group.confirm_in(HELD, soon(10)).await.unwrap();
+    // The read is polled first, so it already waits when the entry finishes.
+    let waiting = heir.group.confirm_in(HELD, soon(10));
+    let (confirmed, ()) = futures::future::join(waiting, async move { drop(hold) }).await;
+    confirmed.unwrap();
     assert_eq!(heir.folder.get("1a").as_deref(), Some("acknowledged"));
 
     // Its own entry is not acknowledged yet, so reads do not wait for it.
