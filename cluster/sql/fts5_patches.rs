@@ -33,6 +33,17 @@ const FTS5_PATCHES: &[(&str, &str)] = &[
     ("if( tableSkipIntegrityCheck(pTab,pObjTab) ) continue;\n        if( IsOrdinaryTable(pTab) ) continue;",
      "if( isQuick ) continue; @"),
 
+    // A merge into the oldest segment drops deleted terms, also if empty levels follow. A scrub relies on it.
+    ("bOldest = (pLvlOut->nSeg==1 && pStruct->nLevel==iLvl+2);",
+     "bOldest = pLvlOut->nSeg==1;
+      { int i; for(i=iLvl+2; i<pStruct->nLevel; i++) if( pStruct->aLevel[i].nSeg ) bOldest = 0; }"),
+
+    // DROP and RENAME forget the content table of `contentless_unindexed`.
+    ("pConfig->eContent==FTS5_CONTENT_NORMAL ){\n    rc = fts5ExecPrintf(pConfig->db, 0,\n        \"DROP",
+     "pConfig->eContent==FTS5_CONTENT_UNINDEXED || rc==SQLITE_OK && @"),
+    ("pConfig->eContent==FTS5_CONTENT_NORMAL ){\n    fts5StorageRenameOne(",
+     "pConfig->eContent==FTS5_CONTENT_UNINDEXED || @"),
+
     // Tokenizing, and token lists.
     ("if( pConfig->t.pApi1 ){\n        rc = pConfig->t.pApi1->xTokenize(",
      r#"OramaTokens tokens = { pConfig->db, pCtx, xToken };
@@ -48,6 +59,8 @@ const FTS5_PATCHES: &[(&str, &str)] = &[
     // Other work within one step: pending terms, index pages, and the loops that can be quadratic.
     ("for(p=pHash->aSlot[iHash]; p; p=p->pHashNext){\n    char *zKey = fts5EntryKey(p);",
      "@ oramaWork(0, 1 + nToken/64);"),
+    ("memset(ap, 0, sizeof(Fts5HashEntry*) * nMergeSlot);", "@ oramaWork(0, pHash->nSlot/8 + pHash->nEntry/2);"),
+    ("pEntry->pScanNext = 0;", "@ oramaWork(0, 4);"),
     ("if( nByte<128 ) nByte = 128;", "@ oramaWork(0, nByte/16);"),
     ("rc = sqlite3_blob_read(p->pReader, aOut, nByte, 0);", "@ if( !rc ) rc = oramaWork(p->pConfig->db, nByte/16);"),
     ("p->zOut = sqlite3_mprintf(\"%z%.*s\", p->zOut, n, z);", "@ if( p->zOut ) oramaWork(0, strlen(p->zOut)/64);"),
@@ -55,6 +68,8 @@ const FTS5_PATCHES: &[(&str, &str)] = &[
     ("if( iBest<0 ) break;\n",
      "@ if( (rc = oramaWork(((Fts5Table*)pCsr->base.pVtab)->pConfig->db, 1 + nIter/16)) ) break;"),
     ("Fts5ExprNode *pNext = pNode->apChild[0];", "@ oramaWork(0, pNode->nChild/8);"),
+    ("if( nQuery>FTS5_MAX_TOKEN_SIZE ) nQuery = FTS5_MAX_TOKEN_SIZE;", "@ oramaWork(0, pExpr->nPhrase/8);"),
+    ("pIter->base.pData = 0;", "@ oramaWork(0, pT->nIter/4);"),
     ("static int fts5ExprNearIsMatch(", "@sqlite3 *db, "),
     ("(i==1 || fts5ExprNearIsMatch(", "@pExpr->pConfig->db, "),
     ("iMax = a[0].reader.iPos;\n    do {", "@ if( (rc = oramaWork(db, 1 + pNear->nPhrase/8)) ) goto ismatch_out;"),
@@ -62,6 +77,9 @@ const FTS5_PATCHES: &[(&str, &str)] = &[
     // Memory. A query holds an iterator and pages for each term, and our allocator counts blocks from 8 KiB.
     ("i64 nAlloc = szData + nByte + FTS5_DATA_PADDING;", "@ nAlloc = MAX(nAlloc, 8192);"),
     ("SZ_FTS5ITER(nSlot) + ", "8192 + @"),
+
+    // `e-mail` is a filter on the column `mail`. The error would look like one in the SQL, and quote the argument.
+    ("\"no such column: %s\", z);", "\"fts5: syntax error\");"),
 
     // Limits on texts that are parsed in quadratic time.
     ("memset(&sParse, 0, sizeof(sParse));\n  sParse.bPhraseToAnd = bPhraseToAnd;",

@@ -43,6 +43,10 @@ pub(super) fn write_scrubbed(
 fn delete_traces(file: &Path) -> rusqlite::Result<Option<SqlError>> {
     let sql = Sqlite::open_with_flags_and_vfs(file, OpenFlags::SQLITE_OPEN_READ_WRITE, raw::VFS)?;
     sql.pragma_update(None, "synchronous", "OFF")?;
+    // A tenant's table may reference a shadow table, and its actions and triggers must not run here.
+    sql.pragma_update(None, "foreign_keys", "OFF")?;
+    // Invalidates the past copies of restores that are in progress.
+    sql.execute("UPDATE _orama_state SET version = version + 1", [])?;
     let tables: Vec<String> = sql
         .prepare(TABLES)?
         .query_map([], |row| row.get(0))?

@@ -4,11 +4,12 @@ use std::io;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use super::slot::Slot;
 use super::{Databases, SaveFault, files, layout};
 use crate::disk;
 
-/// How long a database's writes wait for its readers to end.
-const READERS_TIMEOUT: Duration = Duration::from_millis(250);
+/// How long a truncation waits for the database's writer, and then for its readers.
+const BUSY_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Databases {
     /// Deletes the files that rebuilds set aside. Fails while a database is fenced: its file and its last copy may
@@ -30,29 +31,37 @@ impl Databases {
         self.backups.lock().unpacked.clear();
     }
 
-    /// Checkpoints and truncates all write-ahead logs. Until then a scrubbed database has its old pages in its file,
-    /// and older ones in its log.
-    pub fn truncate_logs(&self) -> Result<(), SaveFault> {
+    /// Checkpoints and truncates the write-ahead logs of scrubbed databases. Until then their files have the old
+    /// pages. A failure of one database does not hold up the others.
+    pub fn truncate_scrubbed_logs(&self) -> Result<(), SaveFault> {
+        let mut result = Ok(());
         for slot in self.table.all() {
-            if slot.fence().is_some() || files::sizes(&slot.path).1 == 0 {
-                continue;
+            let has_old_pages = slot.info.lock().may_have_scrubbed_pages;
+            if has_old_pages && slot.fence().is_none() {
+                result = result.and(self.truncate_scrubbed_log(&slot));
             }
-            let _floor = self.floor.lock();
-            self.check_open()?;
-            // Most pages are written before writes have to wait.
-            let copied = self.handles.opening(|| files::checkpoint(&slot.path));
-            let _work = slot.work.lock();
-            if slot.gone() {
-                continue;
-            }
-            copied?;
-            let truncate = || files::truncate_log(&slot.path, READERS_TIMEOUT);
-            if !self.handles.opening(truncate)? {
-                let why = format!("readers hold the write-ahead log of {}", slot.id);
-                return Err(io::Error::other(why).into());
-            }
-            self.measure(&slot);
         }
+        result
+    }
+
+    fn truncate_scrubbed_log(&self, slot: &Slot) -> Result<(), SaveFault> {
+        let _floor = self.floor.lock();
+        self.check_open()?;
+        // Most pages are written before writes have to wait.
+        let copied = self.handles.opening(|| files::checkpoint(&slot.path));
+        // The group's checkpoints must not wait for a long entry.
+        let work = slot.work.try_lock_for(BUSY_TIMEOUT);
+        if slot.gone() {
+            return Ok(());
+        }
+        copied?;
+        let truncate = || files::truncate_log(&slot.path, BUSY_TIMEOUT);
+        if work.is_none() || !self.handles.opening(truncate)? {
+            let why = format!("a long statement holds the write-ahead log of {}", slot.id);
+            return Err(io::Error::other(why).into());
+        }
+        slot.info.lock().may_have_scrubbed_pages = false;
+        self.measure(slot);
         Ok(())
     }
 }

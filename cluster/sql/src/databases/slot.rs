@@ -73,6 +73,8 @@ pub(super) struct Info {
     pub(super) dirty: bool,
     /// Bytes of its log when readers last kept it from being emptied.
     pub(super) blocked: u64,
+    /// Whether pages from before a scrub may remain until the write-ahead log is truncated.
+    pub(super) may_have_scrubbed_pages: bool,
     pub(super) fenced: Option<Box<str>>,
     pub(super) saved: Option<Box<Saved>>,
     pub(super) recent: VecDeque<(u64, u128)>,

@@ -6,6 +6,7 @@ mod handles;
 mod history;
 mod inline;
 mod kill;
+mod scrub;
 mod snapshot_stream;
 mod snapshots;
 

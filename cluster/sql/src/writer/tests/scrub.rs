@@ -56,3 +56,27 @@ fn a_scrub_erases_what_a_compaction_keeps() {
         assert_eq!(std::fs::read_dir(one.dir.path()).unwrap().count(), 3);
     }
 }
+
+/// The last round has empty levels above all segments. Without our patch, FTS5 then keeps deleted terms in a merge.
+#[test]
+fn a_scrub_erases_terms_from_an_index_that_has_shrunk() {
+    let many = "INSERT INTO t(rowid, a)
+        WITH RECURSIVE n(i) AS (SELECT 100 UNION ALL SELECT i + 1 FROM n WHERE i < 3000) SELECT i, 'word' || i FROM n";
+    let insert = format!("INSERT INTO t(rowid, a) VALUES (2, '{MARKER}')");
+    let rounds = [
+        [many, "INSERT INTO t(rowid, a) VALUES (1, 'kept')"],
+        [&insert, "DELETE FROM t WHERE rowid = 2"],
+        [&insert, "DELETE FROM t WHERE rowid > 1"],
+    ];
+    let mut db = Db::new();
+    db.done(vec![exec("CREATE VIRTUAL TABLE t USING fts5(a)")]);
+    for (round, statements) in rounds.into_iter().enumerate() {
+        for sql in statements {
+            db.done(vec![exec(sql)]);
+        }
+        assert_eq!(has_marker(&db), round > 0);
+        db.done(vec![op(OpKind::Own, SCRUB, vec![])]);
+        assert!(!has_marker(&db), "round {round}");
+    }
+    assert_eq!(db.json("SELECT rowid FROM t('kept')"), r#"[{"rowid":1}]"#);
+}
