@@ -24,9 +24,10 @@ impl Admin {
         let deadline = Instant::now() + SCRUB_TIMEOUT;
         let database = self.sql.database(namespace, deadline).await;
         let database = database.map_err(|error| api_error(&error))?;
-        let (data, request_id) = (self.cluster.data().clone(), request_id.clone());
+        let (cluster, request_id) = (self.cluster.clone(), request_id.clone());
         // It has two steps, and the client may go away between them.
-        let scrub = tokio::spawn(async move { data.scrub(&database, &request_id, deadline).await });
+        let scrub =
+            tokio::spawn(async move { cluster.scrub(&database, &request_id, deadline).await });
         match scrub.await.map_err(|_| internal())? {
             Ok(SqlOutcome::Committed(_)) => Ok(self.cluster.erasure().deadline()),
             Ok(SqlOutcome::RolledBack { error, .. }) => Err(api_error(&error)),

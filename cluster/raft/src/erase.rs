@@ -1,7 +1,7 @@
 //! Erases deleted data from snapshots, the log and sled.
 //!
-//! Nothing is overwritten in place, and no rule of recovery is bent: a group takes two ordinary snapshots, which lets
-//! it purge its log, and the shared files are then written anew from what is live. Any step can be repeated.
+//! Nothing is overwritten in place. A group takes two ordinary snapshots, which lets it purge its log, and the live
+//! contents of the shared files are then copied to new files. Any step can be repeated.
 
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -18,7 +18,7 @@ use super::machine::blocking;
 use super::snapshot::{KEPT, SnapshotFile, SnapshotStore};
 
 const POLL_FIRST: Duration = Duration::from_millis(10);
-const POLL_MAX: Duration = Duration::from_secs(5);
+const POLL_MAX: Duration = Duration::from_secs(1);
 /// Rewriting needs a new segment of the log, and one of sled.
 const ROOM_BYTES: u64 = 32 << 20;
 
@@ -39,25 +39,12 @@ impl Groups {
         deadline: Instant,
     ) -> io::Result<()> {
         let inner = &group.inner;
-        let mut pause = POLL_FIRST;
-        loop {
-            let kept: Vec<u64> = inner.snapshots.kept().iter().map(index_of).collect();
-            let recent = kept.iter().filter(|at| **at >= index).count();
-            if recent == kept.len() && self.storage().log.purged(inner.id) >= Some(index) {
-                break;
-            }
-            if Instant::now() >= deadline {
-                return Err(io::Error::other(match recent < KEPT {
-                    true => "no snapshot was written in time",
-                    false => "the log was not purged in time",
-                }));
-            }
-            if recent < KEPT && group.applied_index() >= index {
-                group.snapshot_after(kept.first().copied(), no_op).await?;
-            }
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(POLL_MAX);
-        }
+        let is_done = |kept: &[u64]| {
+            kept.iter().all(|at| *at >= index) && self.storage().log.purged(inner.id) >= Some(index)
+        };
+        group
+            .snapshot_until(is_done, index, no_op, deadline)
+            .await?;
         let (inner, dir) = (Arc::clone(inner), self.storage().paths.snapshots.clone());
         blocking(move || {
             inner.incoming.discard_before(index)?;
@@ -84,7 +71,7 @@ impl Groups {
         }
     }
 
-    /// Writes sled's directory anew, and deletes one that was set aside as damaged.
+    /// Rewrites sled's directory, and deletes one that was set aside as damaged.
     pub async fn rewrite_state(&self) -> io::Result<()> {
         self.check_room()?;
         let meta = self.get(GroupId::META).ok_or(ErrorKind::NotConnected)?;
@@ -111,13 +98,54 @@ impl Groups {
 }
 
 impl Group {
+    /// Takes the first of the two snapshots that [`Groups::purge_through`] needs. The log is only purged up to this
+    /// one, so a pause between the two calls lets lagging followers catch up from the log.
+    pub async fn snapshot_through(
+        &self,
+        index: u64,
+        no_op: &[u8],
+        deadline: Instant,
+    ) -> io::Result<()> {
+        let is_done = |kept: &[u64]| kept.first() >= Some(&index);
+        self.snapshot_until(is_done, index, no_op, deadline).await
+    }
+
+    /// Takes up to two snapshots at or after `index`, until `is_done` accepts the kept indexes (newest first).
+    async fn snapshot_until(
+        &self,
+        is_done: impl Fn(&[u64]) -> bool,
+        index: u64,
+        no_op: &[u8],
+        deadline: Instant,
+    ) -> io::Result<()> {
+        let mut pause = POLL_FIRST;
+        loop {
+            let kept: Vec<u64> = self.inner.snapshots.kept().iter().map(index_of).collect();
+            if is_done(&kept) {
+                return Ok(());
+            }
+            let recent = kept.iter().filter(|at| **at >= index).count();
+            if Instant::now() >= deadline {
+                return Err(io::Error::other(match recent < KEPT {
+                    true => "no snapshot was written in time",
+                    false => "the log was not purged in time",
+                }));
+            }
+            if recent < KEPT && self.applied_index() >= index {
+                self.snapshot_after(kept.first().copied(), no_op).await?;
+            }
+            tokio::time::sleep(pause).await;
+            pause = (pause * 2).min(POLL_MAX);
+        }
+    }
+
     /// Starts a snapshot that is newer than the one at `newest`, unless one is being built.
     async fn snapshot_after(&self, newest: Option<u64>, no_op: &[u8]) -> io::Result<()> {
         if let Some(keeping) = self.inner.keeping.clone() {
-            // However long ago the last one was: only a disk machine that needs its old snapshots says no.
+            // With these arguments, a disk machine only declines while it needs its old snapshots.
             let is_allowed = blocking(move || Ok(keeping.keeper.due(1, 0, u64::MAX)));
             if !is_allowed.await? {
-                return Err(io::Error::other("snapshots are postponed"));
+                return Err(io::Error::other("a fenced database postpones snapshots"));
             }
         }
         if newest >= Some(self.applied_index()) {

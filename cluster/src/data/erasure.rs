@@ -1,12 +1,13 @@
-//! A data group's part in erasure: scrubbing a database, telling that something was deleted, and erasing what that
-//! left in the group's files.
+//! A data group's part in erasure: scrubbing a database, detecting deletions, and erasing them from the group's files.
 
 use std::io;
+use std::sync::Arc;
 use std::time::Instant;
 
 use orama_proto::sql::{DatabaseId, OpKind, SqlLimits, SqlOp, SqlOutcome, SqlTransaction};
 use orama_proto::{GroupId, RequestId, limits};
-use orama_sql::{SCRUB, disk};
+use orama_raft::Group;
+use orama_sql::{Databases, SCRUB};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::command::Command;
@@ -17,22 +18,25 @@ use crate::erasure::Deletions;
 /// catches up from a snapshot.
 const SCRUBBED: &str = "scrubbed";
 
+/// A command that changes nothing, because the register never has the expected value.
+fn no_op() -> io::Result<Vec<u8>> {
+    let no_op = Command::Register {
+        key: SCRUBBED.to_owned(),
+        value: String::new(),
+        expect: Expect::Value(String::new()),
+    };
+    no_op.encode().map_err(io::Error::other)
+}
+
 impl DataGroups {
-    /// Rewrites a database on every replica without its deleted rows, and gives up its history. The replicas then erase
-    /// their logs and snapshots. After an error the caller must repeat it.
-    pub async fn scrub(
+    /// Proposes a scrub, and then has the replicas erase their logs and snapshots.
+    pub(crate) async fn scrub(
         &self,
         database: &DatabaseId,
         request_id: &RequestId,
         deadline: Instant,
     ) -> Result<SqlOutcome, DataError> {
         let group = self.group_of(&database.namespace);
-        let known = self.replica(group).and_then(|it| it.keeper.databases());
-        let bytes = known.map_or(0, |databases| databases.bytes_of(database));
-        // For a moment there are two more copies of it, and a full disk would stop the group.
-        if !disk::has_space_for_bulk(&self.0.options.dir, bytes.saturating_mul(3)) {
-            return Err(DataError::Full(group));
-        }
         let transaction = SqlTransaction {
             database: database.clone(),
             request_id: request_id.clone(),
@@ -68,46 +72,52 @@ impl DataGroups {
 
     /// The databases of deleted namespaces that this node still has.
     pub(crate) fn undropped(&self) -> Vec<DatabaseId> {
-        let mut keepers: Vec<_> = self.0.keepers.read().values().cloned().collect();
-        keepers.retain(|keeper| !self.orphan_cleanup_paused(keeper.group));
+        let keepers: Vec<_> = self.0.keepers.read().values().cloned().collect();
         let open = keepers.iter().filter_map(|keeper| keeper.databases());
         let ids = open.flat_map(|databases| databases.list()).map(|it| it.id);
         ids.filter(|id| self.is_orphan(id)).collect()
     }
 
-    /// Erases what has been deleted so far from the files of this node's replica, except the shared log's.
-    pub(crate) async fn erase_deleted(
+    /// Takes a snapshot without the data that was deleted so far. Returns the index for [`Self::erase_through`].
+    pub(crate) async fn begin_erasure(&self, group: GroupId, deadline: Instant) -> io::Result<u64> {
+        let (running, databases) = self.running_here(group)?;
+        // Not the drop's own index: a write that came too late is rejected, but its values are in the log.
+        let index = running.applied_index().max(databases.registers_applied());
+        running.snapshot_through(index, &no_op()?, deadline).await?;
+        Ok(index)
+    }
+
+    /// Erases the data that was deleted up to `index` from the replica's files, except the shared log's.
+    pub(crate) async fn erase_through(
         &self,
         group: GroupId,
+        index: u64,
         was_scrubbed: bool,
         deadline: Instant,
     ) -> io::Result<()> {
-        let keeper = self.0.keepers.read().get(&group).cloned();
-        let databases = keeper.and_then(|keeper| keeper.databases());
-        let (Some(running), Some(databases)) = (self.0.groups.get(group), databases) else {
-            return Err(io::Error::other("the group does not run"));
-        };
-        // The register never has this value.
-        let no_op = Command::Register {
-            key: SCRUBBED.to_owned(),
-            value: String::new(),
-            expect: Expect::Value(String::new()),
-        };
-        let no_op = no_op.encode().map_err(io::Error::other)?;
-        // Not the drop's own index: a write that came too late is rejected, but its values are in the log.
-        let index = running.applied_index().max(databases.registers_applied());
-        let released = std::sync::Arc::clone(&databases);
+        let (running, databases) = self.running_here(group)?;
+        let released = Arc::clone(&databases);
         tokio::task::spawn_blocking(move || released.release_unpacked()).await?;
         let groups = &self.0.groups;
         groups
-            .purge_through(&running, index, &no_op, deadline)
+            .purge_through(&running, index, &no_op()?, deadline)
             .await?;
+        self.evict_past_copy().await;
+        self.delete_restore_files(group, index, deadline).await?;
         let erase = move || {
-            if was_scrubbed {
-                databases.truncate_logs().map_err(io::Error::other)?;
+            databases.erase_set_aside()?;
+            match was_scrubbed {
+                true => databases.truncate_scrubbed_logs().map_err(io::Error::other),
+                false => Ok(()),
             }
-            databases.erase_set_aside()
         };
         tokio::task::spawn_blocking(erase).await?
+    }
+
+    fn running_here(&self, group: GroupId) -> io::Result<(Group, Arc<Databases>)> {
+        let keeper = self.0.keepers.read().get(&group).cloned();
+        let databases = keeper.and_then(|keeper| keeper.databases());
+        let running = self.0.groups.get(group).zip(databases);
+        running.ok_or_else(|| io::Error::other("the group is not running"))
     }
 }

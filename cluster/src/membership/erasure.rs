@@ -1,8 +1,8 @@
 //! Erases deleted namespaces and scrubbed rows from this node's snapshots, log and sled.
 //!
 //! Each group's replicated state has a value that changes with every deletion. The file `erased-raft` has the values
-//! for which this node has finished, so the pending work survives restarts and needs no coordination. One pass, half the
-//! deadline after the oldest pending deletion, serves all groups.
+//! for which this node has finished, so the pending work survives restarts and needs no coordination. One pass, half
+//! the deadline after the oldest pending deletion, handles all groups.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -11,17 +11,24 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use orama_proto::command::{COMMAND_VERSION, MetaCommand, MetaEnvelope};
-use orama_proto::sql::DatabaseId;
+use orama_proto::sql::{DatabaseId, SqlOutcome};
 use orama_proto::topology::{Release, Topology};
 use orama_proto::{GroupId, Namespace, NodeId, RequestId, Timestamp, record};
+use orama_sql::disk::BULK_RESERVED_BYTES;
 
 use super::core::Core;
 use super::wire::{Request, Response};
+use super::{Cluster, health};
+use crate::DataError;
 use crate::erasure::Deletions;
 
 const FILE: &str = "erased-raft";
 const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(100);
 const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(60);
+/// The longest pause between the two snapshots of a pass, and before a retry.
+const PAUSE_MAX: Duration = Duration::from_secs(300);
+/// How long replicas may take to report their sizes and free space before a scrub.
+const SPACE_TIMEOUT: Duration = Duration::from_secs(3);
 /// A step gets a quarter of the deadline, but at least this.
 const STEP_TIMEOUT_MIN: Duration = Duration::from_secs(30);
 /// A replica within these bounds of its leader would know of a deletion.
@@ -60,10 +67,11 @@ pub(super) async fn run(core: Arc<Core>, dir: PathBuf) {
         tokio::time::sleep((deadline / 60).clamp(CHECK_INTERVAL_MIN, CHECK_INTERVAL_MAX)).await;
         let work = eraser.find_work();
         let due = ago(deadline / 2);
-        if Instant::now() >= retry_at && eraser.pending.values().any(|since| *since <= due) {
+        let is_due = |id: &GroupId| eraser.pending.get(id).is_some_and(|since| *since <= due);
+        if Instant::now() >= retry_at && work.iter().any(|(id, _)| is_due(id)) {
             if let Err(error) = eraser.pass(work).await {
                 tracing::warn!(%error, "cannot erase deleted data yet; will retry");
-                retry_at = Instant::now() + (deadline / 12).min(5 * CHECK_INTERVAL_MAX);
+                retry_at = Instant::now() + eraser.pause();
             }
             eraser.report();
         }
@@ -116,7 +124,7 @@ impl Eraser {
     /// The groups with deletions that are not erased, and with `None` those whose replica was removed.
     fn find_work(&mut self) -> Vec<(GroupId, Option<Deletions>)> {
         let (core, now) = (Arc::clone(&self.core), Timestamp::now());
-        // After a start, nobody knows how old a deletion is: it is due at once.
+        // After a start, the age of a deletion is unknown, so it is due at once.
         let unknown = ago(core.erasure.deadline() / 2);
         let mut work = Vec::new();
         for id in (0..=core.meta.topology().data_groups).map(GroupId) {
@@ -165,11 +173,25 @@ impl Eraser {
 
     /// A group that fails does not hold up the others.
     async fn pass(&mut self, work: Vec<(GroupId, Option<Deletions>)>) -> io::Result<()> {
-        let (began, mut result, mut done) = (Instant::now(), Ok(()), Vec::new());
+        let failed =
+            |id: GroupId, error: io::Error| io::Error::other(format!("group {id}: {error}"));
+        let (began, mut result) = (Instant::now(), Ok(()));
+        let (mut begun, mut done) = (Vec::new(), Vec::new());
         for (id, deletions) in work {
-            match self.erase_group(id, deletions).await {
+            match self.begin_group(id, deletions).await {
+                Ok(index) => begun.push((id, deletions, index)),
+                Err(error) => result = Err(failed(id, error)),
+            }
+        }
+        if !begun.is_empty() {
+            // A follower that lags or restarts now can still catch up from the log. A snapshot would cost a full
+            // transfer, and that replica's history.
+            tokio::time::sleep(self.pause()).await;
+        }
+        for (id, deletions, index) in begun {
+            match self.erase_group(id, deletions, index).await {
                 Ok(()) => done.push((id, deletions)),
-                Err(error) => result = Err(io::Error::other(format!("group {id}: {error}"))),
+                Err(error) => result = Err(failed(id, error)),
             }
         }
         if done.is_empty() {
@@ -192,35 +214,84 @@ impl Eraser {
         result
     }
 
-    async fn erase_group(&self, id: GroupId, deletions: Option<Deletions>) -> io::Result<()> {
+    /// Takes the first snapshot. Returns the index through which the group's log must be purged.
+    async fn begin_group(&self, id: GroupId, deletions: Option<Deletions>) -> io::Result<u64> {
         let (core, deadline) = (&self.core, self.step_deadline());
         match deletions {
             Some(_) if id == GroupId::META => {
                 // The applied index could be too low: the catalog changes before it is published.
-                let group = &core.meta_group;
-                let no_op = no_op()?;
+                let (group, no_op) = (&core.meta_group, no_op()?);
                 let proposed = group.propose(no_op.clone()).await;
                 let index = proposed.map_err(io::Error::other)?.index;
+                group.snapshot_through(index, &no_op, deadline).await?;
+                Ok(index)
+            }
+            Some(_) => core.data.begin_erasure(id, deadline).await,
+            None if core.groups.files_of(id).exists() => Err(io::Error::other(format!(
+                "{} is left from a replica that was removed: delete it",
+                core.groups.files_of(id).display()
+            ))),
+            None => Ok(0),
+        }
+    }
+
+    async fn erase_group(
+        &self,
+        id: GroupId,
+        deletions: Option<Deletions>,
+        index: u64,
+    ) -> io::Result<()> {
+        let (core, deadline) = (&self.core, self.step_deadline());
+        match deletions {
+            Some(_) if id == GroupId::META => {
                 core.groups
-                    .purge_through(group, index, &no_op, deadline)
+                    .purge_through(&core.meta_group, index, &no_op()?, deadline)
                     .await?;
                 core.groups.rewrite_state().await
             }
             Some([_, scrubs]) => {
                 let was_scrubbed = self.erased.get(&id).is_none_or(|[_, old]| *old != scrubs);
-                core.data.erase_deleted(id, was_scrubbed, deadline).await
+                let erased = core.data.erase_through(id, index, was_scrubbed, deadline);
+                erased.await
             }
-            None if core.groups.files_of(id).exists() => Err(io::Error::other(format!(
-                "{} is left from a replica that was removed: delete it",
-                core.groups.files_of(id).display()
-            ))),
             None => Ok(()),
         }
+    }
+
+    fn pause(&self) -> Duration {
+        (self.core.erasure.deadline() / 12).min(PAUSE_MAX)
     }
 
     fn step_deadline(&self) -> Instant {
         let quarter = self.core.erasure.deadline() / 4;
         Instant::now() + quarter.clamp(STEP_TIMEOUT_MIN, 60 * CHECK_INTERVAL_MAX)
+    }
+}
+
+impl Cluster {
+    /// Rewrites a database on every replica without its deleted rows, and gives up its history. After an error the
+    /// caller must repeat it.
+    pub async fn scrub(
+        &self,
+        database: &DatabaseId,
+        request_id: &RequestId,
+        deadline: Instant,
+    ) -> Result<SqlOutcome, DataError> {
+        let data = &self.core.data;
+        let group = data.group_of(&database.namespace);
+        let (copies, healths) = tokio::join!(
+            data.databases(group, SPACE_TIMEOUT),
+            health::ask(&self.core, SPACE_TIMEOUT)
+        );
+        // Every replica holds two more copies for a moment, and a full disk would stop its group.
+        for copy in copies?.iter().filter(|it| it.database == *database) {
+            let needed = copy.bytes.saturating_mul(3);
+            let free = healths.get(&copy.node).and_then(|it| it.free_bytes);
+            if free.is_some_and(|free| free.saturating_sub(BULK_RESERVED_BYTES) < needed) {
+                return Err(DataError::Full(group));
+            }
+        }
+        data.scrub(database, request_id, deadline).await
     }
 }
 

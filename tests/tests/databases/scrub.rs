@@ -1,11 +1,13 @@
-//! `orama db scrub` erases deleted rows from all files of a node.
+//! `orama db scrub` erases deleted rows from all files of a node, and erasure keeps them readable by the
+//! previous release.
 
+use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 use orama_proto::{ErrorCode, Timestamp};
 use orama_tests::cluster::{Cluster, Options};
-use orama_tests::{Orama, Tenant};
+use orama_tests::{Orama, Tenant, older_release, orama_binary};
 use reqwest::Method;
 use serde_json::json;
 
@@ -15,6 +17,25 @@ async fn exec(tenant: &Tenant, sql: &str) {
     let body = json!({ "sql": sql });
     let reply = tenant.json(Method::POST, "/v1/rqlite/exec", &body).await;
     reply.expect(200);
+}
+
+/// The files with the marker. The exit code is ignored, because the node may delete files meanwhile.
+fn remains(dir: &Path) -> String {
+    let mut grep = Command::new("grep");
+    let found = grep.args(["-rlaF", MARKER]).arg(dir).output();
+    String::from_utf8(found.unwrap().stdout).unwrap()
+}
+
+async fn erased(dir: &Path) {
+    let began = Instant::now();
+    loop {
+        let files = remains(dir);
+        if files.is_empty() {
+            return;
+        }
+        assert!(began.elapsed() < Duration::from_secs(90), "{files}");
+        tokio::time::sleep(Duration::from_millis(300)).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -34,11 +55,6 @@ async fn a_scrub_erases_deleted_rows_and_the_history() {
     .await;
     let before = Timestamp::now().to_string();
     exec(&shop, "DELETE FROM notes WHERE rowid = 2").await;
-    let remains = || {
-        let mut grep = Command::new("grep");
-        let found = grep.args(["-rlaF", MARKER]).arg(node.data_dir()).output();
-        String::from_utf8(found.unwrap().stdout).unwrap()
-    };
 
     let scopes = json!({"scopes": ["read", "deploy"]});
     let key = node.admin(Method::POST, "/v1/admin/namespaces/shop/keys", Some(scopes));
@@ -51,20 +67,58 @@ async fn a_scrub_erases_deleted_rows_and_the_history() {
     assert!(unasked.expect_code(2).stderr.contains("add --yes"));
     let past = ["db", "query", "SELECT text FROM notes", "--at", &before];
     assert!(orama.ok(&past).await.contains(MARKER));
-    assert_ne!(remains(), "");
+    assert_ne!(remains(node.data_dir()), "");
 
     let said = orama.ok(&["db", "scrub", "--yes"]).await;
     assert!(said.starts_with("Scrubbed the database."), "{said}");
     let forgotten = orama.run(&past).await;
     assert!(forgotten.stderr.contains("history"), "{}", forgotten.stdout);
-    let began = Instant::now();
-    while !remains().is_empty() {
-        assert!(began.elapsed() < Duration::from_secs(90), "{}", remains());
-        tokio::time::sleep(Duration::from_millis(300)).await;
-    }
+    erased(node.data_dir()).await;
     let kept = ["db", "query", "SELECT text FROM notes('kept')"];
     assert!(orama.ok(&kept).await.contains("kept"));
     let audit = shop.get("/v1/audit?action=database.scrub&result=success");
     let audit = audit.await.expect(200).json();
     assert_eq!(audit["events"].as_array().unwrap().len(), 1, "{audit}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs release 0.2.9; `./check --full` runs it"]
+async fn a_node_erases_among_older_members_and_can_be_downgraded_afterwards() {
+    let options = Options {
+        program: Some(older_release("0.2.9")),
+        ..Options::default()
+    };
+    let mut cluster = Cluster::start(3, options).await;
+    let (gone, stays) = (
+        cluster.node(0).tenant("gone").await,
+        cluster.node(0).tenant("stays").await,
+    );
+    for (tenant, value) in [(&gone, MARKER), (&stays, "kept")] {
+        exec(tenant, "CREATE TABLE t(a)").await;
+        exec(tenant, &format!("INSERT INTO t VALUES ('{value}')")).await;
+    }
+    cluster.stop(0).await;
+    cluster.node_mut(0).reconfigure(|builder| {
+        let builder = builder.env("ORAMA_ERASURE_DEADLINE", "2s");
+        builder.binary(orama_binary())
+    });
+    cluster.start_node(0).await;
+    let node = cluster.node(0);
+    assert_ne!(remains(node.data_dir()), "");
+    let deleted = node.admin(Method::DELETE, "/v1/admin/namespaces/gone", None);
+    deleted.await.expect(200);
+    erased(node.data_dir()).await;
+
+    cluster.kill(0);
+    cluster.node_mut(0).reconfigure(|builder| {
+        let builder = builder.without_env("ORAMA_ERASURE_DEADLINE");
+        builder.binary(older_release("0.2.9"))
+    });
+    cluster.start_node(0).await;
+    // The downgraded node is now needed for a quorum.
+    cluster.stop(1).await;
+    let tenant = cluster.node(0).tenant_of(&stays);
+    exec(&tenant, "INSERT INTO t VALUES ('new')").await;
+    let query = ["db", "query", "SELECT a FROM t"];
+    assert!(Orama::of(&tenant).ok(&query).await.contains("kept"));
 }

@@ -2,6 +2,8 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use openraft::async_runtime::watch::WatchReceiver;
+
 use super::*;
 
 /// Fills the group until its log no longer begins at the beginning.
@@ -10,7 +12,6 @@ async fn outgrow_log(leader: &Node, value: &str) {
         leader.set(&format!("k{}", n % 12), value).await.unwrap();
     }
     let metrics = leader.group.inner.raft.metrics();
-    use openraft::async_runtime::watch::WatchReceiver;
     let begun = Instant::now();
     while metrics.borrow_watched().purged.is_none_or(|p| p.index < 20) {
         assert!(
@@ -166,4 +167,44 @@ async fn a_node_that_died_between_installing_and_purging_starts_again() {
     let dir = nodes.remove(2).stop().await;
     let back = Node::start_in(dir, &net, NodeId(3), Begin::Wait, 15).await;
     assert_eq!(back.get("n19").await.unwrap(), b"x");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_erasure_keeps_the_entries_after_its_first_snapshot_for_a_lagging_follower() {
+    let net = Arc::<FakeNetwork>::default();
+    let mut nodes = cluster(&net, 1, 1000).await;
+    let no_op = set("no-op", "");
+    nodes.push(Node::start(&net, 2, Begin::Wait, 1000).await);
+    admit(&nodes[0], NodeId(2)).await;
+    nodes[0].set("a", "deletedvalue").await.unwrap();
+    let index = nodes[0].set("a", "").await.unwrap().index;
+    let has_all = || nodes[0].group.view().caught_up(NodeId(2), 0);
+    until("the leader's metrics have the entry", 20, || {
+        let metrics = nodes[0].group.inner.raft.metrics();
+        let last = metrics.borrow_watched().last_log_index;
+        last == Some(index)
+    })
+    .await;
+    until("the learner has acknowledged it", 20, has_all).await;
+    let dir = nodes.remove(1).stop().await;
+
+    let Node { group, groups, .. } = &nodes[0];
+    let first = group.snapshot_through(index, &no_op, soon(60));
+    first.await.unwrap();
+    nodes[0].set("b", "missed").await.unwrap();
+    let purged = groups.purge_through(group, index, &no_op, soon(60));
+    purged.await.unwrap();
+    let has_value = || {
+        let files = std::fs::read_dir(Node::paths(&nodes[0].dir).log).unwrap();
+        let mut contents = files.flatten().flat_map(|file| std::fs::read(file.path()));
+        contents.any(|bytes| String::from_utf8_lossy(&bytes).contains("deletedvalue"))
+    };
+    assert!(has_value());
+    groups.rewrite_log(soon(60)).await.unwrap();
+    assert!(!has_value());
+
+    nodes.push(Node::start_in(dir, &net, NodeId(2), Begin::Wait, 1000).await);
+    same_state(&nodes).await;
+    let received = nodes[1].counted("orama_raft_snapshot_bytes_total", "received");
+    assert!(received < 1.0, "it was sent a snapshot");
 }

@@ -11,19 +11,12 @@ const DELETED_SECRET: &str = "SECRET_OF_A_DELETED_TENANT";
 const SCRUBBED_ROW: &str = "rowthatwasscrubbed";
 const KEPT_ROW: &str = "rowthatstays";
 
-/// The files under a directory that contain one of the markers.
-fn files_with(dir: &Path, markers: &[&str]) -> Vec<PathBuf> {
-    let mut found = Vec::new();
-    for entry in std::fs::read_dir(dir).into_iter().flatten().flatten() {
-        let path = entry.path();
-        found.extend(files_with(&path, markers));
-        let bytes = std::fs::read(&path).unwrap_or_default();
-        let text = String::from_utf8_lossy(&bytes);
-        if markers.iter().any(|marker| text.contains(marker)) {
-            found.push(path);
-        }
-    }
-    found
+/// The files under a directory that contain one of the markers, one per line.
+fn files_with(dir: &Path, markers: &[&str]) -> String {
+    let mut grep = std::process::Command::new("grep");
+    // Its exit code is ignored, because the node may delete files meanwhile.
+    let found = grep.arg("-rlaF").arg(markers.join("\n")).arg(dir).output();
+    String::from_utf8(found.unwrap().stdout).unwrap()
 }
 
 async fn erased(site: &Site, markers: &[&str]) {
@@ -32,7 +25,7 @@ async fn erased(site: &Site, markers: &[&str]) {
     let mut clean = 0;
     while clean < 2 {
         let found = files_with(site.dir.path(), markers);
-        assert!(Instant::now() < deadline, "{found:#?}");
+        assert!(Instant::now() < deadline, "{found}");
         clean = if found.is_empty() { clean + 1 } else { 0 };
         tokio::time::sleep(Duration::from_millis(300)).await;
     }
@@ -87,7 +80,7 @@ async fn deleted_data_is_erased_from_an_idle_cluster_and_from_a_node_that_was_do
     }
     // An earlier erasure puts all of it into both snapshots.
     delete(&one, &namespace(&all, "first").await).await;
-    one.data().scrub(&stays, &rid(), soon(60)).await.unwrap();
+    one.scrub(&stays, &rid(), soon(60)).await.unwrap();
     let is_in = |site: &Site, dir: &str, marker| {
         !files_with(&site.dir.path().join(dir), &[marker]).is_empty()
     };
@@ -124,7 +117,7 @@ async fn deleted_data_is_erased_from_an_idle_cluster_and_from_a_node_that_was_do
         &format!("DELETE FROM t WHERE a = '{SCRUBBED_ROW}'"),
     )
     .await;
-    one.data().scrub(&stays, &rid(), soon(60)).await.unwrap();
+    one.scrub(&stays, &rid(), soon(60)).await.unwrap();
     delete(&one, &gone).await;
     let markers = [DELETED_ROW, DELETED_SECRET, SCRUBBED_ROW];
     erased(a, &markers).await;
@@ -173,14 +166,25 @@ async fn erasure_that_cannot_finish_is_overdue_and_continues_after_a_restart() {
         assert!(Instant::now() < deadline, "it is not reported");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
+    let progress = site.dir.path().join("erased-raft");
+    until("the metadata is erased nevertheless", || {
+        std::fs::read_to_string(&progress).is_ok_and(|text| !text.starts_with("0 0 0"))
+    })
+    .await;
     node.shutdown().await;
     drop(node);
 
     std::fs::remove_dir(obstacle).unwrap();
     let left = site.dir.path().join("snapshots/00000001-2.damaged");
     std::fs::write(left, DELETED_ROW).unwrap();
+    // As if the node had been killed in the middle of rewriting sled.
+    let old = site.dir.path().join("state.old");
+    std::fs::rename(site.dir.path().join("state"), &old).unwrap();
+    std::fs::write(old.join("page"), DELETED_ROW).unwrap();
+    std::fs::remove_file(progress).unwrap();
     let node = site.start(alone()).await.unwrap();
     erased(&site, &[DELETED_ROW]).await;
+    until("the old state is deleted", || !old.exists()).await;
     until("nothing is overdue", || node.erasure().overdue().is_empty()).await;
     node.shutdown().await;
     drop(node);
