@@ -23,7 +23,8 @@ pub async fn run(app: &mut App, store: &Store, force: bool) -> Result<(), CliErr
         error.and("nothing was removed; `orama backup verify` lists all damaged files")
     };
     let (mut changed, mut deleted, mut stay) = (Vec::new(), Vec::new(), Vec::new());
-    for name in store.backups()? {
+    let known = store.backups()?;
+    for name in known.clone() {
         let mut manifest = store.manifest(&name).map_err(unchanged)?;
         if contains(&manifest, &namespace) {
             let namespaces = &mut manifest.namespaces;
@@ -48,6 +49,13 @@ pub async fn run(app: &mut App, store: &Store, force: bool) -> Result<(), CliErr
         ),
     };
     prompt::confirm(app, force, &question).await?;
+    // A bucket has no lock. Rewriting the manifest of a pruned backup would bring it back without its pieces.
+    if store.backups()? != known {
+        return Err(CliError::Failed(
+            "the backups have changed meanwhile, so nothing was removed; run the command again"
+                .into(),
+        ));
+    }
 
     for (name, manifest) in stay.iter().filter(|(name, _)| changed.contains(name)) {
         store.write_manifest(name, manifest)?;
@@ -55,11 +63,17 @@ pub async fn run(app: &mut App, store: &Store, force: bool) -> Result<(), CliErr
     for name in &deleted {
         store.delete_backup(name)?;
     }
-    let (pieces, bytes) = store.sweep(&needed)?;
+    let (pieces, bytes) = store.sweep(&needed, &known)?;
     if count == 0 && pieces == 0 {
         return Err(CliError::NotFound(format!(
             "no backup here has a namespace {namespace:?}"
         )));
+    }
+    if count == 0 {
+        // The name may be a typo, and the pieces left by an interrupted backup.
+        app.out.warn(format_args!(
+            "no backup has a namespace {namespace:?}; only unreferenced pieces were deleted"
+        ));
     }
     app.out.warn(format_args!(
         "not removed: the audit and usage records of {namespace}, data that other namespaces have too, and copies \

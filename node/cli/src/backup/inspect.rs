@@ -126,8 +126,9 @@ pub fn prune(
     all_clusters: bool,
 ) -> Result<(), CliError> {
     let (mut all, mut origins) = (Vec::new(), Vec::new());
-    for name in store.backups()? {
-        let manifest = store.manifest(&name)?;
+    let known = store.backups()?;
+    for name in &known {
+        let manifest = store.manifest(name)?;
         let first = manifest
             .namespaces
             .first()
@@ -143,7 +144,7 @@ pub fn prune(
                 .is_none()
                 .then(|| first.unwrap_or_default()),
         });
-        all.push((name, manifest));
+        all.push((name.clone(), manifest));
     }
     let only = app.global.namespace.clone();
     if let Some(name) = &only
@@ -175,7 +176,7 @@ pub fn prune(
     for name in &old {
         store.delete_backup(name)?;
     }
-    let (pieces, bytes) = store.sweep(&needed)?;
+    let (pieces, bytes) = store.sweep(&needed, &known)?;
     if app.out.json() {
         let kept: Vec<&str> = stay.iter().map(|(name, _)| name.as_str()).collect();
         let done = serde_json::json!({ "deleted": old, "kept": kept, "bytes_freed": bytes });

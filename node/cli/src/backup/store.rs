@@ -227,19 +227,34 @@ impl Store {
     }
 
     /// Deletes all pieces except these, and unfinished files. Returns how many, and their size.
-    pub fn sweep(&self, needed: &BTreeSet<PieceId>) -> Result<(u64, u64), CliError> {
+    ///
+    /// # Errors
+    /// When there is a backup that is not `known`. A bucket has no lock, so one may have been added meanwhile.
+    pub fn sweep(
+        &self,
+        needed: &BTreeSet<PieceId>,
+        known: &[String],
+    ) -> Result<(u64, u64), CliError> {
         // A deleted manifest must not come back after a power cut, when its pieces are gone.
         self.backend.sync(BACKUPS)?;
         let needed: BTreeSet<String> = needed.iter().map(|id| piece(*id)).collect();
-        let (mut count, mut bytes) = (0, 0);
-        for (name, size) in self.backend.list(PIECES)? {
-            if !needed.contains(&name) {
-                self.backend.delete(&name)?;
-                count += 1;
-                bytes += size;
-            }
+        let mut unused = self.backend.list(PIECES)?;
+        unused.retain(|(name, _)| !needed.contains(name));
+        if let Some(new) = self.backups()?.iter().find(|name| !known.contains(name)) {
+            return Err(CliError::Failed(format!(
+                "the backup {new} was added meanwhile, so no piece was deleted; run the command again"
+            )));
         }
-        Ok((count, bytes))
+        let mut dirs = BTreeSet::new();
+        for (name, _) in &unused {
+            self.backend.delete(name)?;
+            dirs.extend(name.rsplit_once('/').map(|(dir, _)| dir));
+        }
+        for dir in dirs {
+            self.backend.sync(dir)?;
+        }
+        let bytes = unused.iter().map(|(_, size)| size).sum();
+        Ok((unused.len() as u64, bytes))
     }
 }
 

@@ -56,7 +56,6 @@ async fn a_forgotten_tenant_leaves_only_shared_data_and_the_others_restore() {
     assert!(stored().is_disjoint(&of_shop) && stored().is_superset(&of_blog));
     assert_eq!(orama.json(&["backup", "verify", dir]).await["backups"], 2);
 
-    // In a bucket, the command fails before and after the manifest has changed.
     let (s3, place) = (MockS3::start(), "s3://backups/orama");
     let bucket = s3
         .for_cli(operator(&node))
@@ -64,6 +63,22 @@ async fn a_forgotten_tenant_leaves_only_shared_data_and_the_others_restore() {
         .env("AWS_SECRET_ACCESS_KEY", "secret");
     bucket.ok(&["backup", place]).await;
     let forget = ["backup", "forget", place, "--force", "-n", "shop"];
+    // Another backup completes while the command retries its first write.
+    let (retrying, mut retries) = tokio::sync::mpsc::unbounded_channel();
+    let mut first = None;
+    s3.fail(move |line| {
+        let is_held = line.starts_with("PUT ") && *first.get_or_insert(line.to_owned()) == line;
+        (is_held && retrying.send(()).is_ok()).then_some(Fault::Status(503))
+    });
+    upload(&blog, "new.png", b"newer".to_vec()).await;
+    let (overtaken, ()) = tokio::join!(bucket.run(&forget), async {
+        retries.recv().await;
+        bucket.ok(&["backup", place]).await;
+        retries.close();
+    });
+    let overtaken = overtaken.expect_code(1);
+    assert!(overtaken.stderr.contains("meanwhile"), "{overtaken:?}");
+    // The command fails before and after the manifest has changed.
     for request in ["PUT /backups/orama/backups/", "POST /backups?delete"] {
         s3.fail(move |line| line.starts_with(request).then_some(Fault::Status(403)));
         bucket.run(&forget).await.expect_code(1);
