@@ -2,7 +2,8 @@
 //! databases are erased in `orama_cluster`.
 //!
 //! A pass runs a third of the deadline after a deletion. By then its last invocations and uploads have ended, and one
-//! pass serves all deletions of that time. A deletion during the wait gets the next pass, still within the deadline.
+//! pass serves all deletions of that time. A deletion during the wait gets the next pass, still within the deadline. So
+//! does a record that arrives later, for example from a worker that was cut off.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,8 +17,8 @@ use crate::admin::Admin;
 use crate::deploy::Deployer;
 use crate::journal::FLUSH_TIMEOUT;
 
-/// The pause between two looks at the metadata.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
+const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(60);
 
 /// The names of the stores in the report of overdue work, in the order of [`Eraser::pass`].
 const STORES: [&str; 4] = ["files", "modules", "old data directory", "journal"];
@@ -30,20 +31,17 @@ pub(super) struct Eraser {
 impl Eraser {
     pub(super) async fn run(self) {
         let cluster = &self.admin.cluster;
-        let mut changes = cluster.meta().changes();
+        let deadline = cluster.erasure().deadline();
         let erased = self.blocking(|cluster| Ok(cluster.erased())).await;
         let mut erased = erased.unwrap_or_default();
         let mut pending = [None; STORES.len()];
         self.catch_up().await;
         let mut was_down = cluster.deletions() != erased;
         loop {
-            changes.borrow_and_update();
             let (deletions, began) = (cluster.deletions(), Timestamp::now());
-            if deletions == erased {
-                if changes.changed().await.is_err() {
-                    return;
-                }
-                sleep(RETRY_DELAY).await;
+            let is_pending = pending.iter().any(Option::is_some);
+            if deletions == erased && !is_pending && !self.has_late_records().await {
+                sleep((deadline / 60).clamp(RETRY_DELAY, CHECK_INTERVAL_MAX)).await;
                 continue;
             }
             for (store, since) in STORES.iter().zip(&mut pending) {
@@ -54,9 +52,9 @@ impl Eraser {
             if std::mem::take(&mut was_down) {
                 self.pass().await;
             }
-            // A worker's records and uses must reach the members before their pass.
+            // A worker's records and uses should reach the members before their pass.
             let _ = self.flush_journal().await;
-            sleep(cluster.erasure().deadline() / 3).await;
+            sleep(deadline / 3).await;
             let done = self.pass().await;
             let next = (cluster.deletions() != deletions).then_some(began);
             for ((store, since), is_done) in STORES.iter().zip(&mut pending).zip(done) {
@@ -97,6 +95,18 @@ impl Eraser {
             }
         }
         results.map(|result| result.is_ok())
+    }
+
+    async fn has_late_records(&self) -> bool {
+        let store = self.admin.journal_store.clone();
+        let found = self.blocking(move |cluster| {
+            if cluster.orphan_cleanup_paused() {
+                return Ok(false);
+            }
+            let found = store.has_deleted(|name| cluster.meta().namespace(name).is_some());
+            found.map_err(std::io::Error::other)
+        });
+        found.await.unwrap_or(false)
     }
 
     /// Waits for current metadata, because a node that was cut off may not know all namespaces.

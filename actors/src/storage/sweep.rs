@@ -50,10 +50,12 @@ impl Storage {
         let listed = listed.map_err(|e| e.to_string())?;
         let listed = listed.map_err(|e| e.to_string())?;
         self.0.confirm_metadata().await?;
+        // An error in one directory does not stop the others.
+        let mut result = Ok(());
         for directory in listed {
-            self.0.sweep_one(&directory, HashSet::new()).await?;
+            result = result.and(self.0.sweep_one(&directory, HashSet::new()).await);
         }
-        Ok(())
+        result
     }
 }
 

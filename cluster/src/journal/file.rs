@@ -219,14 +219,17 @@ impl JournalFile {
         }
     }
 
-    /// Replaces the file by the one from [`Self::begin_copy`].
-    pub(super) fn switch_to(&self, copy: Database) -> Result<(), JournalError> {
+    /// Durably replaces the file by the one from [`Self::begin_copy`]. Then it drops `held`, before it closes the old
+    /// file, because freeing a large file takes long.
+    pub(super) fn switch_to<T>(&self, copy: Database, held: T) -> Result<(), JournalError> {
         let mut slot = self.slot.write();
         fs::rename(self.copy_path(), &self.path).map_err(|e| self.failed(&e))?;
         slot.opening += 1;
         let old = slot.db.replace(copy);
-        drop(slot);
+        let synced = sync_dir(self.dir());
+        drop((slot, held));
         close(old);
+        synced.map_err(|e| self.failed(&e))?;
         // The old file may have turned out to be damaged during the copy.
         self.remove_damaged()
     }

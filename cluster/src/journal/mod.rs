@@ -244,6 +244,13 @@ impl JournalStore {
         })
     }
 
+    /// Whether there are records or uses of a namespace that does not exist.
+    pub fn has_deleted(&self, exists: impl Fn(&Namespace) -> bool) -> Result<bool, JournalError> {
+        let is_deleted = |name: &str, _| Namespace::parse(name).is_ok_and(|name| !exists(&name));
+        let uses = self.inner.file.with(|db| uses::rows(db, is_deleted))?;
+        Ok(!uses.is_empty() || !self.sizes()?.keys().all(exists))
+    }
+
     /// The bytes of the records of each namespace. Reads one small row per function.
     pub fn sizes(&self) -> Result<BTreeMap<Namespace, u64>, JournalError> {
         self.inner.file.with(tables::sizes)

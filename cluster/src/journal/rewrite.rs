@@ -76,7 +76,10 @@ impl Rewrite {
             file::guarded(|| write(db, &rows))?;
             match rows.pop() {
                 Some((key, _)) => after = Bound::Excluded(key),
-                None => return file.switch_to(copy.take().ok_or_else(given_up)?),
+                None => {
+                    let db = copy.take().ok_or_else(given_up)?;
+                    return file.switch_to(db, copy);
+                }
             }
         }
     }

@@ -1,21 +1,43 @@
 //! After the erasure deadline, no file of any node has a deleted tenant's data.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use orama_proto::ContentId;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use orama_proto::api::ClusterStatus;
+use orama_proto::{ContentId, asset_archive};
 use orama_tests::cluster::{Cluster, Options};
 use orama_tests::{Deploy, Tenant, guests};
 use reqwest::Method;
 use serde_json::json;
+use tokio::net::TcpListener;
 
 const DELETED: &str = "marker_of_the_deleted_tenant";
 const NEIGHBOUR: &str = "marker_of_the_neighbour";
 /// Only ends a test that fails. The deadline is much shorter.
 const LIMIT: Duration = Duration::from_secs(60);
+
+/// Which kinds of data each store of a member has. They must be found before the deletion, so the test fails if a store
+/// begins to compress or encode them, which would hide them from the search.
+const ON_MEMBERS: [(&str, &[&str]); 8] = [
+    ("raft", &["env", "table", "row", "name", "event"]),
+    ("state", &["env"]),
+    ("databases/live", &["table", "row", "name", "event"]),
+    ("databases/history", &["table", "row", "name", "event"]),
+    ("files", &["file"]),
+    ("blobs", &["code", "asset"]),
+    ("compiled", &["code"]),
+    ("journal.redb", &["log"]),
+];
+const ON_WORKERS: [(&str, &[&str]); 3] = [
+    ("raft", &["env"]),
+    ("blobs", &["code"]),
+    ("compiled", &["code"]),
+];
 
 /// Puts `MARKER` everywhere. The function creates the table, because DDL through the API leaves its name in the audit
 /// log, which stays.
@@ -23,28 +45,41 @@ const FUNCTION: &str = r#"
 import { cache, db, env, invokeAsync, publish, secret, storage } from "orama";
 
 export default async (input) => {
+  const token = secret("SECRET_NAME");
   if (input.file) {
     const { text } = await db.first("SELECT text FROM table_MARKER");
     const file = new TextDecoder().decode(await storage.get(input.file));
-    return [text, file, env("PLACE"), secret("TOKEN")];
+    return [text, file, env("PLACE"), token];
   }
-  console.log("log MARKER");
+  console.log("log_MARKER");
+  if (input.url) return fetch(input.url).then(() => null, () => "code_MARKER");
   await db.exec("CREATE TABLE IF NOT EXISTS table_MARKER(text TEXT)");
-  await db.exec("INSERT INTO table_MARKER VALUES(?)", "row MARKER");
-  await cache.set("key MARKER", "value MARKER");
-  await publish("news", "message MARKER");
-  await invokeAsync("spread", { event: "MARKER" });
-  return { file: await storage.put("name MARKER", "file MARKER") };
+  await db.exec("INSERT INTO table_MARKER VALUES(?)", "row_MARKER");
+  await cache.set("key_MARKER", "value_MARKER");
+  await publish("news", "message_MARKER");
+  await invokeAsync("spread", { event: "event_MARKER" });
+  return { file: await storage.put("name_MARKER", "file_MARKER") };
 };
 "#;
+
+/// It has no marker, because the audit log keeps it.
+fn secret_of(namespace: &str) -> String {
+    format!("SECRET_OF_{}", namespace.to_uppercase())
+}
 
 /// A tenant with a marker in all of its data. Returns it with the content id of its file.
 async fn tenant_with(cluster: &Cluster, name: &str, marker: &str) -> (Tenant, String) {
     let node = cluster.node(0);
     let tenant = node.tenant(name).await;
-    tenant.set_secret("TOKEN", marker).await;
-    let module = guests::script(&FUNCTION.replace("MARKER", marker));
-    let function = Deploy::new("spread", &module).env("PLACE", marker);
+    tenant.set_secret(&secret_of(name), marker).await;
+    let source = FUNCTION.replace("SECRET_NAME", &secret_of(name));
+    let module = guests::script(&source.replace("MARKER", marker));
+    let asset = (format!("{marker}.txt"), format!("asset_{marker}").into());
+    let assets = asset_archive::pack(&BTreeMap::from([asset])).unwrap();
+    let function = Deploy::new("spread", &module)
+        .env("PLACE", &format!("env_{marker}"))
+        .field("pages", String::from_utf8(assets).unwrap())
+        .timeout(300);
     tenant.deploy(function).await;
     let topic = json!({ "topic": "news" });
     let trigger = tenant.json(Method::POST, "/v1/functions/spread/triggers", &topic);
@@ -62,12 +97,22 @@ async fn tenant_with(cluster: &Cluster, name: &str, marker: &str) -> (Tenant, St
     (tenant, file)
 }
 
-/// The files at or below `path` that have the deleted tenant's marker, one per line.
-fn search(path: &Path) -> String {
+/// The files at or below `path` that contain one of these texts, in upper or lower case.
+fn search(path: &Path, texts: &[String]) -> BTreeSet<String> {
     let mut grep = Command::new("grep");
+    grep.env("LC_ALL", "C").arg("-rlaiF").arg(texts.join("\n"));
     // Its exit code is ignored, because the node may delete files meanwhile.
-    let found = grep.args(["-rlaF", DELETED]).arg(path).output().unwrap();
-    String::from_utf8(found.stdout).unwrap()
+    let found = String::from_utf8(grep.arg(path).output().unwrap().stdout).unwrap();
+    found.lines().map(str::to_owned).collect()
+}
+
+/// The deleted tenant's marker as text, in hex, and in base64 at each alignment.
+fn spellings() -> Vec<String> {
+    let hex = DELETED.bytes().map(|byte| format!("{byte:02x}"));
+    let base64 = (0..3).map(|at| STANDARD.encode(&DELETED[at..at + 24]));
+    let mut all = vec![DELETED.to_owned(), hex.collect::<Vec<_>>().concat()];
+    all.extend(base64);
+    all
 }
 
 /// Waits until `missing` returns nothing.
@@ -79,16 +124,37 @@ async fn until(missing: impl Fn() -> Option<String>) {
     }
 }
 
-/// The files of running nodes that have the deleted tenant's marker.
+/// The files of running nodes that have the deleted tenant's marker, or its secret's name and no audit record.
 fn remains(cluster: &Cluster) -> Option<String> {
-    let nodes = cluster.running().into_iter();
-    let found: String = nodes.map(|i| search(cluster.node(i).data_dir())).collect();
-    (!found.is_empty()).then(|| format!("the marker is still in:\n{found}"))
+    let mut found = BTreeSet::new();
+    for i in cluster.running() {
+        let dir = cluster.node(i).data_dir();
+        found.extend(search(dir, &spellings()));
+        let named = search(dir, &[secret_of("shop")]).into_iter();
+        found.extend(
+            named.filter(|file| search(Path::new(file), &["secret.set".into()]).is_empty()),
+        );
+    }
+    (!found.is_empty()).then(|| format!("the tenant is still in {found:#?}"))
+}
+
+async fn assert_stored(dir: &Path, stores: &[(&str, &[&str])]) {
+    for (store, kinds) in stores {
+        let (store, part) = store.split_once('/').unwrap_or((store, ""));
+        for kind in *kinds {
+            until(|| {
+                let found = search(&dir.join(store), &[format!("{kind}_{DELETED}")]);
+                let is_missing = !found.iter().any(|file| file.contains(&format!("/{part}")));
+                is_missing.then(|| format!("no {kind} in {store}/{part} of {}", dir.display()))
+            })
+            .await;
+        }
+    }
 }
 
 async fn assert_intact(cluster: &Cluster, neighbour: &Tenant, file: &str) {
-    let (row, content) = (format!("row {NEIGHBOUR}"), format!("file {NEIGHBOUR}"));
-    let expected = json!([row, content, NEIGHBOUR, NEIGHBOUR]).to_string();
+    let (row, content) = (format!("row_{NEIGHBOUR}"), format!("file_{NEIGHBOUR}"));
+    let expected = json!([row, content, format!("env_{NEIGHBOUR}"), NEIGHBOUR]).to_string();
     for i in cluster.running() {
         let through = cluster.node(i).tenant_of(neighbour);
         let input = json!({ "file": file }).to_string();
@@ -99,35 +165,31 @@ async fn assert_intact(cluster: &Cluster, neighbour: &Tenant, file: &str) {
     let records = through.logs("spread").await.invocations;
     let with_logs = records.iter().filter(|one| !one.wasm_logs.is_empty());
     assert_eq!(with_logs.count(), 4);
+    let path = "/v1/audit?namespace=shop&action=secret.set";
+    let audit = cluster.node(0).admin(Method::GET, path, None).await;
+    let audit = audit.expect(200).json();
+    assert_eq!(audit["events"][0]["resource"], secret_of("shop"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_deleted_tenant_is_in_no_file_of_any_node() {
     let options = Options {
-        env: vec![("ORAMA_ERASURE_DEADLINE".into(), "4s".into())],
+        env: vec![
+            ("ORAMA_ERASURE_DEADLINE".into(), "4s".into()),
+            ("ORAMA_EGRESS_ALLOW".into(), "127.0.0.1/32".into()),
+        ],
         ..Options::default()
     };
     let mut cluster = Cluster::start(3, options).await;
     let worker = cluster.add_worker().await;
     let (neighbour, file) = tenant_with(&cluster, "blog", NEIGHBOUR).await;
-    tenant_with(&cluster, "shop", DELETED).await;
+    let (shop, _) = tenant_with(&cluster, "shop", DELETED).await;
     for i in cluster.running() {
-        let stores: &[&str] = match i == worker {
-            true => &["raft", "blobs", "compiled"],
-            false => &[
-                "raft",
-                "blobs",
-                "compiled",
-                "databases",
-                "files",
-                "journal.redb",
-            ],
+        let stores = match i == worker {
+            true => &ON_WORKERS[..],
+            false => &ON_MEMBERS[..],
         };
-        for store in stores {
-            let path = cluster.node(i).data_dir().join(store);
-            let is_missing = || search(&path).is_empty();
-            until(|| is_missing().then(|| format!("no marker in {}", path.display()))).await;
-        }
+        assert_stored(cluster.node(i).data_dir(), stores).await;
     }
     // The query has all nodes write their records.
     neighbour.logs("spread").await;
@@ -137,10 +199,17 @@ async fn a_deleted_tenant_is_in_no_file_of_any_node() {
 
     cluster.make_leader(0, 0, 0).await;
     cluster.kill(2);
+    // This invocation waits for a response until the erasure is over, and then writes its log.
+    let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let input = json!({ "url": format!("http://{}", server.local_addr().unwrap()) });
+    let late = tokio::spawn(async move { shop.invoke("spread", input.to_string()).await });
+    let request = tokio::time::timeout(LIMIT, server.accept()).await.unwrap();
     let delete = "/v1/admin/namespaces/shop";
     let deleted = cluster.node(0).admin(Method::DELETE, delete, None).await;
     deleted.expect(200);
     until(|| remains(&cluster)).await;
+    drop((request, server));
+    late.await.unwrap();
     cluster.start_node(2).await;
     until(|| remains(&cluster)).await;
     for i in cluster.running() {
@@ -161,5 +230,5 @@ async fn a_deleted_tenant_is_in_no_file_of_any_node() {
         cluster.await_ready(i).await;
     }
     assert_intact(&cluster, &neighbour, &file).await;
-    assert_eq!(remains(&cluster), None);
+    until(|| remains(&cluster)).await;
 }

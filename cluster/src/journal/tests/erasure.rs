@@ -65,6 +65,48 @@ fn no_file_keeps_the_bytes_of_a_deleted_namespace() {
 }
 
 #[test]
+fn a_late_record_or_use_of_a_deleted_namespace_is_noticed() {
+    let place = place();
+    let store = &place.store;
+    let has_deleted = || store.has_deleted(|name| born(name).is_some()).unwrap();
+    store.append(&[record("aa", "f", T0, 1)]).unwrap();
+    assert!(!has_deleted());
+    store.append(&[record("gone", "f", T0, 2)]).unwrap();
+    assert!(has_deleted());
+    store.erase(born).unwrap();
+    assert!(!has_deleted());
+    let gone = Namespace::parse("gone").unwrap();
+    let file = Used::File(MARKER.to_owned());
+    store.note_uses(&[(gone, file, at(1))]).unwrap();
+    assert!(has_deleted());
+}
+
+#[test]
+fn a_crash_during_a_rewrite_loses_no_record() {
+    let (place, crashed) = (place(), tempfile::tempdir().unwrap());
+    let stays = record("aa", "f", T0 + 1, 1);
+    let records = [stays.clone(), marked("gone", T0, 2)];
+    place.store.append(&records).unwrap();
+    let used = (stays.namespace.clone(), Used::File("a".into()), at(1));
+    place.store.note_uses(&[used]).unwrap();
+    // The rewrite asks about the use when both files are open.
+    let erased = place.store.erase(|name| {
+        if place.dir.path().join("journal.redb.new").exists() {
+            for file in ["journal.redb", "journal.redb.new"] {
+                fs::copy(place.dir.path().join(file), crashed.path().join(file)).unwrap();
+            }
+        }
+        born(name)
+    });
+    erased.unwrap();
+
+    let store = JournalStore::open(&crashed.path().join("journal.redb"), u64::MAX).unwrap();
+    store.erase(born).unwrap();
+    assert_eq!(store.query(&ask("aa", "f", 10)).unwrap(), [stays]);
+    assert_eq!(fs::read_dir(crashed.path()).unwrap().count(), 1);
+}
+
+#[test]
 fn records_that_arrive_during_a_rewrite_are_kept_once() {
     const BEFORE: u64 = 40;
     let place = place();
