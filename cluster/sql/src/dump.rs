@@ -22,11 +22,12 @@ pub use self::lines::{SqlLines, SqlStatement, SqlTooLong};
 pub use self::literals::with_arguments;
 use self::pieces::Pieces;
 use self::schema::{Schema, Table};
+pub(super) use self::search::external_content;
 pub use self::search::is_search_table;
 pub use self::split::{
     KeyPragma, SqlPiece, builds_index, first_word, split_sql, sql_pieces, turns_foreign_keys_off,
 };
-pub(super) use self::split::{pragma_of, without_literals};
+pub(super) use self::split::{pragma_of, without_literals, without_quoted_strings};
 use super::raw;
 
 /// A file that cannot be dumped.
@@ -100,6 +101,31 @@ impl Dump {
             path,
             OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX,
         )?;
+        Self::checked(conn, only)
+    }
+
+    /// Runs the output of sqlite3's `.dump` in a temporary database, and dumps that. The shell writes a virtual table
+    /// as a row of the schema and the rows of its shadow tables, which no tenant may write.
+    pub fn of_shell_dump(text: &str) -> Result<Self, DumpError> {
+        raw::register().map_err(|fault| DumpError::File(fault.to_string()))?;
+        let conn = Connection::open("")?;
+        // Without ATTACH, the text reaches no other file.
+        conn.set_limit(Limit::SQLITE_LIMIT_ATTACHED, 0)?;
+        crate::functions::vector::install(&conn)?;
+        for piece in sql_pieces(text) {
+            conn.execute_batch(piece.sql).map_err(|error| {
+                let why = match error {
+                    rusqlite::Error::SqlInputError { msg, .. } => msg,
+                    other => other.to_string(),
+                };
+                DumpError::File(format!("line {}: {why}", piece.line))
+            })?;
+        }
+        conn.execute_batch("PRAGMA writable_schema=RESET")?;
+        Self::checked(conn, None)
+    }
+
+    fn checked(conn: Connection, only: Option<&str>) -> Result<Self, DumpError> {
         conn.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, true)?;
         conn.set_db_config(DbConfig::SQLITE_DBCONFIG_TRUSTED_SCHEMA, false)?;
         conn.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_TRIGGER, false)?;

@@ -13,7 +13,7 @@ use super::dump::without_literals;
 /// Statements that are remembered of a database. A new one takes the place of the one that took least.
 pub(super) const STATEMENTS_MAX: usize = 50;
 /// Bytes of a text that are remembered.
-const TEXT_MAX_BYTES: usize = 1000;
+pub(super) const TEXT_MAX_BYTES: usize = 1000;
 /// Bytes of a text that are looked at, of which values may be left out.
 const LOOKED_AT_BYTES: usize = 4 * TEXT_MAX_BYTES;
 

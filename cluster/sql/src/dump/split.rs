@@ -180,6 +180,37 @@ pub(crate) fn without_literals(sql: &str) -> String {
     out
 }
 
+/// Replaces text in double quotes with `?`, except where only a name can stand. Elsewhere SQLite takes it for a string
+/// unless a column has that name.
+pub(crate) fn without_quoted_strings(sql: &str) -> String {
+    const BEFORE_NAMES: &str =
+        ". add as column exists from index into join references set table to trigger update view";
+    let mut out = String::with_capacity(sql.len());
+    let (mut tokens, mut last, mut is_name) = (Tokens::of(sql), "", false);
+    while let Some((token, text)) = tokens.next() {
+        if text.starts_with('"') {
+            let after = sql.get(tokens.at..).unwrap_or_default();
+            if is_name || after.starts_with(['.', '(']) {
+                out.push_str(text);
+            } else if !out.ends_with('?') {
+                out.push('?');
+            }
+            // A doubled quote continues the same name.
+            is_name &= after.starts_with('"');
+            continue;
+        }
+        out.push_str(text);
+        if token != Token::Space {
+            let mut words = BEFORE_NAMES.split(' ');
+            // `IS DISTINCT FROM` compares with a value.
+            is_name = words.any(|word| word.eq_ignore_ascii_case(text))
+                && !last.eq_ignore_ascii_case("distinct");
+            last = text;
+        }
+    }
+    out
+}
+
 /// Whether a keyword is in a statement, outside of strings, quoted names and comments.
 pub(super) fn has_word(sql: &str, word: &str) -> bool {
     let mut tokens = Tokens::of(sql);

@@ -88,7 +88,7 @@ pub enum DbCommand {
     History {
         /// The number of changes to show, newest first
         #[arg(long, value_name = "N", default_value = "50")]
-        limit: usize,
+        limit: std::num::NonZeroUsize,
     },
     /// Restore the database, or some tables, to an earlier time (point-in-time recovery)
     ///

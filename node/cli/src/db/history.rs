@@ -74,8 +74,8 @@ pub(super) async fn restore(
         Err(_) => target.key(),
     };
     app.out.warn(format_args!(
-        "every change to {what} since {at} is reverted. Passwords and sessions that your application stores there \
-         go back too: old passwords and revoked sessions become valid again."
+        "a restore reverts every change to {what} since {at}. Passwords and sessions that your application stores \
+         there go back too: old passwords and revoked sessions become valid again."
     ));
     let question = format!("Restore {what} of {place} to {at}?");
     prompt::confirm_unless(app, args.yes, "--yes", &question).await?;

@@ -96,7 +96,7 @@ pub async fn run(app: &mut App, command: DbCommand) -> Result<(), CliError> {
         DbCommand::Export { file, force, at } => {
             export::run(app, &client, &file, force, at, &mut Interrupt::new()?).await
         }
-        DbCommand::History { limit } => history::list(app, &client, limit).await,
+        DbCommand::History { limit } => history::list(app, &client, limit.get()).await,
         DbCommand::Restore(args) => history::restore(app, &client, args).await,
     }
 }

@@ -27,7 +27,7 @@ const TABLES = `SELECT name, (SELECT json_group_array(name) FROM pragma_table_xi
   FROM pragma_table_list AS t WHERE type IN ('table', 'virtual') AND name NOT GLOB 'sqlite_*'
   AND name NOT GLOB '_orama_*' ORDER BY name = 'orama_migrations', name`;
 /** The table that a statement changes, unless its name is unusual. */
-const TARGET = /\b(?:FROM|INTO|UPDATE|TABLE(?: IF EXISTS)?)\s+["`[]?(\w+)/i;
+const TARGET = /\b(?:FROM|INTO|UPDATE|RESTORE|TABLE(?: IF(?: NOT)? EXISTS)?)\s+["`[]?(\w+)/i;
 /** @type {Record<Schemas["ChangeKind"], Tone>} */
 const TONES = { rows: "neutral", schema: "info", restore: "warn" };
 
@@ -69,8 +69,7 @@ async function restore(view, label, at, name) {
 /** @param {View} view */
 async function changes(view) {
   const { since, bytes, changes } = await view.api.get("/v1/rqlite/history");
-  if (!since)
-    return h("div.card", empty("No history", "History starts with the next write, unless the operator turned it off."));
+  if (!since) return h("div.card", empty("No history", "The operator has turned point-in-time recovery off."));
 
   const [undo, name] = [view.query.get("undo"), view.query.get("restored")];
   const restored =

@@ -30,7 +30,8 @@ async fn a_mistaken_delete_is_undone_with_two_commands() {
     assert!(empty.starts_with("No large changes"), "{empty}");
     write(&shop, &SHOP).await;
     let before = contents(&shop).await;
-    write(&shop, &["DELETE FROM orders WHERE placed <> 'private'"]).await;
+    let mistake = r#"DELETE FROM orders WHERE placed NOT IN ('private', "private")"#;
+    write(&shop, &[mistake]).await;
     write(&shop, &["INSERT INTO customers VALUES(3, 'Edsger')"]).await;
     let after = contents(&shop).await;
 
@@ -100,7 +101,8 @@ async fn a_restore_brings_back_the_schema_and_keeps_foreign_keys() {
         "DROP VIEW recent",
         "DROP TABLE orders",
         "ALTER TABLE customers ADD email TEXT",
-        "CREATE TABLE newer(n)",
+        // Without any AUTOINCREMENT, a restore drops the empty `sqlite_sequence`, as VACUUM does.
+        "CREATE TABLE newer(n INTEGER PRIMARY KEY AUTOINCREMENT)",
         "PRAGMA user_version = 2",
     ];
     write(&shop, &migration).await;
@@ -127,8 +129,11 @@ async fn a_restore_brings_back_the_schema_and_keeps_foreign_keys() {
     let orphans = try_restore(&shop, at, &["orders"]).await;
     orphans.expect_error(ErrorCode::ValidationFailed, &["foreign key", "customers"]);
     assert_eq!(contents(&shop).await, cascaded);
-    restore(&shop, at, &["orders", "customers"]).await;
+    let undo_at = restore(&shop, at, &["orders", "customers"]).await;
     assert_eq!(value(&shop, ORDERS).await, 200);
+    let last = history(&shop).await.changes.remove(0);
+    assert_eq!(last.statement, "RESTORE orders, customers");
+    assert_eq!(last.at, undo_at);
 }
 
 #[tokio::test]

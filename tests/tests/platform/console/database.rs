@@ -201,7 +201,7 @@ async fn a_mistake_is_previewed_restored_and_the_restore_undone() {
         "CREATE TABLE orders(id INTEGER PRIMARY KEY, item TEXT)",
         "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 120) \
          INSERT INTO orders SELECT i, '<b>lamp ' || i FROM n",
-        "DELETE FROM orders",
+        "DELETE FROM orders AS \"<b>o\"",
         "INSERT INTO customers VALUES ('came later')",
     ] {
         db.exec(sql, vec![]).await.done();
@@ -210,7 +210,7 @@ async fn a_mistake_is_previewed_restored_and_the_restore_undone() {
     let mut page = Console::start(&node).await;
     page.sign_in(&shop.credential).await;
     page.visit("database?tab=history&q=delete").await;
-    page.sees("DELETE FROM orders\t120").await;
+    page.sees("DELETE FROM orders AS \"<b>o\"\t120").await;
     page.check().await;
     page.press("Preview before").await;
     page.sees("1\t<b>lamp 1").await;

@@ -5,8 +5,9 @@ use orama_proto::sql::{OpKind, RowFormat, SqlOutcome, SqlTransaction};
 use orama_proto::sql_history::{ChangeKind, HistoryChange};
 use serde::{Deserialize, Serialize};
 
-use crate::dump::first_word;
-use crate::statements::without_values;
+use crate::dump::{first_word, without_quoted_strings};
+use crate::restore::Restore;
+use crate::statements::{TEXT_MAX_BYTES, without_values};
 use crate::tokens::Tokens;
 
 /// Changes that are listed per database.
@@ -56,7 +57,8 @@ impl Changes {
             },
         };
         if crate::restores(transaction) {
-            return self.add(listed(0, ChangeKind::Restore, true, 0, "RESTORE".into()));
+            let text = restore_text(transaction);
+            return self.add(listed(0, ChangeKind::Restore, true, 0, text));
         }
         let (mut position, mut any) = (0, false);
         // A statement that is repeated with other arguments counts as one.
@@ -70,7 +72,8 @@ impl Changes {
                 && let Some((kind, sweeping)) = classify(sql, rows)
             {
                 let rows = rows.unwrap_or(0);
-                any |= self.add(listed(position, kind, sweeping, rows, without_values(sql)));
+                let text = without_quoted_strings(&without_values(sql));
+                any |= self.add(listed(position, kind, sweeping, rows, text));
             }
             position += ops.len();
         }
@@ -115,9 +118,19 @@ impl Changes {
     }
 }
 
+/// Names the restored tables, which the undo must name too.
+fn restore_text(transaction: &SqlTransaction) -> String {
+    let restore = transaction.ops.first().and_then(Restore::of);
+    let tables = restore.map(|restore| restore.tables.join(", "));
+    let mut text = format!("RESTORE {}", tables.unwrap_or_default());
+    text.truncate(text.trim_end().floor_char_boundary(TEXT_MAX_BYTES));
+    text
+}
+
 /// The kind of a statement that is to be listed, and whether it is sweeping.
 fn classify(sql: &str, rows: Option<u64>) -> Option<(ChangeKind, bool)> {
-    let word = first_word(sql);
+    // SQLite skips empty statements at the start.
+    let word = first_word(sql.trim_start_matches([';', ' ', '\n']));
     let among = |words: &[&str]| words.iter().any(|w| w.eq_ignore_ascii_case(word));
     if among(&["create", "alter", "drop"]) {
         return Some((ChangeKind::Schema, true));

@@ -181,3 +181,23 @@ proptest::proptest! {
         proptest::prop_assert!(sql_pieces(&text[end..]).count() == 0);
     }
 }
+
+#[test]
+fn double_quotes_stay_only_around_certain_names() {
+    for (sql, shown) in [
+        (
+            r#"update "a""b" set "c" = "x", "d" = lower("x""y") where "t"."id" in ("x", "y")"#,
+            r#"update "a""b" set "c" = ?, ? = lower(?) where "t"."id" in (?, ?)"#,
+        ),
+        (
+            r#"DELETE FROM "t" WHERE a IS DISTINCT FROM "x" OR b = "cut sho"#,
+            r#"DELETE FROM "t" WHERE a IS DISTINCT FROM ? OR b = ?"#,
+        ),
+        (
+            r#"CREATE INDEX IF NOT EXISTS "i" ON "t"(a) WHERE a > "x""#,
+            r#"CREATE INDEX IF NOT EXISTS "i" ON "t"(a) WHERE a > ?"#,
+        ),
+    ] {
+        assert_eq!(without_quoted_strings(sql), shown);
+    }
+}
