@@ -100,10 +100,9 @@ const RANKING_FUNCTION: &str = "bm25";
 /// What a statement may do with full-text tables.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Search {
-    /// Whether the entry's rules have them.
+    /// Whether the entry's rules have them, and the vector functions.
     pub(super) may_create: bool,
-    /// Whether one is in use. Then all members support them, even if the entry has older rules, as transactions with
-    /// statements of the platform do.
+    /// Whether one is in use. Then all members support them, whatever the entry's rules are.
     pub(super) is_connected: bool,
 }
 
@@ -204,16 +203,24 @@ pub(super) fn decide(
 }
 
 fn virtual_table(module: &str, search: Search) -> Result<bool, String> {
+    if !search.may_create {
+        return Err(NO_VIRTUAL_TABLES.into());
+    }
     let mut known = SEARCH_MODULES.iter();
     if !known.any(|known| known.eq_ignore_ascii_case(module)) {
         return Err("virtual tables other than fts5 and fts5vocab are not allowed".into());
     }
-    if !search.may_create {
-        return Err(
-            "full-text tables need release 0.2.14 on all members: finish the upgrade".into(),
-        );
-    }
     Ok(true)
+}
+
+/// Whether a write failed as it does only under rules without virtual tables and vector functions.
+pub fn needs_search_rules(message: &str) -> bool {
+    let function = message
+        .strip_prefix("no such function: ")
+        .or_else(|| message.strip_prefix("unknown function: "))
+        .or_else(|| message.strip_prefix("the function "))
+        .and_then(|rest| rest.split('(').next());
+    message == NO_VIRTUAL_TABLES || function.is_some_and(crate::functions::vector::is_one)
 }
 
 fn ranking(mode: Mode) -> Result<bool, String> {
@@ -230,6 +237,7 @@ fn ranking(mode: Mode) -> Result<bool, String> {
 pub(super) const CHANGES: &str = "this changes the database";
 /// The error for statements that begin or end transactions.
 pub(super) const BRACKETS: &str = "BEGIN, COMMIT, ROLLBACK and SAVEPOINT are not allowed";
+const NO_VIRTUAL_TABLES: &str = "virtual tables are not allowed";
 const TEMPORARY: &str = "temporary tables, views and triggers are not allowed: use a table or WITH";
 
 fn is_reading(action: &AuthAction<'_>) -> bool {

@@ -27,7 +27,7 @@ mod statements;
 mod tokens;
 mod writer;
 
-pub use authorizer::refused_pragma;
+pub use authorizer::{needs_search_rules, refused_pragma};
 pub use compaction::COMPACT;
 pub use databases::{
     Backup, DatabaseInfo, Databases, DatabasesOptions, Exchanged, Fenced, Floor, HistoryOptions,

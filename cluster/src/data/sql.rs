@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use orama_proto::sql::{DatabaseId, SqlOutcome, SqlTransaction};
+use orama_proto::sql::{DatabaseId, SqlCode, SqlError, SqlOutcome, SqlTransaction};
 use orama_proto::{GroupId, Namespace};
 use orama_raft::ENTRY_MAX_BYTES;
 use xxhash_rust::xxh3::xxh3_64;
@@ -10,6 +10,9 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::command::{Command, Reply};
 use super::wire::{Request, Response};
 use super::{DataError, DataGroups, Replica};
+
+const SEARCH_TOO_EARLY: &str = "nodes of an older release are still members of this cluster; full-text tables and \
+    vector functions work once all are upgraded; nothing was changed";
 
 /// A transaction that is durable on a majority. Its outcome is the same on every replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,7 +54,14 @@ impl DataGroups {
     ) -> Result<Written, DataError> {
         let begun = Instant::now();
         let deadline = deadline.min(begun + transaction.limits.time());
-        let result = self.write(transaction, deadline).await;
+        let mut result = self.write(transaction, deadline).await;
+        // The replicas have hashed the error as older releases do. The caller can try again after the upgrade.
+        if let Ok(written) = &mut result
+            && let SqlOutcome::RolledBack { error, .. } = &mut written.outcome
+            && orama_sql::needs_search_rules(&error.message)
+        {
+            *error = SqlError::new(SqlCode::Unavailable, SEARCH_TOO_EARLY);
+        }
         let committed = |w: &Written| matches!(w.outcome, SqlOutcome::Committed(_));
         let metrics = &self.0.metrics;
         metrics.transaction(&result, result.as_ref().is_ok_and(committed));

@@ -9,11 +9,31 @@ use serde_json::{Value, json};
 const GUIDE: &str = include_str!("../../../docs/guides/search.md");
 const SETTLED: Duration = Duration::from_secs(60);
 const ROWS: &str = "
-    INSERT INTO articles VALUES (1, 'Raft', 'Replicas follow a log'), (2, 'Backups', 'Nothing yet'), (3, 'Old', 'replica');
+    INSERT INTO articles VALUES (1, 'Raft', 'Replicas follow a log'), (2, 'Backups', 'Nothing'), (3, 'Old', 'replica');
     UPDATE articles SET body = 'A replica is no backup, even a replica of a replica' WHERE id = 2;
     DELETE FROM articles WHERE id = 3;
     CREATE VIRTUAL TABLE tags USING fts5(words, content='', tokenize=porter);
     INSERT INTO tags(rowid, words) VALUES (7, 'they agreed');";
+/// What sqlite3 3.40.1 prints for a contentless table, after the warning with which newer versions begin.
+const SHELL_DUMP: &str = "/* WARNING: Script requires that SQLITE_DBCONFIG_DEFENSIVE be disabled */
+PRAGMA foreign_keys=OFF;
+BEGIN TRANSACTION;
+PRAGMA writable_schema=ON;
+INSERT INTO sqlite_schema(type,name,tbl_name,rootpage,sql)\
+VALUES('table','cl','cl',0,'CREATE VIRTUAL TABLE cl using fts5(a, content='''')');
+CREATE TABLE IF NOT EXISTS 'cl_data'(id INTEGER PRIMARY KEY, block BLOB);
+INSERT INTO cl_data VALUES(1,X'0102');
+INSERT INTO cl_data VALUES(10,X'000000000101010001010101');
+INSERT INTO cl_data VALUES(137438953473,X'00000018063068656c6c6f04020201057468657265040203040a');
+CREATE TABLE IF NOT EXISTS 'cl_idx'(segid, term, pgno, PRIMARY KEY(segid, term)) WITHOUT ROWID;
+INSERT INTO cl_idx VALUES(1,X'',2);
+CREATE TABLE IF NOT EXISTS 'cl_docsize'(id INTEGER PRIMARY KEY, sz BLOB);
+INSERT INTO cl_docsize VALUES(4,X'02');
+CREATE TABLE IF NOT EXISTS 'cl_config'(k PRIMARY KEY, v) WITHOUT ROWID;
+INSERT INTO cl_config VALUES('version',4);
+PRAGMA writable_schema=OFF;
+COMMIT;
+";
 
 fn sql_block(number: usize) -> &'static str {
     let block = GUIDE.split("```sql").nth(number).unwrap();
@@ -51,7 +71,7 @@ async fn an_index_is_replicated_exported_imported_and_restored() {
     for i in 0..3 {
         assert_eq!(found(&cluster.node(i).tenant_of(&blog)).await, expected);
     }
-    let malformed = orama.run(&["db", "query", sql_block(2), "c++"]).await;
+    let malformed = orama.run(&["db", "query", sql_block(2), "e-mail"]).await;
     assert!(
         malformed.stderr.contains("malformed MATCH"),
         "{malformed:?}"
@@ -68,14 +88,14 @@ async fn an_index_is_replicated_exported_imported_and_restored() {
     let import = [&["db", "import", "out.db"][..], &replace].concat();
     orama.ok(&import).await;
 
-    let shell_dump = "PRAGMA writable_schema=ON;\nINSERT INTO sqlite_schema(type,name,tbl_name,rootpage,sql)\
-        VALUES('table','f','f',0,'CREATE VIRTUAL TABLE f USING fts5(a)');";
-    std::fs::write(file("shell.sql"), shell_dump).unwrap();
+    let (unfinished, _) = SHELL_DUMP.split_once("COMMIT").unwrap();
+    std::fs::write(file("shell.sql"), format!("{unfinished}ROLLBACK;")).unwrap();
     let refused = orama.run(&["db", "import", "shell.sql"]).await;
-    assert!(
-        refused.stderr.contains("import the database file"),
-        "{refused:?}"
-    );
+    assert!(refused.stderr.contains("a complete dump"), "{refused:?}");
+    std::fs::write(file("shell.sql"), SHELL_DUMP).unwrap();
+    orama.ok(&["db", "import", "shell.sql"]).await;
+    let greeting = ["db", "query", "SELECT rowid AS id FROM cl('hello there')"];
+    assert_eq!(orama.json(&greeting).await["items"], json!([{"id": 4}]));
 
     let operator = Orama::new()
         .env("ORAMA_API_URL", node.url())

@@ -23,6 +23,7 @@ use self::scanned_text::{ScannedText, Weights};
 use self::units::Units;
 use super::inline::Verdicts;
 use super::{Connection, Failure, Mode, meter};
+use crate::dump::external_content;
 use crate::tokens::{Token, Tokens};
 
 /// Bytes of text that a statement may have when all is written out: SQLite needs some hundred times this in memory
@@ -156,7 +157,7 @@ impl Connection {
                 "the schema has {bytes} bytes, it may have {SCHEMA_TEXT_MAX}"
             )));
         }
-        let views = Views::new(&views);
+        let views = self.with_content_views(views)?;
         let mut sum = views.sum();
         for (kind, sql) in &others {
             let one = views.expanded(sql);
@@ -178,9 +179,23 @@ impl Connection {
         if let Some(views) = &self.weighed.borrow().views {
             return Ok(Arc::clone(views));
         }
-        let views = Arc::new(Views::new(&self.schema_texts(VIEWS)?));
+        let views = Arc::new(self.with_content_views(self.schema_texts(VIEWS)?)?);
         self.weighed.borrow_mut().views = Some(Arc::clone(&views));
         Ok(views)
+    }
+    /// A full-text table with external content counts as a view of it, because FTS5 compiles a SELECT for each cursor.
+    fn with_content_views(&self, mut views: Vec<(String, String)>) -> Result<Views, Failure> {
+        let sql = "SELECT name, sql FROM main.sqlite_schema WHERE type = 'table' AND rootpage = 0";
+        for (name, create) in self.schema_texts(sql)? {
+            if let Some(content) = external_content(&create) {
+                let content = content.replace('"', "\"\"");
+                views.push((
+                    name,
+                    format!("CREATE VIEW v AS SELECT * FROM \"{content}\""),
+                ));
+            }
+        }
+        Ok(Views::new(&views))
     }
     fn schema_texts(&self, sql: &'static str) -> Result<Vec<(String, String)>, Failure> {
         let _open = self.shared.mode(Mode::Open);

@@ -21,8 +21,8 @@ pub(super) fn several() -> SqlError {
 
 const INDEX_OUT_OF_STEP: &str = "a full-text index does not match its content, because a row changed without it or a \
     'delete' command had other values than were indexed: run its 'rebuild' or 'delete-all' command";
-const MALFORMED_MATCH: &str =
-    "malformed MATCH expression: put text with punctuation in double quotes";
+const MALFORMED_MATCH: &str = "malformed MATCH expression: check its syntax and column names, and put text with \
+    punctuation in double quotes";
 
 /// Bytes of a message; the rest is cut.
 const MESSAGE_MAX_BYTES: usize = 1024;
@@ -224,6 +224,8 @@ fn without_values(message: String) -> String {
         return format!("a pattern of LIKE or GLOB may have at most {PATTERN_MAX} bytes");
     }
     let malformed = [
+        "expected integer, got",
+        "fts5: parser stack overflow",
         "fts5: syntax error",
         "unterminated string",
         "unknown special query",

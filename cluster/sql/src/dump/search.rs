@@ -13,12 +13,15 @@ use super::row::{self, Cell, quoted};
 use super::schema::{Table, columns};
 use super::{Dump, DumpError, DumpStatement, plain};
 use crate::authorizer::SEARCH_MODULES;
-use crate::tokens::{Token, Tokens};
+use crate::tokens::{Token, Tokens, in_name};
 
 /// The beginning of a token list. Its separator follows.
 const TOKEN_LIST: &[u8] = b"\x1d\x1c";
 /// The first of these that no token contains separates them.
 const SEPARATORS: &[u8] = b" |~^\x01\x02\x03\x04\xff";
+/// Documents without tokens that one statement inserts, and the most that a file is believed to have.
+const EMPTY_PER_STATEMENT: i64 = 1000;
+const EMPTY_MAX: i64 = 100_000_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Content {
@@ -54,6 +57,25 @@ fn module(sql: &str) -> Option<(&'static str, Vec<Token<'_>>)> {
 /// Whether a CREATE VIRTUAL TABLE uses `fts5` or `fts5vocab`.
 pub fn is_search_table(sql: &str) -> bool {
     module(sql).is_some()
+}
+
+/// The table or view that `content=` names in a CREATE VIRTUAL TABLE.
+pub(crate) fn external_content(sql: &str) -> Option<String> {
+    let mut tokens = Tokens(sql.as_bytes());
+    let mut is_option = false;
+    loop {
+        let token = tokens.next()?;
+        if is_option && matches!(token, Token::Other(b'=')) {
+            break;
+        }
+        is_option = matches!(&token, Token::Word(word) if b"content".starts_with(word));
+    }
+    // Unlike SQL, FTS5 takes any unquoted word for a name, even a number.
+    let value = tokens.0.trim_ascii_start();
+    let word = value.split(|byte| !in_name(*byte)).next()?;
+    let token = Tokens(value).next()?;
+    let name = if word.is_empty() { token.name()? } else { word };
+    (!name.is_empty()).then(|| String::from_utf8_lossy(name).into_owned())
 }
 
 impl SearchTable {
@@ -137,6 +159,29 @@ impl SearchTable {
         ))?;
         Ok(instances)
     }
+
+    /// The number of documents without tokens that are stored nowhere. Ranking and deletes need them in the total.
+    fn empty_documents(&self, conn: &Connection) -> rusqlite::Result<i64> {
+        if self.has_sizes || !matches!(self.content, Some(Content::External | Content::Missing)) {
+            return Ok(0);
+        }
+        let sql = format!(
+            "SELECT block, (SELECT count(DISTINCT doc) FROM {}) FROM {} WHERE id = 1",
+            self.instances(conn)?,
+            self.shadow("data")
+        );
+        let (totals, with_tokens): (Vec<u8>, i64) =
+            conn.query_row(&sql, [], |row| Ok((row.get(0)?, row.get(1)?)))?;
+        // The record begins with the number of documents, as a big-endian varint.
+        let mut total = 0;
+        for byte in totals.into_iter().take(8) {
+            total = (total << 7) | i64::from(byte & 0x7f);
+            if byte < 0x80 {
+                break;
+            }
+        }
+        Ok((total - with_tokens).min(EMPTY_MAX))
+    }
 }
 
 impl Dump {
@@ -169,11 +214,20 @@ impl Dump {
             }
             Some(_) => self.token_lists(search, pieces, take)?,
         }
+        // With `main.`, `import --replace` does not take these statements for rows.
+        let mut empty = search.empty_documents(&self.conn).map_err(file)?;
+        while empty > 0 {
+            take(plain(format!(
+                "INSERT INTO main.{name}(rowid) \
+                 WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT {}) SELECT i FROM n",
+                empty.min(EMPTY_PER_STATEMENT)
+            )))?;
+            empty -= EMPTY_PER_STATEMENT;
+        }
         let config = search.shadow("config");
         let options = format!("SELECT k, v FROM {config} WHERE k <> 'version'");
         let mut options = self.conn.prepare(&options).map_err(file)?;
         let mut options = options.raw_query();
-        // With `main.`, `import --replace` does not take it for a row.
         let insert = format!("INSERT INTO main.{name}({name}, rank) VALUES(");
         while let Some(option) = options.next().map_err(file)? {
             take(row::insert(&insert, row::cells(option, 2)?))?;

@@ -5,6 +5,15 @@ use orama_tests::{Deploy, Node, Tenant, Upstream, await_record, guests};
 use reqwest::Method;
 use serde_json::{Value, json};
 
+/// Ranking is allowed only in reads, so the binding has to send a WITH as one.
+const SEARCH: &str = r#"export default { async fetch(_request, env) {
+  await env.DB.exec("CREATE VIRTUAL TABLE words USING fts5(a)\nINSERT INTO words VALUES ('fox')");
+  const sql = "WITH m AS (SELECT rank FROM words(?)) SELECT rank < 0, vec_distance_l2(?, ?) FROM m";
+  const rows = await env.DB.prepare(sql).bind("fox", Float32Array.of(3, 4), "[0, 0]").raw();
+  await env.DB.exec("DROP TABLE words");
+  return Response.json(rows);
+} };"#;
+
 fn like_workers(name: &str, module: &[u8]) -> Deploy {
     Deploy::new(name, module).metadata("compatibility", json!("workers"))
 }
@@ -23,6 +32,10 @@ pub async fn the_binding_behaves_like_d1(tenant: &Tenant) {
         tenant.deploy(deploy).await;
         assert_eq!(tenant.invoke("d1", "").await.json(), json!([]));
     }
+    let search = Deploy::new("search", &guests::script(SEARCH));
+    tenant.deploy(search).await;
+    assert_eq!(tenant.invoke("search", "").await.json(), json!([[1, 5]]));
+
     tenant.set_secret("DB", "a secret").await;
     assert_eq!(tenant.invoke("d1", "").await.json(), "a secret");
 

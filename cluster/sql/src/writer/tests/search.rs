@@ -122,6 +122,8 @@ fn what_is_rejected_changes_nothing() {
         ("SELECT fts5_locale('en', a) FROM own", "not allowed"),
         ("SELECT * FROM own('red AND')", "malformed MATCH"),
         ("SELECT * FROM own('\"red')", "malformed MATCH"),
+        ("SELECT * FROM own('e-mail')", "malformed MATCH"),
+        ("SELECT * FROM own('NEAR(a b, c)')", "malformed MATCH"),
         (long.as_str(), "at most 4096 bytes"),
         (
             "INSERT INTO own(rowid) VALUES (9223372036854775807)",
@@ -152,7 +154,8 @@ fn older_rules_create_no_table_but_keep_one_up_to_date() {
     };
     let error = apply("CREATE VIRTUAL TABLE f USING fts5(a)").unwrap();
     assert_eq!(error.code, SqlCode::InvalidArgument);
-    assert!(error.message.contains("finish the upgrade"), "{error}");
+    assert_eq!(error.message, "virtual tables are not allowed");
+    assert!(crate::needs_search_rules(&error.message));
     assert!(apply("CREATE TABLE t(a DEFAULT (match(1, 2)))").is_some());
     assert_eq!(apply("INSERT INTO notes VALUES (3, 'cat')"), None);
     assert_eq!(db.json("SELECT rowid FROM ext('cat')"), r#"[{"rowid":3}]"#);
@@ -202,6 +205,51 @@ fn tokens_cost_steps_and_reach_the_hash() {
     assert_ne!(insert("one").1, insert("two").1);
     let (words, spaces) = (insert(&"a ".repeat(1000)).0, insert(&" ".repeat(2000)).0);
     assert!(words > spaces + 1500, "{words} and {spaces}");
+}
+
+#[test]
+fn work_within_a_step_uses_up_the_budget() {
+    let mut db = database();
+    db.done(execs(&[
+        "CREATE TABLE texts(a)",
+        "CREATE VIRTUAL TABLE buffered USING fts5(a, content='', columnsize=0)",
+        "CREATE TRIGGER scans AFTER INSERT ON texts BEGIN
+         INSERT INTO buffered(rowid, a) VALUES (new.rowid, new.a);
+         SELECT rowid FROM buffered('z*'); END",
+        "CREATE VIRTUAL TABLE coarse USING fts5(a, detail=none)",
+        "INSERT INTO coarse VALUES ('y ' || replace(hex(zeroblob(10000)), '0', 'z '))",
+    ]));
+    let rows = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 5000)";
+    let phrases = "y ".repeat(800);
+    for sql in [
+        // Each prefix query looks at all buffered terms.
+        format!(
+            "{rows} INSERT INTO texts SELECT group_concat(i, ' ') FROM n UNION ALL SELECT 0 FROM n LIMIT 400"
+        ),
+        // Without positions, each token is compared with each phrase.
+        format!("SELECT length(highlight(coarse, 0, '', '')) FROM coarse('{phrases}')"),
+    ] {
+        let (_, error) = db.fails(vec![exec(&sql)]);
+        assert_eq!(error.code, SqlCode::DeadlineExceeded, "{sql}: {error}");
+    }
+}
+
+#[test]
+fn a_content_view_counts_wherever_its_index_is_named() {
+    let mut db = database();
+    let padding = " ".repeat(20_000);
+    let view = format!("CREATE VIEW \"1\" AS SELECT id, {padding} body FROM notes");
+    db.done(vec![exec(&view)]);
+    for (n, option) in ["content='1'", "C = 1", "content=[1]"].iter().enumerate() {
+        let create =
+            format!("CREATE VIRTUAL TABLE f{n} USING fts5(body, content_rowid=id, {option})");
+        db.done(vec![exec(&create)]);
+        let count = format!("(SELECT count(*) FROM f{n})");
+        assert_eq!(db.json(&format!("SELECT {count} AS n")), r#"[{"n":2}]"#);
+        let error = read(&db, &format!("SELECT {}", vec![count; 60].join(" + "))).unwrap_err();
+        assert_eq!(error.code, SqlCode::PayloadTooLarge, "{option}: {error}");
+        db.done(vec![exec(&format!("DROP TABLE f{n}"))]);
+    }
 }
 
 #[test]

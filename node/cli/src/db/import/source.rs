@@ -39,8 +39,8 @@ const REFUSED: [&str; 6] = [
 const TOO_MUCH: &str = "the migration exceeds the size of one transaction here: split the file, and load data with \
     `orama db import`";
 
-const SHELL_DUMP: &str = "virtual tables in a dump of the sqlite3 shell cannot be imported: import the database file \
-    instead, or create one with `sqlite3 new.db < dump.sql`";
+const SHELL_DUMP: &str = "only a complete dump of the sqlite3 shell, up to its COMMIT, may write the schema table: \
+    import the database file instead";
 
 /// The format of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -140,6 +140,12 @@ impl Source {
             Kind::Sql => {
                 let bytes = file_bytes(file, SQL_FILE_MAX_BYTES)?;
                 match into_text(bytes, encoding.unwrap_or(UTF_8)).map(line_ends::script) {
+                    Ok(Ok(text)) if is_dump_with_virtual_tables(&text) => {
+                        match Dump::of_shell_dump(&text) {
+                            Ok(dump) => Ok(Self::Database(Box::new(dump), None)),
+                            Err(error) => refused(error.to_string()),
+                        }
+                    }
                     Ok(Ok(text)) => Ok(Self::Sql(text)),
                     Ok(Err(error)) => refused(error.to_string()),
                     Err(error) => refused(format!("{error}; {CODE_PAGE}")),
@@ -379,6 +385,21 @@ fn reset_of_its_counters(text: &str) -> String {
     )
 }
 
+/// The sqlite3 shell dumps a virtual table as a row of the schema, followed by its shadow tables.
+fn writes_schema(piece: &SqlPiece<'_>) -> bool {
+    let writes = |table| is(piece, &["insert", "into", table], 3);
+    writes("sqlite_schema") || writes("sqlite_master")
+}
+
+/// Whether a text is a complete dump of the sqlite3 shell with a virtual table. A failed dump ends with ROLLBACK.
+fn is_dump_with_virtual_tables(text: &str) -> bool {
+    let mut pieces = sql_pieces(text);
+    let first = pieces.next().and_then(|piece| KeyPragma::of(piece.sql));
+    first == Some(KeyPragma::Enforce(false))
+        && pieces.any(|piece| writes_schema(&piece))
+        && pieces.last().is_some_and(|last| is(&last, &["commit"], 1))
+}
+
 /// Whether a statement begins with these words.
 fn is(piece: &SqlPiece<'_>, words: &[&str], most: usize) -> bool {
     let found: Vec<&str> = piece.words(most).collect();
@@ -404,9 +425,7 @@ fn of_piece(piece: &SqlPiece<'_>) -> Result<SqlOp, String> {
     if is(piece, &["create", "virtual", "table"], 3) && !is_search_table(piece.sql) {
         return Err("virtual tables other than fts5 and fts5vocab are not supported".into());
     }
-    // The sqlite3 shell dumps a virtual table as a row of the schema, followed by its shadow tables.
-    let writes = |table| is(piece, &["insert", "into", table], 3);
-    if writes("sqlite_schema") || writes("sqlite_master") {
+    if writes_schema(piece) {
         return Err(SHELL_DUMP.into());
     }
     match refused_pragma(piece.sql) {

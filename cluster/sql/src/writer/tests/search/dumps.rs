@@ -67,6 +67,12 @@ fn every_kind_of_table_is_dumped_with_its_index() {
         assert_ne!(rows, "[]", "{sql}");
         assert_eq!(read(&copy, &sql).unwrap(), rows, "{sql}");
     }
+    copy.done(execs(&[
+        "ALTER TABLE f11 RENAME TO moved",
+        "DROP TABLE moved",
+    ]));
+    let left = "SELECT name FROM sqlite_schema WHERE name GLOB 'f11*' OR name GLOB 'moved*'";
+    assert_eq!(copy.json(left), "[]");
     // The original text still deletes a document that came as a token list.
     for n in [6, 7, 9, 10] {
         let delete =

@@ -133,6 +133,7 @@ fn batches_and_connections_do_not_show() {
             assert_eq!(pages(&warm), pages(&fresh), "seed {seed}");
         }
         // No failed entry has left terms behind.
+        fresh.next += items.len() as u64;
         let check = "INSERT INTO own(own) VALUES ('integrity-check')";
         let outcome = run_large(&mut fresh, vec![exec(check)]);
         assert!(matches!(outcome, SqlOutcome::Committed(_)), "seed {seed}");
