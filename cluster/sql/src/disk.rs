@@ -33,8 +33,13 @@ pub fn has_space_for_bulk(path: &Path, bytes: u64) -> bool {
 /// Whether `bytes` of a tenant's file fit, and leave a tenth of the disk, up to 1 GiB: databases grow
 /// there too, and a file can only be deleted while they take changes.
 pub fn has_space_for_files(path: &Path, bytes: u64) -> bool {
+    leaves(path, bytes, reserve_for_files(path))
+}
+
+/// The free space that tenants' files and histories leave.
+pub(crate) fn reserve_for_files(path: &Path) -> u64 {
     let tenth = rustix::fs::statvfs(path).map_or(0, |s| s.f_blocks.saturating_mul(s.f_frsize) / 10);
-    leaves(path, bytes, tenth.clamp(BULK_RESERVED_BYTES, 1 << 30))
+    tenth.clamp(BULK_RESERVED_BYTES, 1 << 30)
 }
 
 /// Whether `reserve` stays free after `bytes` were written.

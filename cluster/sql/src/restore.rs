@@ -33,6 +33,8 @@ pub struct RestoreFile {
     pub sum: u128,
     /// An entry with a later clock is rejected, so a copy that no entry has used by then can be deleted.
     pub expires: Timestamp,
+    /// The copy's `_orama_state.version`. A scrub increments the database's, which invalidates the copy too.
+    pub version: u32,
 }
 
 /// The arguments of a restore entry.
@@ -49,6 +51,7 @@ impl Restore {
         let mut args = vec![
             SqlValue::Blob(self.file.sum.to_be_bytes().to_vec()),
             SqlValue::Integer(self.file.expires.0.cast_signed()),
+            SqlValue::Integer(self.file.version.into()),
         ];
         args.extend(self.tables.iter().cloned().map(SqlValue::Text));
         SqlOp {
@@ -60,7 +63,8 @@ impl Restore {
 
     /// The inverse of [`Self::op`].
     pub(crate) fn of(op: &SqlOp) -> Option<Self> {
-        let [SqlValue::Blob(sum), SqlValue::Integer(expires), tables @ ..] = &op.args[..] else {
+        use SqlValue::{Blob, Integer};
+        let [Blob(sum), Integer(expires), Integer(version), tables @ ..] = &op.args[..] else {
             return None;
         };
         let tables = tables.iter().map(|table| match table {
@@ -71,6 +75,7 @@ impl Restore {
             file: RestoreFile {
                 sum: u128::from_be_bytes(sum.as_slice().try_into().ok()?),
                 expires: Timestamp(expires.cast_unsigned()),
+                version: u32::try_from(*version).ok()?,
             },
             tables: tables.collect::<Option<_>>()?,
         })
@@ -106,6 +111,10 @@ pub enum RestoreError {
 
 impl From<rusqlite::Error> for RestoreError {
     fn from(error: rusqlite::Error) -> Self {
+        // Whatever the error code: this replica must not reject an entry that the others apply.
+        if crate::raw::take_disk_full() {
+            return EngineFault::Full.into();
+        }
         let code = match &error {
             rusqlite::Error::SqliteFailure(failure, _) => failure.extended_code,
             _ => ffi::SQLITE_ERROR,

@@ -299,6 +299,7 @@ fn golden_questions_about_data() {
         file: orama_sql::RestoreFile {
             sum: 1 << 99,
             expires: Timestamp(300),
+            version: 2,
         },
         token: 1 << 100,
         bytes: 8192,

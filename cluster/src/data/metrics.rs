@@ -23,6 +23,7 @@ pub(super) struct Metrics {
     rebuilds: Counters,
     pub(super) dropped: IntCounter,
     pub(super) exports: IntCounter,
+    pub(super) restore_copies: IntGauge,
     pub(super) transfers: IntGauge,
     pub(super) put_off_seconds: IntGauge,
 }
@@ -150,6 +151,10 @@ impl Metrics {
             exports: counter(
                 "orama_sql_exports_total",
                 "Full database copies made by this node for other replicas or for clients.",
+            )?,
+            restore_copies: gauge(
+                "orama_sql_restore_copies",
+                "Past copies of databases that this node keeps to apply or replay restores.",
             )?,
             put_off_seconds: gauge(
                 "orama_sql_snapshots_put_off_seconds",

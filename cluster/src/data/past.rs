@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use orama_proto::sql::DatabaseId;
 use orama_proto::{GroupId, NodeId, Timestamp, limits};
-use orama_sql::{Databases, PastError, Query, make_plain, make_readable, read_copy};
+use orama_sql::{Databases, PastError, Query, disk, make_plain, make_readable, read_copy};
 use parking_lot::Mutex;
 
 use super::copies::TempCopy;
@@ -121,7 +121,8 @@ impl DataGroups {
         let (groups, id, slot) = (self.clone(), database.clone(), Arc::clone(slot));
         let build = move |databases: &Databases| {
             let _slot = slot;
-            if !groups.0.copies.has_room(databases.bytes_of(&id)) {
+            // An export needs two copies. Less free space than this would evict histories.
+            if !disk::has_space_for_files(&groups.0.options.dir, 2 * databases.bytes_of(&id)) {
                 return Err(io::ErrorKind::StorageFull.into());
             }
             let copy = groups.0.copies.place(None)?;

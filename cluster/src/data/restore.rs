@@ -13,12 +13,12 @@ use super::apply::fault;
 use super::copies::TempCopy;
 use super::transfers::Source;
 use super::wire::{self, Copied, Request, Response};
-use super::{DataError, DataGroups, Inner, Replica, share_of};
+use super::{DataError, DataGroups, Expect, Inner, Replica, share_of};
 
 /// Tables that one restore may name.
 const TABLES_MAX: usize = 1000;
 /// Past copies of one database that a replica keeps for replay. Snapshots free them.
-const FILES_MAX: usize = 32;
+pub(super) const FILES_MAX: usize = 32;
 const FILES_RETRY_AFTER: Duration = Duration::from_secs(15 * 60);
 /// The longest time from the rehearsal to the entry. An unused copy is kept that long.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(20 * 60);
@@ -34,11 +34,19 @@ pub(super) async fn sweep(inner: Weak<Inner>, every: Duration) {
         let groups = DataGroups(inner);
         groups.evict_past_copy().await;
         let here: Vec<GroupId> = groups.0.keepers.read().keys().copied().collect();
+        let mut kept = 0;
         for group in here {
-            if let Err(error) = groups.delete_restore_files(group).await {
-                tracing::warn!(%group, %error, "cannot delete the past copies of restores; will retry");
+            let deadline = Instant::now() + CONFIRM_TIMEOUT;
+            match groups.delete_restore_files(group, 0, deadline).await {
+                Err(error) if error.kind() != io::ErrorKind::TimedOut => {
+                    tracing::warn!(%group, %error, "cannot delete the past copies of restores; will retry");
+                }
+                _ => {}
             }
+            kept += groups.advance_snapshots(group).await.unwrap_or(0);
         }
+        let kept = i64::try_from(kept).unwrap_or(i64::MAX);
+        groups.0.metrics.restore_copies.set(kept);
     }
 }
 
@@ -57,20 +65,23 @@ impl DataGroups {
             let message = format!("a restore may name at most {TABLES_MAX} tables");
             return Ok(Response::Rejected(SqlError::invalid(message)));
         }
-        let of = id.clone();
-        let kept = self.on_files(replica, id, move |d| d.restore_files_of(&of));
-        if kept.await? >= FILES_MAX {
+        let kept = self.on_files(replica, id, Databases::restore_files).await?;
+        if kept.iter().filter(|owner| *owner == id).count() >= FILES_MAX {
             return Err(DataError::Busy(FILES_RETRY_AFTER));
         }
         let copy = Arc::new(copy);
-        let (bytes, sum) = match self.rehearse(replica, id, &copy, tables, limits).await? {
+        let (bytes, sum, version) = match self.rehearse(replica, id, &copy, tables, limits).await? {
             Ok(rehearsed) => rehearsed,
             Err(error) => return Ok(Response::Rejected(error)),
         };
         let deadline = deadline.min(Instant::now() + PROPOSE_TIMEOUT);
         let left = deadline.saturating_duration_since(Instant::now()) + CLOCK_SKEW;
         let expires = Timestamp(Timestamp::now().0 + left.as_secs() * 1_000_000);
-        let file = RestoreFile { sum, expires };
+        let file = RestoreFile {
+            sum,
+            expires,
+            version,
+        };
 
         let until = share_of(deadline, 2);
         let send = |node| self.send_restore_file(node, id, file, &copy, bytes, until);
@@ -108,7 +119,7 @@ impl DataGroups {
         }
     }
 
-    /// Finds errors before anything is sent. Returns the length and checksum of the copy.
+    /// Finds errors before anything is sent. Returns the copy's length, checksum and version.
     async fn rehearse(
         &self,
         replica: &Replica,
@@ -116,7 +127,7 @@ impl DataGroups {
         copy: &Arc<TempCopy>,
         tables: &[String],
         limits: SqlLimits,
-    ) -> Result<Result<(u64, u128), SqlError>, DataError> {
+    ) -> Result<Result<(u64, u128, u32), SqlError>, DataError> {
         let (groups, id) = (self.clone(), database.clone());
         let (copy, tables) = (Arc::clone(copy), tables.to_vec());
         let rehearse = move |databases: &Databases| {
@@ -204,7 +215,29 @@ impl DataGroups {
         self.on_files(replica, database, keep).await
     }
 
-    async fn delete_restore_files(&self, group: GroupId) -> io::Result<()> {
+    /// Returns how many copies a group keeps. Two snapshots must follow a restore before its copy is deleted, and an
+    /// idle group would take only one, so it gets an entry that changes nothing.
+    async fn advance_snapshots(&self, group: GroupId) -> Option<usize> {
+        let replica = self.replica(group)?;
+        let databases = replica.keeper.databases()?;
+        let kept = tokio::task::spawn_blocking(move || databases.restore_files());
+        let kept = kept.await.ok()?.ok()?.len();
+        let newest = || replica.keeper.saved().first().map(|saved| saved.at);
+        if kept > 0 && newest() >= Some(replica.group.applied_index()) {
+            let never = Expect::Value(String::new());
+            let deadline = Instant::now() + CONFIRM_TIMEOUT;
+            let _ = self.set_register(group, "no-op", "", never, deadline).await;
+        }
+        Some(kept)
+    }
+
+    /// Deletes the past copies that no entry can use. The log is known to be purged through `purged`.
+    pub(super) async fn delete_restore_files(
+        &self,
+        group: GroupId,
+        purged: u64,
+        deadline: Instant,
+    ) -> io::Result<()> {
         let Some(replica) = self.replica(group) else {
             return Ok(());
         };
@@ -215,7 +248,7 @@ impl DataGroups {
                 // A rebuild replays the log from any snapshot that is kept.
                 let oldest = keeper.saved().iter().map(|saved| saved.at).min();
                 keeper.databases().map_or(Ok(Vec::new()), |databases| {
-                    databases.unneeded_restore_files(oldest.unwrap_or(0), now)
+                    databases.unneeded_restore_files(oldest.unwrap_or(0).max(purged), now)
                 })
             })
         };
@@ -223,14 +256,18 @@ impl DataGroups {
             return Ok(());
         }
         // A replica that is behind, as after a restart, has not yet met the entries that need a copy.
-        let deadline = Instant::now() + CONFIRM_TIMEOUT;
         let raft = &replica.group;
-        if raft.confirm(deadline).await.is_ok()
-            && raft.wait_applied(raft.view().last, deadline).await
+        if raft.confirm(deadline).await.is_err()
+            || !raft.wait_applied(raft.view().last, deadline).await
         {
-            let paths = unneeded().await??;
-            tokio::task::spawn_blocking(move || paths.iter().try_for_each(std::fs::remove_file))
-                .await??;
+            let why = "past copies are kept until the replica has caught up";
+            return Err(io::Error::new(io::ErrorKind::TimedOut, why));
+        }
+        for path in unneeded().await?? {
+            match tokio::task::spawn_blocking(move || std::fs::remove_file(path)).await? {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+                _ => {}
+            }
         }
         Ok(())
     }

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use rustix::process::{Resource, getrlimit};
 
 use super::super::{EngineFault, Writer};
-use super::history::HistoryOptions;
+use super::history::{HistoryOptions, Space};
 use super::metrics::Metrics;
 use super::readers::Pool;
 use super::slot::{Slot, Work};
@@ -35,6 +35,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 pub struct DatabasesOptions {
     pub(super) node: Arc<Node>,
     pub(super) history: HistoryOptions,
+    pub(super) history_space: Arc<Space>,
 }
 
 /// The open writers of a node.
@@ -68,6 +69,7 @@ impl DatabasesOptions {
                 warned: Mutex::default(),
             }),
             history: HistoryOptions::default(),
+            history_space: Arc::default(),
         }
     }
 

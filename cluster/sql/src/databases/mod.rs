@@ -56,7 +56,7 @@ pub use self::history::{HistoryOptions, PastError};
 pub use self::metrics::Metrics;
 use self::readers::Readers;
 pub use self::replace::{Exchanged, Staged};
-pub(crate) use self::restores::claim_restore_file;
+pub(crate) use self::restores::{claim_restore_file, scrub_version};
 use self::slot::{Info, Slot};
 use self::table::{Registers, Table};
 use self::template::Template;
@@ -197,13 +197,14 @@ impl Databases {
             values: loaded.registers,
             applied: state.registers_applied,
         };
+        let histories = Histories::new(dir, &options, metrics);
         let handles = Handles::new(options.node, metrics);
         let databases = Self {
             table: Table::new(group_db, registers, metrics),
             readers: Readers::new(&handles, metrics),
             handles,
             template: Template::default(),
-            histories: Histories::new(options.history, metrics),
+            histories,
             backups: Mutex::new(Backups::new(&there, saved.max().unwrap_or(0))),
             floor: Mutex::new(()),
             generation: Mutex::new(state.generation.max(highest.unwrap_or(0))),
@@ -217,6 +218,8 @@ impl Databases {
         databases.quarantined.set(layout::aside(dir));
         for (id, row) in loaded.rows {
             let mut info = Info::of(&row);
+            let path = layout::live_file(dir, &id.namespace, row.generation);
+            info.may_have_scrubbed_pages = files::sizes(&path).1 > 0;
             // Old copies are deleted without a word to the rows.
             info.saved = info.saved.filter(|s| {
                 there.contains(&layout::backup_name(&id.namespace, s.applied, s.serial))

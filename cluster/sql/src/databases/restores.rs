@@ -1,8 +1,8 @@
 //! Keeps the past copies that restore entries need, for as long as an entry can be applied or replayed here.
 //!
 //! ```text
-//! DIR/restores/NAME.BORN.EXPIRES.SUM        waits for its entry
-//! DIR/restores/NAME.BORN.EXPIRES.SUM.INDEX  was used by the entry INDEX
+//! DIR/restores/NAME.BORN.EXPIRES.VERSION.SUM        waits for its entry
+//! DIR/restores/NAME.BORN.EXPIRES.VERSION.SUM.INDEX  was used by the entry INDEX
 //! ```
 
 use std::fs::{self, File};
@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use orama_proto::sql::{DatabaseId, SqlError};
 use orama_proto::{Namespace, Timestamp};
 
-use super::{Databases, files, layout};
+use super::{Databases, files, io_error, layout, points};
 use crate::EngineFault;
 use crate::disk::{make_dir, sync_dir};
 use crate::restore::{RestoreError, RestoreFile, merge};
@@ -22,20 +22,30 @@ const DIR: &str = "restores";
 const COMMIT_MICROS: u64 = 60_000_000;
 
 fn name_of(id: &DatabaseId, file: RestoreFile) -> String {
-    let (born, expires) = (id.born.0, file.expires.0);
-    format!("{}.{born}.{expires}.{:032x}", id.namespace, file.sum)
+    let (name, born, expires) = (&id.namespace, id.born.0, file.expires.0);
+    format!("{name}.{born}.{expires}.{}.{:032x}", file.version, file.sum)
 }
 
-/// The database, the expiry and the entry's index in a file name.
-fn parse(name: &str) -> Option<(DatabaseId, u64, Option<u64>)> {
+/// The database, the copy and the index of the entry that used it.
+fn parse(name: &str) -> Option<(DatabaseId, RestoreFile, Option<u64>)> {
     let mut parts = name.split('.');
     let id = DatabaseId {
         namespace: Namespace::parse(parts.next()?).ok()?,
         born: Timestamp(parts.next()?.parse().ok()?),
     };
-    let expires = parts.next()?.parse().ok()?;
-    let index = parts.nth(1).and_then(|index| index.parse().ok());
-    Some((id, expires, index))
+    let file = RestoreFile {
+        expires: Timestamp(parts.next()?.parse().ok()?),
+        version: parts.next()?.parse().ok()?,
+        sum: u128::from_str_radix(parts.next()?, 16).ok()?,
+    };
+    Some((id, file, parts.next().and_then(|index| index.parse().ok())))
+}
+
+/// A number in a database file that every scrub increments.
+pub(crate) fn scrub_version(database: &Path) -> Result<u32, EngineFault> {
+    let sql = "SELECT version FROM _orama_state WHERE id = 1";
+    let version = files::open(database, false)?.query_row(sql, [], |row| row.get(0));
+    version.map_err(|error| files::fault(&error))
 }
 
 /// Finds and verifies the copy for the entry `index` of the live or staged file `database`. Without the copy this
@@ -53,6 +63,7 @@ pub(crate) fn claim_restore_file(
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         renamed => renamed.and_then(|()| sync_dir(&dir)),
     };
+    points::reached("restore claimed");
     let unusable = |why| EngineFault::Damaged(format!("the past copy for entry {index} is {why}"));
     match renamed.and_then(|()| files::sum(&used)) {
         Ok((_, sum)) if sum == file.sum => Ok(used),
@@ -64,7 +75,7 @@ pub(crate) fn claim_restore_file(
 
 impl Databases {
     /// Tries a restore from the copy `past` in the new file `scratch`, which the caller deletes. Returns the copy's
-    /// length and checksum.
+    /// length, checksum and [`RestoreFile::version`].
     pub fn rehearse_restore(
         &self,
         id: &DatabaseId,
@@ -72,7 +83,7 @@ impl Databases {
         tables: &[String],
         quota: u32,
         scratch: &Path,
-    ) -> Result<(u64, u128), RestoreError> {
+    ) -> Result<(u64, u128, u32), RestoreError> {
         let unused = || SqlError::invalid("nothing was ever written to the database");
         let slot = self.table.get(id).ok_or_else(unused)?;
         let merged = merge(&slot.path, past, tables, quota, scratch);
@@ -80,7 +91,8 @@ impl Databases {
             return Err(EngineFault::Io("the database was dropped or replaced".into()).into());
         }
         merged?;
-        Ok(files::sum(past).map_err(|error| files::io_fault(past, &error))?)
+        let (bytes, sum) = files::sum(past).map_err(|error| files::io_fault(past, &error))?;
+        Ok((bytes, sum, scrub_version(past)?))
     }
 
     /// Durably moves the verified copy `from` to where its restore entry finds it.
@@ -98,11 +110,11 @@ impl Databases {
         sync_dir(&self.dir)
     }
 
-    /// How many past copies of a database are kept.
-    pub fn restore_files_of(&self, id: &DatabaseId) -> io::Result<usize> {
+    /// The database of each past copy that is kept.
+    pub fn restore_files(&self) -> io::Result<Vec<DatabaseId>> {
         let names = layout::names(&self.dir.join(DIR))?;
-        let owners = names.iter().filter_map(|name| parse(name));
-        Ok(owners.filter(|(owner, ..)| owner == id).count())
+        let parsed = names.iter().filter_map(|name| parse(name));
+        Ok(parsed.map(|(id, ..)| id).collect())
     }
 
     /// The past copies that no entry needs, if no replay starts before the entry `snapshot` and every entry that was
@@ -113,19 +125,24 @@ impl Databases {
         now: Timestamp,
     ) -> io::Result<Vec<PathBuf>> {
         let dir = self.dir.join(DIR);
-        let unneeded = |name: &String| {
-            let Some((id, expires, index)) = parse(name) else {
-                return false;
+        let mut unneeded = Vec::new();
+        for name in layout::names(&dir)? {
+            let Some((id, file, index)) = parse(&name) else {
+                continue;
             };
-            match (self.find(&id), index) {
+            let is_unneeded = match (self.table.get(&id), index) {
                 (None, _) => true,
                 // It skips its entries until it is rebuilt.
-                (Some(database), _) if database.fenced.is_some() => false,
+                (Some(slot), _) if slot.fence().is_some() => false,
                 (_, Some(index)) => index <= snapshot,
-                (_, None) => expires.saturating_add(COMMIT_MICROS) < now.0,
-            }
-        };
-        let names = layout::names(&dir)?.into_iter().filter(unneeded);
-        Ok(names.map(|name| dir.join(name)).collect())
+                // Its entry would be rejected.
+                (Some(slot), None) => {
+                    file.expires.0.saturating_add(COMMIT_MICROS) < now.0
+                        || file.version < scrub_version(&slot.path).map_err(io_error)?
+                }
+            };
+            unneeded.extend(is_unneeded.then(|| dir.join(name)));
+        }
+        Ok(unneeded)
     }
 }

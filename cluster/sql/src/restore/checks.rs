@@ -8,6 +8,8 @@ use rusqlite::Connection as Sqlite;
 use super::RestoreError;
 use super::merge::{Names, definitions, stays_current, table_names, texts};
 use crate::connection::{Connection, Failure};
+use crate::dump::external_content;
+use crate::tokens::Tokens;
 
 fn rejected(message: String) -> Result<(), RestoreError> {
     Err(SqlError::invalid(message).into())
@@ -78,7 +80,7 @@ pub(super) fn full_text_indexes(merged: &Sqlite, restored: &Names) -> Result<(),
         "SELECT lower(name) FROM sqlite_schema WHERE type = 'table' AND rootpage = 0 ORDER BY 1";
     for index in texts(merged, sql, [])? {
         let create = definitions(merged, "table", &index)?.concat();
-        let Some(content) = content_option(&create.to_ascii_lowercase()) else {
+        let Some(content) = external_content(&create.to_ascii_lowercase()) else {
             continue;
         };
         // The content may be a view. A word in its text is a close enough guess at the tables that it reads.
@@ -98,12 +100,28 @@ pub(super) fn full_text_indexes(merged: &Sqlite, restored: &Names) -> Result<(),
     Ok(())
 }
 
-/// The table that `content=` names in the arguments of a virtual table.
-fn content_option(create: &str) -> Option<String> {
-    let mut options = create
-        .split(['(', ',', ')'])
-        .filter_map(|argument| argument.split_once('='));
-    let (_, table) = options.find(|(key, _)| key.trim() == "content")?;
-    let table = table.trim().trim_matches(['\'', '"', '`', '[', ']']);
-    (!table.is_empty()).then(|| table.to_owned())
+/// A restored trigger must not use a table that was dropped since, such as a full-text index. Writes would fail.
+pub(super) fn triggers(
+    merged: &Sqlite,
+    then: &Sqlite,
+    restored: &Names,
+) -> Result<(), RestoreError> {
+    let dropped = &table_names(then)? - &table_names(merged)?;
+    for table in restored {
+        for create in definitions(merged, "trigger", table)? {
+            let tokens: Vec<_> = Tokens(create.as_bytes()).collect();
+            let uses = |name: &&String| {
+                tokens.windows(2).any(|pair| {
+                    pair[0].among(&[b"into", b"update", b"from", b"join"])
+                        && pair[1].name() == Some(name.as_bytes())
+                })
+            };
+            if let Some(missing) = dropped.iter().find(uses) {
+                return rejected(format!(
+                    "a trigger of {table:?} uses a table that no longer exists: restore table {missing:?} too"
+                ));
+            }
+        }
+    }
+    Ok(())
 }

@@ -73,6 +73,7 @@ pub(crate) fn merge(
         checks::schema_limits(to)?;
         checks::foreign_keys(&merged, &names)?;
         checks::full_text_indexes(&merged, &names)?;
+        checks::triggers(&merged, &then, &names)?;
     }
     Ok(())
 }

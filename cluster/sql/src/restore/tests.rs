@@ -117,7 +117,12 @@ impl Replica {
     fn receive(&self, past: &[u8], expires: Timestamp) -> RestoreFile {
         let (path, sum) = (self.dir.path().join("past.db"), xxh3_128(past));
         std::fs::write(&path, past).unwrap();
-        let file = RestoreFile { sum, expires };
+        let version = crate::databases::scrub_version(&path).unwrap();
+        let file = RestoreFile {
+            sum,
+            expires,
+            version,
+        };
         self.databases
             .keep_restore_file(&id(), file, &path)
             .unwrap();
@@ -306,6 +311,39 @@ fn full_text_tables_are_restored_with_their_indexes() {
         "INSERT INTO search(search, rank) VALUES ('integrity-check', 1)",
     ]);
     assert_eq!(found(&db), "32");
+
+    // Its trigger would make every insert fail.
+    db.write(&["CREATE TRIGGER indexed_post AFTER INSERT ON posts BEGIN
+        INSERT INTO \"Search\"(rowid, body) VALUES (new.rowid, new.body); END"]);
+    let past = db.copy();
+    db.write(&["DROP TABLE search", "DROP TABLE posts"]);
+    db.rejects(&past, &["posts"], "restore table \"search\" too");
+    db.restore(&past, &["posts", "search"]).unwrap();
+    db.write(&["INSERT INTO posts VALUES ('red ant')"]);
+    assert_eq!(found(&db), "33");
+}
+
+#[test]
+fn a_scrub_invalidates_the_copies_from_before_it() {
+    let (mut db, past) = shop();
+    let file = db.receive(&past, EXPIRES);
+    db.write(&["DELETE FROM tags"]);
+    assert!(db.unneeded(0, Timestamp(0)).is_empty());
+    db.run(OpKind::Own, &[crate::SCRUB]);
+    let scrubbed = db.copy();
+    db.receive(&scrubbed, EXPIRES);
+    let unneeded = db.unneeded(0, Timestamp(0));
+    assert_eq!(unneeded.len(), 1);
+    std::fs::remove_file(&unneeded[0]).unwrap();
+
+    // Its entry neither needs the copy nor brings the rows back.
+    let tables = Vec::new();
+    let late = db.apply(vec![Restore { file, tables }.op()]).unwrap();
+    let error = Restore::undo_at(late).unwrap_err();
+    assert!(error.message.contains("scrubbed"), "{error}");
+    db.restore(&scrubbed, &[]).unwrap();
+    db.rejects(&past, &[], "scrubbed");
+    assert_eq!(db.value("SELECT count(*) FROM tags"), "0");
 }
 
 #[test]
@@ -364,7 +402,7 @@ fn a_copy_is_kept_until_no_entry_can_need_it() {
     db.receive(&past, EXPIRES);
     assert!(db.unneeded(0, EXPIRES).is_empty());
     assert_eq!(db.unneeded(0, much_later).len(), 1);
-    assert_eq!(db.databases.restore_files_of(&id()).unwrap(), 2);
+    assert_eq!(db.databases.restore_files().unwrap(), [id(), id()]);
     db.databases.remove(&id(), index + 1).unwrap();
     assert_eq!(db.unneeded(0, Timestamp(0)).len(), 2);
 }

@@ -8,7 +8,7 @@ use orama_proto::sql::{OpDone, OpKind, SqlCode, SqlError, SqlLimits, SqlOutcome}
 use rusqlite::backup::StepResult;
 
 use super::{Applied, Item, Writer, entry, settled};
-use crate::databases::{claim_restore_file, sqlite_fault};
+use crate::databases::{claim_restore_file, scrub_version, sqlite_fault};
 use crate::restore::{Restore, RestoreError, merge};
 use crate::{EngineFault, compaction};
 
@@ -40,6 +40,10 @@ impl Writer {
         if item.stamp.clock > restore.file.expires {
             let message = "the restore took too long, or the nodes' clocks differ; nothing changed";
             return Err(SqlError::new(SqlCode::DeadlineExceeded, message).into());
+        }
+        if restore.file.version != scrub_version(&self.path)? {
+            let message = "the database was scrubbed during the restore; nothing was restored";
+            return Err(SqlError::invalid(message).into());
         }
         let past = claim_restore_file(&self.path, &transaction.database, restore.file, item.index)?;
         let quota = transaction.limits.pages;

@@ -1,10 +1,13 @@
 //! Reading and restoring the past across nodes.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use orama_proto::Timestamp;
 use orama_proto::sql_history::ChangeKind;
 
 use super::*;
-use crate::{HistoryError, Restored};
+use crate::data::restore::FILES_MAX;
+use crate::{ClusterOptions, HistoryError, Restored};
 
 const SUM: &str = "SELECT sum(n) AS s FROM t";
 
@@ -115,6 +118,76 @@ async fn a_node_without_a_replica_reads_restores_and_undoes() {
     })
     .await;
     stop(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn copies_are_limited_and_a_scrub_deletes_them() {
+    let site = Site::new("a");
+    let options = ClusterOptions {
+        data_groups: 1,
+        erasure_deadline: Duration::from_secs(1),
+        ..site.options(&[], 1)
+    };
+    let node = site.start(options).await.unwrap();
+    let id = namespace(&[&node], "acme").await;
+    write(&node, &id, "CREATE TABLE t(n)").await;
+    let (data, group) = (node.data(), group_of(&node, &id));
+    let scrub = async || data.scrub(&id, &rid(), soon(30)).await.unwrap();
+    let replica = data.replica(group).unwrap();
+    let restores = format!("{:08x}/restores", group.0);
+    scrub().await;
+    let snapshots = || replica.keeper.saved();
+    until("the scrub is in two snapshots", || snapshots().len() == 2).await;
+
+    // Copies of restores that failed before their entries were proposed.
+    let dir = site.dir.path().join("databases").join(&restores);
+    std::fs::create_dir_all(&dir).unwrap();
+    for sum in 0..FILES_MAX {
+        let name = format!("acme.{}.{}.2.{sum:x}", id.born.0, u64::MAX);
+        std::fs::write(dir.join(name), "").unwrap();
+    }
+    let busy = restore(&node, &id, Timestamp::now(), &[]).await;
+    let is_busy = matches!(busy, Err(HistoryError::Data(DataError::Busy(_))));
+    assert!(is_busy, "{busy:?}");
+    let gauge = &data.0.metrics.restore_copies;
+    until("they are counted", || gauge.get() == FILES_MAX as i64).await;
+    let is_due = || replica.group.applied_index() > snapshots()[0].at;
+    until("the idle group has an entry for its next snapshot", is_due).await;
+    scrub().await;
+    until("they are deleted", || files_in(&site, &restores) == 0).await;
+
+    // Every concurrent write is either kept, or comes back with the undo.
+    let (before, restored) = (Timestamp::now(), AtomicBool::new(false));
+    write(&node, &id, "INSERT INTO t VALUES (1)").await;
+    let writes = async {
+        for written in 2_u64.. {
+            let is_last = restored.load(Ordering::Relaxed);
+            write(&node, &id, "INSERT INTO t VALUES (1)").await;
+            if is_last {
+                return written;
+            }
+        }
+        0
+    };
+    let restoring = async {
+        let done = restore(&node, &id, before, &[]).await;
+        restored.store(true, Ordering::Relaxed);
+        done.unwrap().undo_at
+    };
+    let (written, undo_at) = tokio::join!(writes, restoring);
+    let number = |json: String| -> u64 {
+        let digits = json.trim_matches(|c: char| !c.is_ascii_digit());
+        digits.parse().unwrap()
+    };
+    let undone = number(sum_at(&node, &id, undo_at).await);
+    assert_eq!(undone + number(sum(&node, &id).await), written);
+
+    // The used copy, and the one that was cached for the query.
+    scrub().await;
+    let left = || files_in(&site, &restores) + files_in(&site, "copies");
+    until("no copy is left", || left() == 0).await;
+    drop(replica);
+    stop(vec![node]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -7,6 +7,7 @@ mod changes;
 mod past;
 mod record;
 mod segment;
+mod space;
 mod store;
 
 use std::collections::BTreeSet;
@@ -22,10 +23,12 @@ use orama_proto::sql_history::DatabaseHistory;
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 
 pub use self::past::PastError;
+pub(super) use self::space::Space;
+use self::space::Usage;
 use self::store::Store;
 use super::metrics::{Metrics, Share};
 use super::slot::Slot;
-use super::{Databases, files, layout};
+use super::{Databases, DatabasesOptions, files, layout};
 use crate::disk;
 
 /// After a failure, a database has no history for this long.
@@ -67,21 +70,31 @@ impl HistoryOptions {
 /// What the histories of one group share.
 pub(super) struct Histories {
     options: HistoryOptions,
-    /// Has one more reference for each base copy that waits to be written.
-    pins: Arc<()>,
+    dir: PathBuf,
+    pub(super) space: Arc<Space>,
+    /// How many base copies of the node may wait to be written. Each holds a connection.
+    pins_max: usize,
     /// Whether there may be directories that belong to no database.
     unswept: AtomicBool,
     bytes: Share,
 }
 
 impl Histories {
-    pub(super) fn new(options: HistoryOptions, metrics: &Metrics) -> Self {
+    pub(super) fn new(dir: &Path, options: &DatabasesOptions, metrics: &Metrics) -> Self {
         Self {
-            options,
-            pins: Arc::default(),
+            options: options.history,
+            dir: dir.to_owned(),
+            space: Arc::clone(&options.history_space),
+            pins_max: options.node.readers_max.div_ceil(2),
             unswept: AtomicBool::new(true),
             bytes: Share::new(&metrics.history_bytes),
         }
+    }
+}
+
+impl Drop for Histories {
+    fn drop(&mut self) {
+        self.space.remove_group(&self.dir);
     }
 }
 
@@ -126,13 +139,6 @@ impl Databases {
             bytes: store.bytes(),
             changes: store.changes.since(since),
         })
-    }
-
-    /// Deletes everything that shows a database as it was before the entry `index`.
-    pub fn forget_history(&self, id: &DatabaseId, index: u64) {
-        if let Some(slot) = self.table.get(id).filter(|_| self.keeps_history(id)) {
-            self.with_store(&slot, |store| store.forget(index));
-        }
     }
 
     fn keeps_history(&self, id: &DatabaseId) -> bool {
@@ -218,7 +224,9 @@ impl Databases {
             let staged = layout::staged(&self.dir);
             disk::make_dir(&staged)?;
             let part = staged.join(layout::staged_name());
-            let written = pin.write(&part).map(|(bytes, sum)| {
+            let space = &self.histories.space;
+            let written = space.copy(&self.dir, pin.bytes, || pin.write(&part));
+            let written = written.map(|(bytes, sum)| {
                 self.with_store(slot, |store| store.place_base(index, &part, bytes, sum));
             });
             files::remove(&part)?;
@@ -239,28 +247,38 @@ impl Databases {
             if self.store(&slot).has_pin() {
                 self.sync_history(&slot);
             }
-            let expired = self.with_store(&slot, |store| {
+            self.delete_from_history(&slot, |store| {
                 store.flush()?;
                 store.expire(&options, now)
             });
-            // Without the lock, because deleting large files is slow.
-            let mut expired = expired.iter().flatten();
-            if let Err(error) = expired.try_for_each(|path| files::remove_one(path)) {
-                self.with_store(&slot, |_| Err::<(), _>(error));
-            }
             let bytes = self.store(&slot).bytes();
             total += bytes;
             if bytes > largest.as_ref().map_or(0, |(most, _)| *most) {
                 largest = Some((bytes, slot));
             }
         }
-        let total = usize::try_from(total).unwrap_or(usize::MAX);
-        self.histories.bytes.set(total);
-        // History makes room for data, one database at a time.
-        if let Some((_, slot)) = largest
-            && !disk::has_space_for_files(&self.dir, 0)
+        let Histories { bytes, space, .. } = &self.histories;
+        bytes.set(usize::try_from(total).unwrap_or(usize::MAX));
+        let usage = Usage {
+            total,
+            largest: largest.as_ref().map_or(0, |(most, _)| *most),
+        };
+        if space.must_shrink(&self.dir, usage, now)
+            && let Some((_, slot)) = largest
         {
-            self.with_store(&slot, |_| Err::<(), _>(no_space()));
+            self.delete_from_history(&slot, Store::shrink);
+        }
+    }
+
+    /// Deletes the files that `remove` takes out of a history, without its lock: deleting large files is slow.
+    fn delete_from_history(
+        &self,
+        slot: &Slot,
+        remove: impl FnOnce(&mut Store) -> io::Result<Vec<PathBuf>>,
+    ) {
+        let removed = self.with_store(slot, remove).unwrap_or_default();
+        if let Err(error) = removed.iter().try_for_each(|path| files::remove_one(path)) {
+            self.with_store(slot, |_| Err::<(), _>(error));
         }
     }
 

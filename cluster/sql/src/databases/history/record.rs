@@ -9,17 +9,16 @@ use orama_proto::Timestamp;
 use orama_proto::sql::SqlOutcome;
 
 use super::super::slot::Slot;
-use super::super::{Databases, files, io_error};
+use super::super::{Databases, files, io_error, points};
 use super::store::{Source, Store};
 use super::{gap, no_space};
-use crate::{Applied, EngineFault, Item, Mark, Writer, disk, restores, scrubs};
-
-/// Base copies of a group that may wait to be written. Each holds a connection.
-const PINS_MAX: usize = 64;
+use crate::{Applied, EngineFault, Item, Mark, Writer, restores, scrubs};
 
 /// An open read transaction. It preserves the state before a write, which therefore need not wait for a copy.
 pub(super) struct Pin {
     connection: rusqlite::Connection,
+    /// The expected size of the copy.
+    pub(super) bytes: u64,
     _counted: Arc<()>,
 }
 
@@ -62,6 +61,7 @@ impl Databases {
             if scrubs(last.transaction) {
                 self.with_store(slot, |store| store.forget(last.index));
             } else if restores(last.transaction) {
+                points::reached("restore applied");
                 let outcome = applied.last().and_then(|done| done.outcome.as_ref());
                 if mark.applied == last.index
                     && !matches!(outcome, Some(SqlOutcome::RolledBack { .. }))
@@ -105,7 +105,7 @@ impl Databases {
         }
         let bytes = slot.info.lock().bytes;
         if store.wants_base(&self.histories.options, next.stamp.clock, bytes)
-            && disk::has_space_for_files(&self.dir, bytes)
+            && self.histories.space.fits(&self.dir, bytes)
         {
             self.add_base(slot, store, mark, next.stamp.clock)?;
         }
@@ -124,7 +124,7 @@ impl Databases {
             let info = slot.info.lock();
             (info.bytes, info.saved.clone())
         };
-        if !disk::has_space_for_files(&self.dir, bytes) {
+        if !self.histories.space.fits(&self.dir, bytes) {
             return Err(no_space());
         }
         store.flush()?;
@@ -138,17 +138,19 @@ impl Databases {
                 return Ok(());
             }
         }
-        if store.last == mark.applied && Arc::strong_count(&self.histories.pins) <= PINS_MAX {
-            store.add_base(Source::Pinned(self.pin(slot)?, bytes), now)?;
+        let pins = Arc::strong_count(&self.histories.space.pins) - 1;
+        if store.last == mark.applied && pins < self.histories.pins_max {
+            store.add_base(Source::Pinned(self.pin(slot, bytes)?), now)?;
         }
         Ok(())
     }
 
-    fn pin(&self, slot: &Slot) -> io::Result<Pin> {
+    fn pin(&self, slot: &Slot, bytes: u64) -> io::Result<Pin> {
         let opened = self.handles.opening(|| files::begin_read(&slot.path));
         Ok(Pin {
             connection: opened.map_err(io_error)?.0,
-            _counted: Arc::clone(&self.histories.pins),
+            bytes,
+            _counted: Arc::clone(&self.histories.space.pins),
         })
     }
 
@@ -160,10 +162,7 @@ impl Databases {
         }
         let (file, log) = files::sizes(&slot.path);
         let (bytes, now) = (file.max(log), store.next_at);
-        if !disk::has_space_for_files(&self.dir, bytes) {
-            return Err(no_space());
-        }
         store.flush()?;
-        store.add_base(Source::Pinned(self.pin(slot)?, bytes), now)
+        store.add_base(Source::Pinned(self.pin(slot, bytes)?), now)
     }
 }

@@ -41,8 +41,7 @@ pub(super) enum Source<'a> {
     Empty,
     /// A backup of a snapshot.
     Link(&'a Path, &'a Saved),
-    /// A read transaction, and the expected size of its copy.
-    Pinned(Pin, u64),
+    Pinned(Pin),
 }
 
 #[derive(Clone, Copy)]
@@ -345,8 +344,8 @@ impl Store {
                 (base.bytes, base.sum) = (saved.bytes, Some(saved.sum));
                 fs::hard_link(path, base.path(&self.dir))?;
             }
-            Source::Pinned(pin, bytes) => {
-                base.bytes = bytes;
+            Source::Pinned(pin) => {
+                base.bytes = pin.bytes;
                 self.pins.push((base.index, pin));
             }
         }
@@ -406,6 +405,16 @@ impl Store {
         }
         self.changes_unwritten |= self.changes.expire(self.since().max(horizon));
         Ok(expired)
+    }
+
+    /// Removes the oldest part to free disk space, and returns its files. Fails if that is all of the history.
+    pub(super) fn shrink(&mut self) -> io::Result<Vec<PathBuf>> {
+        let mut removed = Vec::new();
+        let second = self.bases.get(1).ok_or_else(no_space)?;
+        if second.sum.is_some() {
+            self.remove_oldest(&mut removed);
+        }
+        Ok(removed)
     }
 
     /// Deletes the states before the entry `index`.

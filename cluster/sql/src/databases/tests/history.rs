@@ -62,7 +62,41 @@ impl Bench {
         stamp.clock
     }
 
+    fn propose_op(&mut self, op: SqlOp) -> Timestamp {
+        let at = self.propose(&[]);
+        self.log.last_mut().unwrap().1.ops.push(op);
+        at
+    }
+
+    fn propose_scrub(&mut self) -> Timestamp {
+        self.propose_op(SqlOp {
+            kind: OpKind::Own,
+            sql: crate::SCRUB.to_owned(),
+            args: Vec::new(),
+        })
+    }
+
+    /// Keeps the copy for a restore to `at`, which expires after two more entries.
+    fn prepare_restore(&self, at: Timestamp) -> SqlOp {
+        let copy = self.root.path().join("copy.db");
+        let (databases, cancelled) = (&self.databases, AtomicBool::new(false));
+        databases.past(&self.id, at, &copy, &cancelled).unwrap();
+        crate::make_readable(&copy).unwrap();
+        let file = crate::RestoreFile {
+            sum: files::sum(&copy).unwrap().1,
+            expires: Timestamp(self.clock + 2 * SECOND),
+            version: 1,
+        };
+        databases.keep_restore_file(&self.id, file, &copy).unwrap();
+        let tables = Vec::new();
+        crate::Restore { file, tables }.op()
+    }
+
     fn apply_after(&self, index: usize) {
+        self.try_apply_after(index).unwrap();
+    }
+
+    fn try_apply_after(&self, index: usize) -> Result<(), EngineFault> {
         let entries = self.log.iter().zip(1..).skip(index);
         let items: Vec<Item<'_>> = entries
             .map(|((stamp, transaction), index)| Item {
@@ -72,7 +106,8 @@ impl Bench {
                 asked: false,
             })
             .collect();
-        self.databases.apply(&self.id, &items).unwrap().unwrap();
+        self.databases.apply(&self.id, &items)?.unwrap();
+        Ok(())
     }
 
     fn write(&mut self, sql: &[&str]) -> Timestamp {
@@ -312,12 +347,13 @@ fn deleted_rows_expire_and_can_be_forgotten() {
 
     let mistake = bench.write(&["DELETE FROM t"]);
     assert_eq!(bench.at(mistake).unwrap(), "2:3.0:public,later");
-    let index = bench.log.len() as u64;
-    bench.databases.forget_history(&bench.id, index);
+    let applied = bench.log.len();
+    bench.propose_scrub();
+    bench.apply_after(applied);
     assert!(bench.files("").is_empty() && bench.is_before(mistake));
-    // Replaying the request leaves newer history alone.
+    // Replaying the scrub leaves newer history alone.
     let newer = bench.write(&["INSERT INTO t VALUES (3, 'c')"]);
-    bench.databases.forget_history(&bench.id, index);
+    bench.apply_after(applied);
     assert_eq!(bench.at(newer).unwrap(), "0:0.0:");
 }
 
@@ -378,29 +414,13 @@ fn mistakes_stay_listed_among_routine_statements() {
 #[test]
 fn a_restore_can_be_undone_and_a_scrub_cannot() {
     let mut bench = Bench::new(HistoryOptions::default());
-    let propose_op = |bench: &mut Bench, op: SqlOp| {
-        let at = bench.propose(&[]);
-        bench.log.last_mut().unwrap().1.ops.push(op);
-        at
-    };
     bench.write(&[CREATE, "INSERT INTO t VALUES (1, 'secret')"]);
     let mistake = bench.write(&["DELETE FROM t"]);
-    let copy = bench.root.path().join("copy.db");
-    let (databases, cancelled) = (&bench.databases, AtomicBool::new(false));
-    databases
-        .past(&bench.id, mistake, &copy, &cancelled)
-        .unwrap();
-    let file = crate::RestoreFile {
-        sum: files::sum(&copy).unwrap().1,
-        expires: Timestamp(bench.clock + 2 * SECOND),
-    };
-    databases.keep_restore_file(&bench.id, file, &copy).unwrap();
-    let tables = Vec::new();
-    let restore = crate::Restore { file, tables }.op();
-    let restored = propose_op(&mut bench, restore.clone());
+    let restore = bench.prepare_restore(mistake);
+    let restored = bench.propose_op(restore.clone());
     let second = bench.propose(&["INSERT INTO t VALUES (2, 'b')"]);
     // This one has expired, and is rolled back.
-    propose_op(&mut bench, restore);
+    bench.propose_op(restore);
     let third = bench.propose(&["INSERT INTO t VALUES (3, 'c')"]);
     bench.apply_after(2);
     bench.kill(|_| {});
@@ -413,14 +433,105 @@ fn a_restore_can_be_undone_and_a_scrub_cannot() {
     assert_eq!((newest.kind, newest.at), (ChangeKind::Restore, restored));
 
     bench.propose(&["DELETE FROM t WHERE n = 1"]);
-    let scrub = SqlOp {
-        kind: OpKind::Own,
-        sql: crate::SCRUB.to_owned(),
-        args: Vec::new(),
-    };
-    let scrubbed = propose_op(&mut bench, scrub);
+    let scrubbed = bench.propose_scrub();
     let later = bench.propose(&["DELETE FROM t"]);
     bench.apply_after(6);
     assert_eq!(bench.at(later).unwrap(), "2:5.0:b,c");
     assert!(bench.is_before(scrubbed) && !bench.mentions("secret"));
+}
+
+#[test]
+fn a_restore_is_finished_after_a_kill_or_a_full_disk() {
+    const ENOSPC: i32 = 28;
+    let proposed = || {
+        let mut bench = Bench::new(HistoryOptions::default());
+        bench.write(&[CREATE, "INSERT INTO t VALUES (1, 'a')"]);
+        let mistake = bench.write(&["DELETE FROM t"]);
+        bench.raise();
+        let restore = bench.prepare_restore(mistake);
+        let at = bench.propose_op(restore);
+        (bench, at)
+    };
+    let recovers = |bench: &mut Bench, at: Timestamp| {
+        bench.kill(|_| {});
+        assert_eq!(bench.now(), "1:1.0:a");
+        assert_eq!(bench.at(at).unwrap(), "0:0.0:");
+        assert_eq!(bench.at(after(at)).unwrap(), "1:1.0:a");
+    };
+
+    let (mut bench, at) = proposed();
+    let (from, root) = (bench.dir.clone(), bench.root.path().to_owned());
+    points::watch(move |name| copy_dir(&from, &root.join(name)));
+    bench.apply_after(2);
+    points::ignore();
+    for name in ["restore claimed", "restore applied"] {
+        bench.dir = bench.root.path().join(name);
+        recovers(&mut bench, at);
+    }
+
+    for writes in (0..).step_by(3) {
+        let (mut bench, at) = proposed();
+        crate::raw::fail_writes(bench.dir.to_str().unwrap(), writes, ENOSPC);
+        let applied = bench.try_apply_after(2);
+        crate::raw::stop_failing();
+        if applied.is_ok() {
+            assert!(writes > 3 && bench.now() == "1:1.0:a");
+            break;
+        }
+        assert_eq!(applied, Err(EngineFault::Full), "after {writes} writes");
+        // The last write can fail and yet commit, if a reused write-ahead log already has that page there.
+        let live = bench.databases.table.get(&bench.id).unwrap();
+        let contents = bench.now();
+        let applied = files::begin_read(&live.path).unwrap().1.applied;
+        assert!([(2, "0:0.0:"), (3, "1:1.0:a")].contains(&(applied, contents.as_str())));
+        recovers(&mut bench, at);
+    }
+}
+
+#[test]
+fn the_largest_history_of_a_node_gives_way_when_the_disk_fills_up() {
+    // Two groups, which may have one pending base copy between them.
+    let node = DatabasesOptions::new(4, 2);
+    let set_spare = |bytes| *node.history_space.simulated_spare.lock() = Some(bytes);
+    let [mut large, mut small] = [100_000, 1].map(|width: usize| {
+        let mut bench = Bench::new(HistoryOptions::default());
+        bench.dir = bench.root.path().join("shared");
+        let opened = Databases::open(&bench.dir, GROUP, node.clone(), &bench.metrics);
+        bench.databases = opened.unwrap().unwrap();
+        bench.clock -= 7 * HOUR;
+        let insert = format!("INSERT INTO t VALUES (1, '{}')", "a".repeat(width));
+        bench.write(&[CREATE, &insert]);
+        bench.clock += 7 * HOUR;
+        bench.write(&["UPDATE t SET n = 2"]);
+        bench
+    });
+    let now = Timestamp::now().0;
+    let maintain = |benches: [&Bench; 2], seconds: u64| {
+        benches.map(|bench| {
+            let databases = &bench.databases;
+            databases.maintain_history(Timestamp(now + seconds * SECOND));
+            (bench.files(".base").len(), bench.files(".log").len())
+        })
+    };
+    assert_eq!(maintain([&small, &large], 0), [(1, 1), (2, 2)]);
+
+    // Each history would fit by itself.
+    set_spare(large.databases.history(&large.id).unwrap().bytes);
+    assert_eq!(maintain([&small, &large], 0), [(1, 1), (2, 2)]);
+    for seconds in [600, 2000] {
+        assert_eq!(maintain([&small, &large], seconds), [(1, 1), (1, 1)]);
+    }
+    let last = Timestamp(large.clock);
+    assert!(large.at(last).unwrap().starts_with("1:1.0:a"));
+
+    // The space is gone by the time that a base copy is written.
+    set_spare(u64::MAX);
+    small.write(&["UPDATE t SET n = 3"]);
+    set_spare(1);
+    assert_eq!(maintain([&small, &large], 2000), [(0, 0), (1, 1)]);
+    set_spare(0);
+    assert_eq!(maintain([&small, &large], 2000), [(0, 0), (0, 0)]);
+    large.write(&["DELETE FROM t"]);
+    assert!(large.now() == "0:0.0:" && large.is_before(last));
+    assert_eq!(large.metrics.history_lost.get(), 1);
 }

@@ -1,0 +1,91 @@
+//! Bounds the disk space and the connections that the histories of all groups of a node use together.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use orama_proto::Timestamp;
+use parking_lot::Mutex;
+
+use super::no_space;
+use crate::disk;
+
+/// How long histories may exceed their share of the disk. The temporary copies of a recovery must not evict the
+/// history that it needs.
+const GRACE_MICROS: u64 = 10 * 60 * 1_000_000;
+
+/// The sizes of one group's histories.
+#[derive(Clone, Copy)]
+pub(super) struct Usage {
+    pub(super) total: u64,
+    pub(super) largest: u64,
+}
+
+/// Shared by all groups of a node.
+#[derive(Default)]
+pub(in crate::databases) struct Space {
+    /// By the group's directory.
+    groups: Mutex<BTreeMap<PathBuf, Usage>>,
+    exceeded_since: Mutex<Option<Timestamp>>,
+    /// The size of the base copies that are being written.
+    copying: AtomicU64,
+    /// Has one more reference for each base copy that waits to be written.
+    pub(super) pins: Arc<()>,
+    #[cfg(test)]
+    pub(in crate::databases) simulated_spare: Mutex<Option<u64>>,
+}
+
+impl Space {
+    /// The free bytes that history may use.
+    fn spare(&self, dir: &Path) -> u64 {
+        #[cfg(test)]
+        if let Some(spare) = *self.simulated_spare.lock() {
+            return spare;
+        }
+        let reserve = disk::reserve_for_files(dir);
+        disk::free_bytes(dir).map_or(u64::MAX, |free| free.saturating_sub(reserve))
+    }
+
+    pub(super) fn fits(&self, dir: &Path, bytes: u64) -> bool {
+        bytes < self.spare(dir)
+    }
+
+    /// Runs `write` if its bytes fit beside those of the other copies in progress.
+    pub(super) fn copy<T>(
+        &self,
+        dir: &Path,
+        bytes: u64,
+        write: impl FnOnce() -> io::Result<T>,
+    ) -> io::Result<T> {
+        let others = self.copying.fetch_add(bytes, Ordering::Relaxed);
+        let written = match self.fits(dir, others + bytes) {
+            true => write(),
+            false => Err(no_space()),
+        };
+        self.copying.fetch_sub(bytes, Ordering::Relaxed);
+        written
+    }
+
+    /// Records a group's usage, and returns whether its largest history must shrink. Histories may use as much space
+    /// as they leave free, because snapshots, restores and uploads need room too.
+    pub(super) fn must_shrink(&self, dir: &Path, usage: Usage, now: Timestamp) -> bool {
+        let spare = self.spare(dir);
+        let mut groups = self.groups.lock();
+        groups.insert(dir.to_owned(), usage);
+        let total: u64 = groups.values().map(|group| group.total).sum();
+        let mut exceeded_since = self.exceeded_since.lock();
+        if total <= spare {
+            *exceeded_since = None;
+            return false;
+        }
+        let since = *exceeded_since.get_or_insert(now);
+        let is_largest = groups.values().all(|group| group.largest <= usage.largest);
+        spare == 0 || (is_largest && now.0.saturating_sub(since.0) >= GRACE_MICROS)
+    }
+
+    pub(super) fn remove_group(&self, dir: &Path) {
+        self.groups.lock().remove(dir);
+    }
+}
