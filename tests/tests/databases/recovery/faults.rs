@@ -30,6 +30,13 @@ async fn agreed_state(cluster: &Cluster, shop: &Tenant) -> Value {
     value(shop, STATE).await
 }
 
+/// The same after a replica has missed a restore. It is fenced until it has rebuilt the database from another one.
+async fn rebuilt_state(cluster: &Cluster, shop: &Tenant) -> Value {
+    cluster.converged(THREE, SETTLED).await;
+    cluster.replicas_equal(0, "shop", 3, true, SETTLED).await;
+    agreed_state(cluster, shop).await
+}
+
 /// Restores while a client inserts visits. Returns the time for the undo, and how many inserts were acknowledged.
 async fn restore_during_writes(shop: &Tenant, at: Timestamp, tables: &[&str]) -> (Timestamp, u64) {
     let (written, is_done) = (AtomicU64::new(0), AtomicBool::new(false));
@@ -110,6 +117,7 @@ async fn a_restore_is_atomic_during_writes_and_crashes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_works_without_the_old_leader_and_through_a_new_member() {
     let mut cluster = Cluster::start(3, Options::default()).await;
+    cluster.allow_error(MISSED_RESTORE);
     cluster.converged(THREE, SETTLED).await;
     let shop = cluster.node(0).tenant("shop").await;
     let at = write(&shop, &SHOP).await;
@@ -126,13 +134,13 @@ async fn a_restore_works_without_the_old_leader_and_through_a_new_member() {
     let undo_at = restore(&shop, at, &[]).await;
     assert_eq!(value(&shop, STATE).await, GOOD);
     cluster.start_node(1).await;
-    assert_eq!(agreed_state(&cluster, &shop).await, GOOD);
+    assert_eq!(rebuilt_state(&cluster, &shop).await, GOOD);
 
     // A member that joins with an empty disk, and then leads, serves times from before it existed.
     cluster.kill(2);
     cluster.wipe(2);
     cluster.start_node(2).await;
-    assert_eq!(agreed_state(&cluster, &shop).await, GOOD);
+    assert_eq!(rebuilt_state(&cluster, &shop).await, GOOD);
     cluster.make_leader(0, group, 2).await;
     let joined = cluster.node(2).tenant_of(&shop);
     assert!(history(&joined).await.since.unwrap() <= at);
@@ -165,7 +173,11 @@ async fn recovery_waits_until_every_member_is_upgraded() {
             continue;
         }
         let (query, restore) = (json!({"at": at, "sql": STATE}), json!({"at": at}));
+        let index = json!({"sql": "CREATE VIRTUAL TABLE words USING fts5(a)"});
+        let vector = json!({"ops": [{"kind": "exec", "sql": "SELECT vec_f32('[1]')"}]});
         for reply in [
+            post(&shop, "/v1/rqlite/exec", &index).await,
+            post(&shop, "/v1/rqlite/transaction", &vector).await,
             shop.get(HISTORY).await,
             shop.get(&format!("{HISTORY}/export?at={at}")).await,
             shop.json(Method::POST, QUERY, &query).await,

@@ -22,6 +22,8 @@ const THREE: Convergence = Convergence {
     members: 3,
     voters: 3,
 };
+/// What a replica logs when it missed a restore, and copies the database from another one.
+const MISSED_RESTORE: &str = "the past copy for entry";
 const SETTLED: Duration = Duration::from_secs(60);
 
 /// Commits statements as one transaction. Returns a time after it, and before any later one: the nodes of a test share

@@ -63,6 +63,8 @@ async fn the_past_equals_a_model_after_random_writes_and_kills() {
     let mut rng = Rng::new(seed());
     let steps = setting("ORAMA_SQL_STATEMENTS", 150);
     let mut cluster = Cluster::start(3, Options::default()).await;
+    // A node that has just returned may miss a restore. Any other fence still fails the test, by its log line.
+    cluster.allow_error(MISSED_RESTORE);
     cluster.converged(THREE, SETTLED).await;
     let shop = cluster.node(0).tenant("shop").await;
     let nodes: Vec<Tenant> = (0..3).map(|i| cluster.node(i).tenant_of(&shop)).collect();
@@ -104,7 +106,7 @@ async fn the_past_equals_a_model_after_random_writes_and_kills() {
         }
     }
 
-    cluster.replicas_equal(0, "shop", 3, false, SETTLED).await;
+    cluster.replicas_equal(0, "shop", 3, true, SETTLED).await;
     for _ in 0..MOMENTS {
         let index = rng.below(past.len() as u64) as usize;
         let (at, expected) = &past[index];
