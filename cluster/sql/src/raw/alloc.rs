@@ -122,6 +122,8 @@ thread_local! {
     static FAILED: Cell<bool> = const { Cell::new(false) };
     /// How many nested sections are open in which SQLite can do without memory.
     static BENIGN: Cell<u32> = const { Cell::new(0) };
+    /// Whether an allocation that is denied succeeds nevertheless.
+    static INDISPENSABLE: Cell<bool> = const { Cell::new(false) };
     static ACCOUNT: RefCell<Account> = RefCell::new(Account {
         allowance: Allowance { bytes: 0, read: false },
         live: 0,
@@ -257,6 +259,16 @@ pub(crate) fn uncounted<T>(run: impl FnOnce() -> T) -> T {
     run()
 }
 
+/// Calls SQLite where it does not survive a failed allocation. Allocations are counted and denied as always, but
+/// succeed. Also returns whether the statement was denied memory, in which case the caller must end it.
+pub(super) fn indispensable<T>(call: impl FnOnce() -> T) -> (T, bool) {
+    INDISPENSABLE.set(true);
+    let result = call();
+    INDISPENSABLE.set(false);
+    let is_denied = OPEN.get() && ACCOUNT.with_borrow(|account| account.denied.is_some());
+    (result, is_denied)
+}
+
 /// Puts the account into SQLite's allocator.
 ///
 /// # Safety
@@ -351,7 +363,11 @@ unsafe extern "C" fn allocate(bytes: c_int) -> *mut c_void {
     };
     ACCOUNT.with_borrow_mut(|account| {
         if !account.admit(large, large as u64) {
-            return std::ptr::null_mut();
+            return match INDISPENSABLE.get() {
+                // SAFETY: as above.
+                true => noting(unsafe { (original.malloc)(bytes) }),
+                false => std::ptr::null_mut(),
+            };
         }
         // SAFETY: as above. It does not come back to us.
         let block = noting(unsafe { (original.malloc)(bytes) });
@@ -397,10 +413,13 @@ unsafe extern "C" fn resize(block: *mut c_void, bytes: c_int) -> *mut c_void {
     }
     ACCOUNT.with_borrow_mut(|account| {
         let old = account.blocks.get(&block.addr()).copied().unwrap_or(0);
-        let new = large.unwrap_or(0);
-        let more = (new as u64).saturating_sub(old);
+        let mut new = large.unwrap_or(0);
+        let mut more = (new as u64).saturating_sub(old);
         if more > 0 && !account.admit(new, more) {
-            return std::ptr::null_mut();
+            if !INDISPENSABLE.get() {
+                return std::ptr::null_mut();
+            }
+            (new, more) = (0, 0);
         }
         // SAFETY: as above. It does not come back to us.
         let moved = noting(unsafe { (original.realloc)(block, bytes) });

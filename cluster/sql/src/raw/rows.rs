@@ -8,6 +8,8 @@ use parking_lot::Mutex;
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, ffi};
 
+use super::alloc;
+
 /// A change of one row as it happens, values included; called while a statement runs.
 pub(crate) trait RowObserver: Send + 'static {
     /// A row is inserted, changed or deleted. `old` and `new` answer the values.
@@ -85,7 +87,7 @@ unsafe extern "C" fn changed(
         let (old, new) = unsafe {
             (
                 values(db, before, ffi::sqlite3_preupdate_old),
-                values(db, after, ffi::sqlite3_preupdate_new),
+                values(db, after, new_value),
             )
         };
         let mut observer = hook.observer.lock();
@@ -106,6 +108,27 @@ unsafe extern "C" fn changed(
     if seen.is_err() {
         hook.observer.lock().lost();
     }
+}
+
+/// `sqlite3_preupdate_new` expands a `zeroblob` at the end of an inserted record in place. If that allocation failed,
+/// SQLite would go on to insert from a null pointer.
+///
+/// # Safety
+/// As for that function.
+unsafe extern "C" fn new_value(
+    db: *mut ffi::sqlite3,
+    column: c_int,
+    value: *mut *mut ffi::sqlite3_value,
+) -> c_int {
+    // SAFETY: by the caller's promise.
+    let (code, is_denied) =
+        alloc::indispensable(|| unsafe { ffi::sqlite3_preupdate_new(db, column, value) });
+    if !is_denied {
+        return code;
+    }
+    // SAFETY: the handle is open. A failed allocation interrupts the statement in the same way.
+    unsafe { ffi::sqlite3_interrupt(db) };
+    ffi::SQLITE_NOMEM
 }
 
 /// # Safety

@@ -299,3 +299,20 @@ fn what_an_entry_may_undo_does_not_depend_on_those_before_it() {
     assert!(matches!(applied[1].outcome, Some(SqlOutcome::Committed(_))));
     assert_eq!(apart.writer.mark(), together.writer.mark());
 }
+
+#[test]
+fn the_budget_may_end_while_a_zeroblob_is_hashed() {
+    for options in ["", "WITHOUT ROWID"] {
+        let mut db = Db::new();
+        let create = format!("CREATE TABLE t(id INTEGER PRIMARY KEY, a) {options}");
+        db.done(vec![exec(&create)]);
+        let mut entry = transaction(vec![exec("INSERT INTO t VALUES (1, zeroblob(64000))")]);
+        entry.limits.steps = 0;
+        while let SqlOutcome::RolledBack { error, .. } = db.apply(&entry).unwrap() {
+            assert_eq!(error.code, SqlCode::DeadlineExceeded, "{error}");
+            entry.limits.steps += 300;
+        }
+        assert!(entry.limits.steps > 2000);
+        assert_eq!(db.json("SELECT length(a) AS n FROM t"), r#"[{"n":64000}]"#);
+    }
+}
