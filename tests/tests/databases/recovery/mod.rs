@@ -41,7 +41,9 @@ async fn post(tenant: &Tenant, path: &str, body: &Value) -> Reply {
     let began = Instant::now();
     loop {
         let reply = tenant.json(Method::POST, path, body).await;
-        let is_retryable = reply.status == 503 && reply.json()["error"]["retryable"] == true;
+        let is_retryable = reply.status == 503
+            && reply.json()["error"]["retryable"] == true
+            && !reply.json().to_string().contains("older release");
         if !is_retryable || began.elapsed() > SETTLED {
             return reply;
         }
