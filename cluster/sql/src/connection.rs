@@ -552,6 +552,8 @@ impl Connection {
     /// A transaction was rolled back, with entries before the one that did it: what the connection
     /// remembers of their schema and statistics is loaded anew by the next entry.
     pub(super) fn rolled_back(&self) {
+        // SQLite raises a quota below the file's size to that size, and the file may have shrunk since.
+        self.pages.set(0);
         self.shared.doubt_schema();
     }
     /// Whether SQLite has ended the transaction by itself (autocommit is on).

@@ -170,3 +170,23 @@ fn an_entry_that_runs_out_of_steps_leaves_nothing() {
     assert!(entry.limits.steps > 2000);
     db.done(execs(&["INSERT INTO own(own) VALUES ('integrity-check')"]));
 }
+
+#[test]
+fn a_database_over_its_quota_does_not_grow_after_a_compaction() {
+    let mut db = database();
+    let insert = "INSERT INTO own(a) VALUES (hex(randomblob(20000)))";
+    let fill = "CREATE TABLE big AS SELECT zeroblob(500000) AS a";
+    db.done(execs(&[fill, "DROP TABLE big"]));
+    let over_quota = |sql| {
+        let mut entry = transaction(vec![exec(sql)]);
+        entry.limits.pages = 1;
+        entry
+    };
+    db.apply(&over_quota("SELECT 1")).unwrap();
+    db.done(vec![op(OpKind::Own, COMPACT, vec![])]);
+    let outcome = db.apply(&over_quota(insert)).unwrap();
+    let SqlOutcome::RolledBack { error, .. } = outcome else {
+        panic!("the database grew");
+    };
+    assert_eq!(error.code, SqlCode::StorageQuotaExceeded);
+}
