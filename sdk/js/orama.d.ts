@@ -11,6 +11,8 @@ declare module "orama" {
     message?(event: Event<Data>, env: Env, context: Context): unknown;
     /** Handles a cron tick. If it throws, the tick is retried up to `retry.count` times. */
     scheduled?(controller: ScheduledController, env: Env, context: Context): unknown;
+    /** Runs a workflow. It starts from the top after every pause, and finished steps return their stored results. */
+    workflow?(input: Data, step: Step, env: Env, context: Context): unknown;
     /** With `ws_persistent: true`: a client connects. Throw or call `socket.close()` to reject it. */
     open?(socket: Socket): unknown;
     /** Handles a WebSocket frame, which is a string if it is valid UTF-8. The return value is sent to the client. */
@@ -261,6 +263,100 @@ declare module "orama" {
   export function invoke(name: string, input: unknown, as: "bytes"): Promise<Uint8Array<ArrayBuffer>>;
   /** Invokes another function in the background, without waiting for its result. */
   export function invokeAsync(name: string, input?: unknown): Promise<void>;
+  /** With options, it returns the invocation's ID, and whether the option `id` had been used before. */
+  export function invokeAsync(
+    name: string,
+    input: unknown,
+    options: InvokeOptions,
+  ): Promise<{ id: string; duplicate: boolean }>;
+  /** Cancels a delayed invocation by the ID that `invokeAsync` returned. Throws if it is already due. */
+  export function cancelInvocation(id: string): Promise<{ invocation_id: string; status: string }>;
+
+  /** A number of seconds, or a string such as "500ms", "30s", "5m", "2h" or "3d". */
+  export type Duration = number | string;
+
+  export interface InvokeOptions {
+    /** How long to wait, up to 366 days. */
+    delay?: Duration;
+    /** When to run, instead of `delay`. */
+    at?: Date | string;
+    /** The function accepts this ID once, until 24 hours after the invocation is due. */
+    id?: string;
+    /** The function's invocations with the same key run one at a time, in order. */
+    key?: string;
+  }
+
+  /** The steps of a workflow run. Each needs a name that is unique in the run. A failed step throws an `OramaError`. */
+  export interface Step {
+    /** The run's ID. */
+    readonly id: string;
+    /** Runs the code at least once, and stores its result as JSON. */
+    do<T>(name: string, code: (attempt: StepAttempt) => T | Promise<T>): Promise<T>;
+    do<T>(name: string, options: StepOptions, code: (attempt: StepAttempt) => T | Promise<T>): Promise<T>;
+    /** Runs the statements atomically and exactly once. */
+    transaction(name: string, ...statements: (Statement | Statement[] | string)[]): Promise<void>;
+    /** Pauses the run for a duration, or until a time. */
+    sleep(name: string, time: Duration | Date): Promise<void>;
+    /**
+     * Waits for a signal, which has the step's name unless `signal` is set. Returns its payload, `true` if it has
+     * none, or null after the timeout.
+     */
+    waitFor<T = any>(name: string, options?: { timeout?: Duration; signal?: string }): Promise<T | null>;
+  }
+
+  export interface StepOptions {
+    /** How often the code is retried if it throws: 3 by default, at most 100. */
+    retries?: number;
+    /** The pause before the first retry: a second by default. It doubles each time, up to an hour. */
+    backoff?: Duration;
+  }
+
+  export interface StepAttempt {
+    /** Counts from 1. */
+    attempt: number;
+    /** An idempotency key for external services, which is the same in every attempt of this step. */
+    key: string;
+  }
+
+  /** Thrown by a step's code to fail the step without a retry. */
+  export class NonRetryableError extends Error {}
+
+  /** A workflow run, as in the HTTP API. Times are in RFC 3339 format. */
+  export interface WorkflowRun {
+    id: string;
+    function: string;
+    version: number;
+    status: "running" | "sleeping" | "completed" | "failed" | "cancelled";
+    request_id: string;
+    created_at: string;
+    wakes_at?: string;
+    ended_at?: string;
+    error?: string;
+  }
+
+  export interface RunDetails {
+    run: WorkflowRun;
+    input: any;
+    output?: any;
+    steps: { name: string; kind: string; status: string; attempts: number; output?: any; error?: string }[];
+    /** The signals that no step has received yet. */
+    signals: { name: string; created_at: string }[];
+  }
+
+  /** The workflow runs of the namespace. Inputs and payloads are sent as JSON. */
+  export const workflows: {
+    /** Starts a run of a function, unless a run with this `id` exists. */
+    start(
+      name: string,
+      input?: unknown,
+      options?: { id?: string },
+    ): Promise<{ id: string; version: number; duplicate: boolean }>;
+    /** Sends a signal, which is kept until a step waits for it. Throws if the run has finished. */
+    signal(id: string, name: string, payload?: unknown): Promise<WorkflowRun>;
+    /** Returns a run with its steps. Throws with the code "NOT_FOUND" if there is none. */
+    get(id: string): Promise<RunDetails>;
+    cancel(id: string): Promise<WorkflowRun>;
+  };
 
   /** Issues a JWT that authenticates an end user. It expires after `ttl`: 15 minutes by default, at most a day. */
   export function issueToken(user: string, options?: Lifetime & { claims?: Record<string, string> }): Promise<string>;

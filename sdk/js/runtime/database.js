@@ -38,7 +38,8 @@ const argumentsOf = ({ args = [] }) => `[${joined(args, argument)}]`;
 const operation = (statement, kind) =>
   `{"kind":"${kind}","sql":${JSON.stringify(statement.sql)},"args":${argumentsOf(statement)}}`;
 
-const operations = (statements, kind) => `${statements.flat().map((one) => operation(statementOf(one, []), kind))}`;
+export const operations = (statements, kind) =>
+  `${statements.flat().map((one) => operation(statementOf(one, []), kind))}`;
 
 function checked(answer) {
   if (!answer.error) return answer;

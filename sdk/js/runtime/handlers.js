@@ -2,7 +2,7 @@
 import { environment } from "./environment.js";
 import { waitUntil } from "./loop.js";
 
-const NAMES = ["fetch", "message", "scheduled", "open", "frame", "close"];
+const NAMES = ["fetch", "message", "scheduled", "workflow", "open", "frame", "close"];
 
 /** The `ctx` argument of a handler, as in Cloudflare Workers. */
 const context = Object.freeze({ waitUntil, passThroughOnException() {}, props: Object.freeze({}) });
@@ -24,7 +24,7 @@ export function forgetEntrypoint() {
 
 /**
  * Returns the handlers by name, and a default export that is a function as `json`. Those of WebSockets take the
- * socket and the data, and the others take their first argument only.
+ * socket and the data, and the others take the arguments that precede `env` and `ctx`.
  * @returns {Record<string, ((...args: any[]) => any) | undefined>}
  */
 export function handlersOf(script) {
@@ -37,14 +37,15 @@ export function handlersOf(script) {
     // A router may be a Proxy that returns a function for any name, so check with `in`.
     const handler = name in Object(holder) ? holder[name] : undefined;
     if (typeof handler !== "function") continue;
-    handlers[name] = ["open", "frame", "close"].includes(name)
-      ? (...args) => handler.apply(self(), args)
-      : (first) => handler.call(self(), first, environment, context);
+    if (["open", "frame", "close"].includes(name)) handlers[name] = (...args) => handler.apply(self(), args);
+    else if (name === "workflow") handlers[name] = (...args) => handler.call(self(), ...args, environment, context);
+    else handlers[name] = (first) => handler.call(self(), first, environment, context);
   }
   if (typeof script === "function" && !isClass) handlers.json = (input) => script(input, environment, context);
-  if (!handlers.json && !handlers.fetch && !handlers.message && !handlers.scheduled && !handlers.frame) {
+  if (!["json", "fetch", "message", "scheduled", "workflow", "frame"].some((name) => handlers[name])) {
     throw new TypeError(
-      "the default export must be a function, or an object with a handler `fetch`, `message`, `scheduled` or `frame`",
+      "the default export must be a function, or an object with a handler `fetch`, `message`, `scheduled`, " +
+        "`workflow` or `frame`",
     );
   }
   return handlers;

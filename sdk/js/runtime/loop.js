@@ -167,14 +167,19 @@ export function interrupt(reason) {
   interruption = { reason };
 }
 
-/** Runs the loop until `value` resolves, and returns the result. Other work may still be pending. */
-export function runUntil(value) {
+/**
+ * Runs the loop until `value` resolves, and returns the result. Other work may still be pending.
+ * @param {any} value
+ * @param {() => boolean} [shouldStop] Ends the wait without a result. It is called when no microtask is left.
+ */
+export function runUntil(value, shouldStop) {
   if (typeof value?.then !== "function") return value;
   const promise = (expected = Promise.resolve(value));
   for (;;) {
     runJobs();
     const result = system.resultOf(promise, PENDING);
     if (result !== PENDING) return result;
+    if (shouldStop?.()) return;
     if (interruption) throw interruption.reason;
     if (!turn()) throw new Error(STUCK);
   }

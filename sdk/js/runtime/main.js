@@ -11,12 +11,13 @@ import { report } from "./report.js";
 import { Response } from "./response.js";
 import { finish, forgetRequest, isDisconnect, rehearse, serve, stopWatching, watchClient } from "./serve.js";
 import { Socket, socketClient, textOrBytes } from "./sockets.js";
+import { runWorkflow } from "./workflow.js";
 
 export { rejected } from "./loop.js";
 
 const [STDOUT, STDERR] = [1, 2];
 /** Return values of `get_trigger`. */
-const [WEBSOCKET, TOPIC, SCHEDULE] = [1, 2, 3];
+const [WEBSOCKET, TOPIC, SCHEDULE, WORKFLOW] = [1, 2, 3, 5];
 /** Flags in the return value of `load`. */
 const [READS_REQUEST, SERVES_SOCKETS] = [1, 2];
 const [LACKS_MESSAGE_HANDLER, LACKS_SCHEDULE_HANDLER] = [256, 512];
@@ -75,6 +76,7 @@ export function call(input) {
     const trigger = host.get_trigger();
     // The background work of an event is part of it, so that a failure is retried.
     if (trigger === TOPIC || trigger === SCHEDULE) output(settleAll(handleEvent(trigger, input)));
+    else if (trigger === WORKFLOW) system.write(STDOUT, runWorkflow(handlers.workflow));
     else if (trigger === WEBSOCKET && handlers.frame)
       finish(handlers.frame(new Socket(socketClient()), textOrBytes(input)), output);
     else if (handlers.fetch) serve(input, handlers.fetch);

@@ -3,12 +3,12 @@ import { host } from "orama:native";
 import { bytesOf, decode, encode, isBinary } from "./bytes.js";
 import { isWorkers } from "./loop.js";
 import { Operation } from "./operations.js";
-import { OramaError, done, jsonOrBytes, parsed, payload, readAs, seconds, textOf } from "./platform.js";
+import { OramaError, done, duration, jsonOrBytes, parsed, payload, readAs, seconds, textOf } from "./platform.js";
 import { afterWrites } from "./sql-queue.js";
 
 export { db, sql } from "./database.js";
 export { waitUntil } from "./loop.js";
-export { OramaError, fail } from "./platform.js";
+export { NonRetryableError, OramaError, fail } from "./platform.js";
 export { bridge, broadcast, clearState, send, setState, socketClient, states, unbridge } from "./sockets.js";
 
 export const env = (name) => textOf(host.get_env(name));
@@ -101,9 +101,35 @@ export async function invoke(name, input, form = "json") {
   return readAs(form, output);
 }
 
-export async function invokeAsync(name, input) {
+/** Sends a request about a scheduled invocation or a workflow run. */
+function durable(request, input) {
+  const response = afterWrites().durable_request(JSON.stringify(request), jsonOrBytes(input));
+  const { result, error, code } = parsed(request.op, response);
+  if (error) throw new OramaError(error, code);
+  return result;
+}
+
+/** @returns {Promise<any>} */
+export async function invokeAsync(name, input, given) {
+  if (given) {
+    // The host rejects unknown options.
+    const options = { ...given, delay: duration(given.delay) };
+    if (given.at != null) options.at = new Date(given.at).toISOString();
+    const { invocation_id, duplicate = false } = durable({ op: "invoke", function: name, options }, input);
+    return { id: invocation_id, duplicate };
+  }
   if (!afterWrites().function_invoke_async(name, jsonOrBytes(input))) throw invokeError("invokeAsync was refused");
 }
+
+export const cancelInvocation = async (id) => durable({ op: "cancel_invocation", id });
+
+/** @type {typeof import("orama").workflows} */
+export const workflows = {
+  start: async (name, input, { id } = {}) => durable({ op: "start", function: name, id }, input),
+  signal: async (id, name, value) => durable({ op: "signal", id, name }, value),
+  get: async (id) => durable({ op: "get", id }),
+  cancel: async (id) => durable({ op: "cancel", id }),
+};
 
 /** @type {typeof import("orama").issueToken} */
 export async function issueToken(subject, { claims, ttl } = {}) {

@@ -12,6 +12,12 @@ export class OramaError extends Error {
   }
 }
 
+export class NonRetryableError extends Error {
+  get name() {
+    return "NonRetryableError";
+  }
+}
+
 /** An expected failure, whose status and message are returned to the caller. */
 export class Failure extends Error {
   constructor(status, message) {
@@ -54,3 +60,6 @@ export function seconds(ttl = 0) {
   if (!(Number.isFinite(ttl) && ttl >= 0)) throw new RangeError(`ttl is a number of seconds, not ${ttl}`);
   return Math.ceil(ttl);
 }
+
+/** A duration for the host: a string such as "3d" as it is, and a number as seconds. */
+export const duration = (value) => (typeof value === "number" ? `${Math.round(value * 1000)}ms` : value);
