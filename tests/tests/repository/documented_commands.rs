@@ -30,6 +30,23 @@ async fn the_tutorial_works() {
     }
 }
 
+#[tokio::test]
+async fn the_orders_example_ships_one_order_and_refunds_another() {
+    let example = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/orders");
+    let mut script = format!("cp -r '{example}/.' .\n");
+    for part in commands("examples/orders/README.md") {
+        script += &part.script;
+    }
+    if let Some(output) = run("the orders example", &orama_binary(), &script).await {
+        let has_line = |words: [&str; 2]| {
+            let mut lines = output.lines();
+            lines.any(|line| words.iter().all(|word| line.contains(word)))
+        };
+        assert!(has_line(["order-1", "Z123"]), "{output}");
+        assert!(has_line(["order-2", "refunded"]), "{output}");
+    }
+}
+
 /// A page begins in an empty directory, with the namespace and the function of README.md as they were.
 const FRESH: &str = r#"
 cd "$(mktemp -d)"

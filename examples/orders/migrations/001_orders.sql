@@ -1,0 +1,8 @@
+CREATE TABLE orders(
+  id TEXT PRIMARY KEY,
+  item TEXT NOT NULL,
+  cents INTEGER NOT NULL,
+  status TEXT NOT NULL,
+  payment TEXT,
+  tracking TEXT
+);
