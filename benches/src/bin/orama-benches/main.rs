@@ -24,6 +24,7 @@ mod shop;
 mod sql;
 mod storage;
 mod websockets;
+mod workflows;
 
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
@@ -75,6 +76,7 @@ const PAGE: &[Benchmark] = &[
     ("cache", || Box::pin(cache::section())),
     ("storage", || Box::pin(storage::section())),
     ("events", || Box::pin(events::section())),
+    ("workflows", || Box::pin(workflows::section())),
     ("pubsub/fan_out", || Box::pin(pubsub::fan_out::section())),
     ("pubsub/election", || Box::pin(pubsub::election::section())),
     ("cluster/forwarding", || {

@@ -17,7 +17,7 @@ struct Cost {
 }
 
 /// User and system time of a process, seconds.
-fn cpu_seconds(pid: u32) -> anyhow::Result<f64> {
+pub(crate) fn cpu_seconds(pid: u32) -> anyhow::Result<f64> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
     // The name in parentheses may hold spaces; user and system time are the
     // 12th and 13th field after it, in ticks of a hundredth.

@@ -1,0 +1,244 @@
+//! Workflows: the cost of sleeping runs, how late timers wake, and the cost of a step.
+//!
+//! `WORKFLOWS_SLEEPING` (100000) is the number of sleeping runs, and `WORKFLOWS_IDLE_SECONDS` (10) the time for which
+//! the CPU of idle nodes is measured.
+
+use std::fmt::Write as _;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, ensure};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use orama_benches::figures::{Latencies, median, shown};
+use orama_benches::nodes::settled;
+use orama_benches::report::goal;
+use orama_proto::Timestamp;
+use orama_tests::cluster::Cluster;
+use orama_tests::sql::Database;
+use orama_tests::{Deploy, Tenant, guests, setting};
+use reqwest::Method;
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use crate::cluster::idle::cpu_seconds;
+
+const NAMESPACE: &str = "flows";
+const RUNS: &str = "/v1/functions/app/runs";
+const CLIENTS: usize = 64;
+/// Timers of each kind, and the time between two of them.
+const WAKES: usize = 250;
+const WAKE_INTERVAL: Duration = Duration::from_millis(20);
+const STEPS: u64 = 200;
+const ROUNDS: usize = 7;
+const MIB: f64 = 1_048_576.0;
+
+struct Side {
+    cluster: Cluster,
+    tenant: Tenant,
+}
+
+impl Side {
+    async fn start(module: &[u8]) -> Self {
+        let cluster = settled(1, &[]).await;
+        let tenant = cluster.node(0).tenant(NAMESPACE).await;
+        for table in ["writes (n)", "wakes (kind, millis)"] {
+            let sql = format!("CREATE TABLE {table}");
+            Database::of(&tenant).exec(&sql, Vec::new()).await.done();
+        }
+        let deploy = Deploy::new("app", module).metadata("reuse", json!(true));
+        tenant.deploy(deploy.timeout(60)).await;
+        Self { cluster, tenant }
+    }
+
+    async fn start_run(&self, input: Value) -> anyhow::Result<String> {
+        let reply = self.tenant.json(Method::POST, RUNS, &input).await;
+        ensure!(reply.status == 202, "{reply:?}");
+        Ok(reply.json()["id"].as_str().context("no id")?.to_owned())
+    }
+
+    async fn has_runs(&self, status: &str) -> bool {
+        let path = format!("/v1/runs?status={status}&limit=1");
+        self.tenant.get(&path).await.expect(200).json()["runs"] != json!([])
+    }
+
+    /// Starts runs, and waits until all of them sleep.
+    async fn fill(&self, count: u64) -> anyhow::Result<()> {
+        let starts = stream::iter(0..count).map(|_| self.start_run(json!({"task": "sleep"})));
+        let mut starts = starts.buffer_unordered(CLIENTS);
+        while starts.try_next().await?.is_some() {}
+        while self.has_runs("running").await {
+            sleep(Duration::from_millis(500)).await;
+        }
+        let has_ended = self.has_runs("failed").await;
+        ensure!(!has_ended && self.has_runs("sleeping").await, "runs failed");
+        Ok(())
+    }
+
+    /// The mean time of a plain write or of a kind of step, in microseconds.
+    async fn time(&self, task: &str) -> anyhow::Result<f64> {
+        let input = json!({ "task": task, "count": STEPS });
+        if task == "write" {
+            let reply = self.tenant.invoke("app", input.to_string()).await;
+            return Ok(serde_json::from_slice(&reply.expect(200).body)?);
+        }
+        let path = format!("/v1/runs/{}", self.start_run(input).await?);
+        loop {
+            sleep(Duration::from_millis(250)).await;
+            let details = self.tenant.get(&path).await.expect(200).json();
+            if details["run"]["ended_at"].is_string() {
+                return details["output"].as_f64().context(details["run"].clone());
+            }
+        }
+    }
+
+    /// How late runs and delayed invocations wake.
+    async fn lateness(&self) -> anyhow::Result<Vec<Latencies>> {
+        let mut ticks = tokio::time::interval(WAKE_INTERVAL);
+        for _ in 0..WAKES {
+            ticks.tick().await;
+            let millis = Timestamp::now().0 / 1_000 + 2_000;
+            let input = json!({ "task": "wake", "at": millis });
+            let path = "/v1/functions/app/invoke?async=1";
+            let request = self.tenant.request(Method::POST, path).json(&input);
+            let request = request.header("Orama-At", Timestamp(millis * 1_000).to_string());
+            request.send().await?.error_for_status()?;
+            self.start_run(input).await?;
+        }
+        let (database, began, mut kinds) = (Database::of(&self.tenant), Instant::now(), Vec::new());
+        for kind in ["run", "invocation"] {
+            let rows = loop {
+                let sql = "SELECT millis FROM wakes WHERE kind = ?";
+                let rows = database.query(sql, vec![json!(kind)]).await.done();
+                if rows.len() >= WAKES {
+                    break rows;
+                }
+                ensure!(began.elapsed().as_secs() < 60, "a {kind} did not wake");
+                sleep(Duration::from_millis(500)).await;
+            };
+            let nanos = |row: &Value| Some(row["millis"].as_u64()? * 1_000_000);
+            let nanos: Option<Vec<u64>> = rows.iter().map(nanos).collect();
+            kinds.push(Latencies::new(nanos.context("a timer woke early")?));
+        }
+        Ok(kinds)
+    }
+
+    fn cpu_seconds(&self) -> anyhow::Result<f64> {
+        cpu_seconds(self.cluster.node(0).pid())
+    }
+
+    /// In MiB. Pages of files are left out, since the kernel can drop them.
+    fn anonymous_memory(&self) -> anyhow::Result<f64> {
+        let pid = self.cluster.node(0).pid();
+        let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
+        let line = status.lines().find(|line| line.starts_with("RssAnon:"));
+        let kib = line.and_then(|line| line.split_whitespace().nth(1));
+        Ok(kib.context("no RssAnon")?.parse::<f64>()? / 1_024.0)
+    }
+
+    async fn database_size(&self) -> anyhow::Result<f64> {
+        let group = self.cluster.group_of(0, NAMESPACE).await;
+        let databases = self.cluster.databases(0, group).await.unwrap_or_default();
+        let own = databases.iter().find(|found| found.namespace == NAMESPACE);
+        Ok(own.context("no database")?.bytes as f64 / MIB)
+    }
+}
+
+/// Adds a row for each node, and returns the memory and the percentage of a core that the second one needs more.
+async fn idle(
+    text: &mut String,
+    when: &str,
+    sides: [(&Side, u64); 2],
+) -> anyhow::Result<(f64, f64)> {
+    let length = Duration::from_secs(setting("WORKFLOWS_IDLE_SECONDS", 10).max(1));
+    sleep(length / 2).await;
+    let before = [sides[0].0.cpu_seconds()?, sides[1].0.cpu_seconds()?];
+    sleep(length).await;
+    let mut costs = Vec::new();
+    for ((side, runs), before) in sides.into_iter().zip(before) {
+        let cpu = 100.0 * (side.cpu_seconds()? - before) / length.as_secs_f64();
+        let (memory, size) = (side.anonymous_memory()?, side.database_size().await?);
+        writeln!(
+            text,
+            "| {when} | {runs} | {memory:.1} MiB | {cpu:.1} % | {size:.1} MiB |"
+        )?;
+        costs.push((memory, cpu));
+    }
+    Ok((costs[1].0 - costs[0].0, costs[1].1 - costs[0].1))
+}
+
+pub(crate) async fn section() -> anyhow::Result<String> {
+    let sleeping = setting("WORKFLOWS_SLEEPING", 100_000).max(1);
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/workflows/app.js");
+    let module = guests::script(&std::fs::read_to_string(path)?);
+    let (mut empty, mut full) = (Side::start(&module).await, Side::start(&module).await);
+    empty.time("do").await?;
+    full.time("do").await?;
+    let began = Instant::now();
+    full.fill(sleeping).await?;
+    let rate = sleeping as f64 / began.elapsed().as_secs_f64();
+
+    let mut text = format!(
+        "## Workflows\n\n\
+         Two single nodes have the same JavaScript function, with `reuse: true`. On one of them, {CLIENTS} clients \
+         start {sleeping} runs that sleep for a month, at {rate:.0} runs/s. That burst leaves memory in caches and in \
+         the allocator, so both nodes are measured again after a restart and one more run.\n\n\
+         | Idle node | Sleeping runs | Resident anonymous memory | CPU, of one core | Database on disk |\n\
+         |---|---|---|---|---|\n"
+    );
+    let sides = [(&empty, 0), (&full, sleeping)];
+    idle(&mut text, "After the starts", sides).await?;
+    for side in [&mut empty, &mut full] {
+        side.cluster.stop(0).await;
+        side.cluster.start_node(0).await;
+        side.time("do").await?;
+    }
+    let sides = [(&empty, 0), (&full, sleeping)];
+    let (memory, cpu) = idle(&mut text, "After a restart", sides).await?;
+
+    writeln!(
+        text,
+        "\nBeside the sleeping runs, a run and a delayed invocation are due every {} ms, {WAKES} times. The function \
+         compares its clock with the due time, in whole milliseconds.\n\n\
+         | Lateness | p50 | p99 | Maximum |\n|---|---|---|---|",
+        WAKE_INTERVAL.as_millis()
+    )?;
+    let (names, mut latest) = (["Sleeping run", "Delayed invocation"], Duration::ZERO);
+    for (name, late) in names.into_iter().zip(full.lateness().await?) {
+        let [p50, p99, most] = [0.5, 0.99, 1.0].map(|fraction| shown(late.percentile(fraction)));
+        writeln!(text, "| {name} | {p50} | {p99} | {most} |")?;
+        latest = latest.max(late.percentile(1.0));
+    }
+
+    let mut times = [Vec::new(), Vec::new(), Vec::new()];
+    for _ in 0..ROUNDS {
+        for (task, times) in ["write", "do", "transaction"].into_iter().zip(&mut times) {
+            times.push(full.time(task).await?);
+        }
+    }
+    let times = times.map(median);
+    writeln!(
+        text,
+        "\nOn the same node, the function times {STEPS} operations in a row. The plain writes are in an ordinary \
+         invocation. The table has the median of {ROUNDS} rounds.\n\n\
+         | Operation | Time | Ratio to a write |\n|---|---|---|"
+    )?;
+    let names = [
+        "`db.exec` that inserts a row",
+        "`step.do` that returns a number",
+        "`step.transaction` that inserts a row",
+    ];
+    for (name, micros) in names.into_iter().zip(times) {
+        let ratio = micros / times[0];
+        writeln!(text, "| {name} | {micros:.0} µs | {ratio:.2} |")?;
+    }
+
+    let free = format!(
+        "after a restart, the sleeping runs cost under 5 MiB ({memory:+.1}) and 0.5 % of a core ({cpu:+.1})"
+    );
+    let (is_punctual, step) = (latest < Duration::from_secs(1), times[1].max(times[2]));
+    let goals = [
+        goal(&free, memory < 5.0 && cpu < 0.5),
+        goal("every timer wakes within a second", is_punctual),
+        goal("a step costs at most two writes", step <= 2.0 * times[0]),
+    ];
+    Ok(format!("{text}\n{}", goals.concat()))
+}

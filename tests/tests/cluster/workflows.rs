@@ -1,0 +1,213 @@
+//! Workflow runs and keyed invocations keep their guarantees while the database's leader is killed again and again.
+
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use orama_proto::ErrorCode;
+use orama_tests::cluster::{Cluster, Options};
+use orama_tests::sql::{Database, first_column};
+use orama_tests::{Deploy, Tenant, guests, orama_binary};
+use reqwest::Method;
+use serde_json::{Value, json};
+
+const PATIENCE: Duration = Duration::from_secs(180);
+const KEYS: u64 = 5;
+/// Invocations of each key for each kill.
+const PER_KEY: u64 = 6;
+const TRANSACTIONS: [&str; 3] = ["reserve", "record", "ship"];
+
+/// A client that tries one node after the other.
+struct Client(Vec<Tenant>);
+
+impl Client {
+    /// Repeats a request that has an id, until a node accepts it.
+    async fn submit(&self, first: u64, path: &str, headers: &[(&str, &str)], input: Value) {
+        let began = Instant::now();
+        for tenant in self.0.iter().cycle().skip(first as usize % self.0.len()) {
+            let mut request = tenant.request(Method::POST, path).json(&input);
+            for (name, value) in headers {
+                request = request.header(*name, *value);
+            }
+            let problem = match request.send().await {
+                Ok(reply) if reply.status().is_success() => return,
+                Ok(reply) => {
+                    let (status, body) = (reply.status().as_u16(), reply.text().await);
+                    assert!(matches!(status, 503 | 504), "{path}: {status} {body:?}");
+                    format!("{body:?}")
+                }
+                Err(error) => error.to_string(),
+            };
+            assert!(began.elapsed() < PATIENCE, "{path}: {problem}");
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    }
+
+    async fn start_run(&self, run: u64) {
+        let path = format!("/v1/functions/order/runs?id=run-{run}");
+        self.submit(run, &path, &[], json!({ "run": run })).await;
+    }
+
+    /// Each invocation is sent after the one before it was accepted.
+    async fn invoke_in_order(&self, key: u64, round: u64) {
+        for n in round * PER_KEY..(round + 1) * PER_KEY {
+            let (name, id) = (format!("key-{key}"), format!("{key}-{n}"));
+            let headers = [("Orama-Key", &*name), ("Orama-Invocation-Id", &*id)];
+            let (path, input) = ("/v1/functions/order/invoke?async=1", json!([key, n]));
+            self.submit(n, path, &headers, input).await;
+        }
+    }
+
+    /// Waits until a query returns at least this number, and returns it.
+    async fn await_count(&self, sql: &str, least: u64) -> u64 {
+        let (began, mut turn) = (Instant::now(), 0);
+        loop {
+            turn += 1;
+            let database = Database::of(&self.0[turn % self.0.len()]);
+            let rows = database.query(sql, Vec::new()).await.ok();
+            match rows.and_then(|rows| first_column(&rows).as_u64()) {
+                Some(count) if count >= least => return count,
+                count => assert!(began.elapsed() < PATIENCE, "{sql}: {count:?} of {least}"),
+            }
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    }
+}
+
+async fn finished(tenant: &Tenant, run: u64) -> Value {
+    let began = Instant::now();
+    loop {
+        let reply = tenant.get(&format!("/v1/runs/run-{run}")).await;
+        if reply.status != 503 {
+            let details = reply.expect(200).json();
+            if details["run"]["ended_at"].is_string() {
+                return details;
+            }
+            assert!(began.elapsed() < PATIENCE, "unfinished: {details}");
+        }
+        assert!(began.elapsed() < PATIENCE, "run {run} cannot be read");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
+async fn survives_kills(runs: u64, kills: u64) {
+    let mut cluster = Cluster::start(3, Options::default()).await;
+    let shop = cluster.node(0).tenant("shop").await;
+    let database = Database::of(&shop);
+    // Without unique constraints, which would hide a repeated step.
+    for table in ["effects (run, step, value)", "seen (key, n)"] {
+        let sql = format!("CREATE TABLE {table}");
+        database.exec(&sql, Vec::new()).await.done();
+    }
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/guests/scripts/failover.js");
+    let module = guests::script(&std::fs::read_to_string(path).unwrap());
+    let deploy = Deploy::new("order", &module).metadata("reuse", json!(true));
+    let deploy = deploy.field("retry_count", 5);
+    shop.deploy(deploy.field("retry_delay_seconds", 1)).await;
+    let group = cluster.group_of(0, "shop").await;
+    let client = Client((0..3).map(|i| cluster.node(i).tenant_of(&shop)).collect());
+
+    let (batch, mut interrupted) = (runs / kills, 0);
+    for round in 0..kills {
+        let first = round * batch;
+        let starts = join_all((first..first + batch).map(|run| client.start_run(run)));
+        let invocations = join_all((0..KEYS).map(|key| client.invoke_in_order(key, round)));
+        let failover = async {
+            let began = Instant::now();
+            let begun = format!("SELECT count(*) FROM effects WHERE run >= {first}");
+            let effects = client.await_count(&begun, batch / 2).await;
+            interrupted += u64::from(effects < batch * TRANSACTIONS.len() as u64);
+            let leader = loop {
+                if let Some(leader) = cluster.leader(0, group).await {
+                    break leader;
+                }
+                assert!(began.elapsed() < PATIENCE, "the group has no leader");
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            };
+            cluster.kill(leader);
+            // Only a new leader can answer.
+            client.await_count(&begun, effects).await;
+            cluster.start_node(leader).await;
+        };
+        tokio::join!(starts, invocations, failover);
+    }
+    assert!(interrupted > 0, "no leader was killed during a run");
+
+    let mut expected = Vec::new();
+    for run in 0..runs {
+        let details = finished(&shop, run).await;
+        assert_eq!(details["run"]["status"], "completed", "{details}");
+        assert_eq!(details["steps"].as_array().unwrap().len(), 5, "{details}");
+        // The output is the random result of `step.do`, which every replay must have seen.
+        let values = [&Value::Null, &details["output"], &details["output"]];
+        for (step, value) in TRANSACTIONS.into_iter().zip(values) {
+            expected.push(json!({ "run": run, "step": step, "value": value }));
+        }
+    }
+    let sql = "SELECT run, step, value FROM effects ORDER BY run, rowid";
+    let effects = database.query(sql, Vec::new()).await.done();
+    for (effect, expected) in effects.iter().zip(&expected) {
+        assert_eq!(effect, expected);
+    }
+    assert_eq!(effects.len(), expected.len());
+
+    let sql = "SELECT count(*) FROM (SELECT DISTINCT key, n FROM seen)";
+    client.await_count(sql, KEYS * PER_KEY * kills).await;
+    for key in 0..KEYS {
+        let sql = "SELECT n FROM seen WHERE key = ? ORDER BY rowid";
+        let rows = database.query(sql, vec![json!(key)]).await.done();
+        let seen: Vec<_> = rows.iter().map(|row| row["n"].as_u64().unwrap()).collect();
+        // An invocation may be repeated, but never after its successor.
+        assert!(seen.is_sorted(), "key {key}: {seen:?}");
+        assert!(seen.len() as u64 > PER_KEY * kills, "no retry: {seen:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_hundred_runs_and_the_order_of_keys_survive_killed_leaders() {
+    survives_kills(100, 4).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes minutes; `./check --full` runs it"]
+async fn a_thousand_runs_and_the_order_of_keys_survive_killed_leaders() {
+    survives_kills(1_000, 10).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs release 0.2.9; `./check --full` runs it"]
+async fn options_and_runs_wait_for_the_last_older_member() {
+    let options = Options {
+        program: Some(orama_tests::older_release("0.2.9")),
+        ..Options::default()
+    };
+    let mut cluster = Cluster::start(2, options).await;
+    let shop = cluster.node(0).tenant("shop").await;
+    shop.deploy(Deploy::new("job", &guests::echo())).await;
+    let invoke = "/v1/functions/job/invoke?async=1";
+    let at = orama_proto::Timestamp::now().to_string();
+    for upgraded in [0, 1] {
+        cluster.stop(upgraded).await;
+        let node = cluster.node_mut(upgraded);
+        node.reconfigure(|builder| builder.binary(orama_binary()));
+        cluster.start_node(upgraded).await;
+        let new = cluster.node(upgraded).tenant_of(&shop);
+        new.call(Method::POST, invoke, "{}").await.expect(202);
+        for (name, value) in [
+            ("Orama-Delay", "1h"),
+            ("Orama-At", at.as_str()),
+            ("Orama-Invocation-Id", "once"),
+            ("Orama-Key", "customer"),
+        ] {
+            let request = new.request(Method::POST, invoke).header(name, value);
+            let reply = request.body("{}").send().await.unwrap();
+            let (status, body) = (reply.status().as_u16(), reply.text().await.unwrap());
+            let expected = [(503, true), (202, false)][upgraded];
+            assert_eq!((status, body.contains("older")), expected, "{name}: {body}");
+        }
+        let reply = new.call(Method::POST, "/v1/functions/job/runs", "{}").await;
+        match upgraded {
+            0 => drop(reply.expect_error(ErrorCode::ServiceUnavailable, &["older"])),
+            _ => drop(reply.expect(202)),
+        }
+    }
+}
