@@ -16,6 +16,7 @@ pub mod stats;
 pub mod storage;
 pub mod usage;
 pub mod warnings;
+pub mod workflows;
 
 use std::collections::BTreeMap;
 

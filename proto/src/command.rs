@@ -20,6 +20,9 @@ use crate::{
 /// The version of [`MetaEnvelope`] and everything in it, as stored in the log.
 pub const COMMAND_VERSION: u8 = 1;
 
+/// The beginning of the settings that keep a version from being pruned.
+pub const PIN_PREFIX: &str = "pin.";
+
 /// A command with its request and time, for tracing.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MetaEnvelope {
@@ -231,7 +234,7 @@ impl MetaCommand {
     /// or fail to decode the command.
     pub fn needs_upgraded_workers(&self) -> bool {
         match self {
-            _ if self.sets_limits() => true,
+            _ if self.sets_limits() || self.pins_version() => true,
             Self::Audited { .. } | Self::DrainAuditOutbox { .. } => true,
             Self::PublishTogether { versions, .. } => {
                 versions.iter().any(Self::needs_upgraded_workers)
@@ -254,6 +257,11 @@ impl MetaCommand {
         }
     }
 
+    /// An older release would store the setting, and prune the version nevertheless.
+    fn pins_version(&self) -> bool {
+        matches!(self, Self::PutSetting { name, .. } if name.as_str().starts_with(PIN_PREFIX))
+    }
+
     /// The function that the command is about.
     fn function(&self) -> Option<&FunctionName> {
         match self {
@@ -273,6 +281,7 @@ impl MetaCommand {
     fn kind_since(&self) -> Release {
         match self {
             _ if self.sets_limits() => Release::NAMESPACE_LIMITS,
+            _ if self.pins_version() => Release::WORKFLOWS,
             Self::PublishTogether { versions, .. } => {
                 let of_versions = versions.iter().map(Self::since).max();
                 of_versions

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::http::HttpHead;
-use crate::invocation::{Lineage, Principal, Trigger};
+use crate::invocation::{Fence, Lineage, Principal, Trigger};
 use crate::load::CpuLoad;
 use crate::record::{self, RecordError};
 use crate::traceparent::TraceParent;
@@ -26,6 +26,8 @@ const FORWARD_VERSION_CLIENT: u8 = 3;
 /// The version of a [`ForwardedInvoke`] that is followed by its lineage, its WebSocket client if it has one, and the
 /// HTTP request that started it. Since release 0.2.8; older nodes decline it.
 const FORWARD_VERSION_REQUEST: u8 = 4;
+/// The version of a [`ForwardedInvoke`] that is followed by its lineage and its fencing token. Since release 0.2.14.
+const FORWARD_VERSION_FENCE: u8 = 5;
 /// The version of a head that is a `traceparent` alone, and is followed by an invocation of any other version. Since
 /// release 0.2.9; older nodes decline it.
 const FORWARD_VERSION_TRACE: u8 = 128;
@@ -84,6 +86,9 @@ impl ForwardedInvoke {
 
     fn encode_invocation(&self, input: &[u8]) -> Result<Vec<u8>, RecordError> {
         let lineage = self.lineage;
+        if let Some(fence) = lineage.fence {
+            return encode(FORWARD_VERSION_FENCE, &(self, lineage, fence), input);
+        }
         if let Some(request) = &self.http_request {
             let head = (self, lineage, lineage.client, &**request);
             return encode(FORWARD_VERSION_REQUEST, &head, input);
@@ -110,6 +115,7 @@ impl ForwardedInvoke {
         type Led = (ForwardedInvoke, Lineage);
         type Sent = (ForwardedInvoke, Lineage, ClientId);
         type Requested = (ForwardedInvoke, Lineage, Option<ClientId>, String);
+        type Fenced = (ForwardedInvoke, Lineage, Fence);
         let mut http_request = None;
         let (head, lineage, at) = match body.get(LENGTH) {
             Some(&FORWARD_VERSION_LINEAGE) => {
@@ -127,6 +133,11 @@ impl ForwardedInvoke {
                 let (head, lineage, client, request) = sent;
                 http_request = Some(request.into());
                 (head, Lineage { client, ..lineage }, at)
+            }
+            Some(&FORWARD_VERSION_FENCE) => {
+                let ((head, lineage, fence), at) = decode::<Fenced>(FORWARD_VERSION_FENCE, body)?;
+                let fence = Some(fence);
+                (head, Lineage { fence, ..lineage }, at)
             }
             _ => return decode(FORWARD_VERSION, body),
         };
@@ -282,6 +293,19 @@ mod tests {
             http_request: Some(r#"{"method":"GET"}"#.into()),
             ..invoke()
         };
+        let body = sent.encode(b"input").unwrap();
+        let (head, at) = ForwardedInvoke::decode(&body).unwrap();
+        assert_eq!((head, &body[at..]), (sent, &b"input"[..]));
+    }
+
+    #[test]
+    fn a_fencing_token_comes_along() {
+        let mut sent = invoke();
+        sent.lineage.fence = Some(Fence {
+            row: 1,
+            due: 2,
+            epoch: 3,
+        });
         let body = sent.encode(b"input").unwrap();
         let (head, at) = ForwardedInvoke::decode(&body).unwrap();
         assert_eq!((head, &body[at..]), (sent, &b"input"[..]));

@@ -32,6 +32,8 @@ pub enum Trigger {
     Cron,
     /// Another function.
     Function,
+    /// A workflow run.
+    Workflow,
 }
 
 impl Trigger {
@@ -43,6 +45,7 @@ impl Trigger {
             Self::Pubsub => "pubsub",
             Self::Cron => "cron",
             Self::Function => "function",
+            Self::Workflow => "workflow",
         }
     }
 }
@@ -61,6 +64,21 @@ pub struct Lineage {
     /// nodes of earlier releases.
     #[serde(skip)]
     pub client: Option<ClientId>,
+    /// The fencing token of the ordered event that led here, if there is one. It is not stored.
+    #[serde(skip)]
+    pub fence: Option<Fence>,
+}
+
+/// The fencing token of one attempt of an ordered event. The database accepts the attempt's writes while all three
+/// values are current.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fence {
+    /// The event's row in the queue.
+    pub row: i64,
+    /// The event's due time, which changes with every retry.
+    pub due: u64,
+    /// Increases when another node takes over the queue.
+    pub epoch: u64,
 }
 
 /// How an attempt ended.

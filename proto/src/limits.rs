@@ -196,6 +196,25 @@ pub const EVENT_CONCURRENCY_MAX: u32 = 10_000;
 pub const ASYNC_CALL_MAX_BYTES: usize = 900 * KIB;
 /// Hours for which the result of an asynchronous call is kept.
 pub const ASYNC_CALL_KEPT_HOURS: u64 = 24;
+/// The longest delay of an invocation, and the longest sleep or wait of a workflow.
+pub const DELAY_MAX_DAYS: u64 = 366;
+/// Hours after an invocation is due during which its id is not accepted again.
+pub const INVOCATION_ID_KEPT_HOURS: u64 = 24;
+/// The longest id or key of an invocation, and the longest name of a step or signal.
+pub const DURABLE_NAME_MAX_BYTES: usize = 256;
+/// Delayed invocations, invocation ids and workflow runs may use a quarter of the database's size limit.
+pub const DURABLE_SHARE: u64 = 4;
+/// The largest input or result of a run, result of a step, or payload of a signal.
+pub const WORKFLOW_VALUE_MAX_BYTES: usize = 256 * KIB;
+/// The results of all steps of a run.
+pub const RUN_RESULTS_MAX_BYTES: usize = 8 * MIB;
+pub const RUN_STEPS_MAX: usize = 1_000;
+/// Signals of a run that no step has received yet.
+pub const RUN_SIGNALS_MAX: u64 = 100;
+/// Days for which a finished run is kept.
+pub const RUN_KEPT_DAYS: u64 = 7;
+/// Versions of a namespace's functions that workflow runs may keep from being pruned.
+pub const PINS_PER_NAMESPACE: usize = 1_000;
 /// Asynchronous invocations by anonymous callers may use a 32nd of the database's size limit. The results of all other
 /// callers get one [`EVENTS_SHARE`].
 pub const ANONYMOUS_CALLS_SHARE: u64 = 32;

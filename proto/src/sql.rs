@@ -161,7 +161,8 @@ pub enum SqlRules {
     CallUsage,
     /// A statement may ask for [`RowFormat::Arrays`]. Since release 0.2.13.
     ArrayRows,
-    /// Full-text tables, vector functions, and entries that restore or scrub a database. Since release 0.2.14.
+    /// Full-text tables, vector functions, entries that restore or scrub a database, and the platform's tables for
+    /// timers and workflows. Since release 0.2.14.
     Search,
 }
 

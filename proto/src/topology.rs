@@ -131,6 +131,8 @@ impl Release {
     pub const DATABASE_HISTORY: Self = Self(0, 2, 14);
     /// Erases deleted data from all files, and reports whether that is overdue.
     pub const ERASURE: Self = Self(0, 2, 14);
+    /// Introduced workflows, and the options of asynchronous invocations.
+    pub const WORKFLOWS: Self = Self(0, 2, 14);
 
     /// The release of a version. An unknown version counts as the first release.
     pub fn of(version: &str) -> Self {

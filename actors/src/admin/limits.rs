@@ -39,6 +39,7 @@ impl Admin {
                     let caller = SqlCaller {
                         namespace,
                         request_id,
+                        fence: None,
                     };
                     used = self
                         .stored_bytes(caller, limit)

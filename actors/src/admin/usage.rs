@@ -88,6 +88,7 @@ impl Admin {
         let caller = SqlCaller {
             namespace,
             request_id,
+            fence: None,
         };
         self.storage.used(caller).await.unwrap_or(0)
     }

@@ -264,6 +264,7 @@ impl Auth {
             caller: SqlCaller {
                 namespace,
                 request_id,
+                fence: None,
             },
         }
     }

@@ -8,6 +8,7 @@ mod check;
 mod databases;
 mod errors;
 mod failure;
+mod fence;
 pub(crate) mod host;
 mod json;
 mod metrics;
@@ -21,6 +22,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use orama_cluster::{DataGroups, Export, MetaStore, QueryResponse, SqlQuery, Written};
+use orama_proto::invocation::Fence;
 use orama_proto::limits::{SQL_READ_MAX_SECS, SQL_STEPS_MAX};
 use orama_proto::sql::{
     DatabaseId, ReadOptions, RowFormat, SqlCode, SqlError, SqlLimits, SqlOp, SqlOutcome,
@@ -32,6 +34,7 @@ use prometheus::Registry;
 pub(crate) use check::{check_query, sql_too_large};
 pub use errors::api_error;
 pub(crate) use failure::told_to_guests;
+pub(crate) use fence::{check_epoch, is_superseded};
 pub use host::SqlStore;
 pub use json::{
     BatchRequest, Fields, TransactionRequest, Unknown, argument, batch_envelope, brief,
@@ -63,6 +66,8 @@ pub struct SqlCaller<'a> {
     pub namespace: &'a Namespace,
     /// The request's id, for logs and the log entry.
     pub request_id: &'a RequestId,
+    /// With a token, writes are rejected once their attempt is superseded.
+    pub fence: Option<Fence>,
 }
 
 /// The SQL databases. Cheap to clone.
@@ -161,13 +166,18 @@ impl Sql {
         let statements = ops.iter().map(|op| &op.sql);
         let span = Span::sql(caller.request_id, caller.namespace, statements);
         ask_for(format, ops.iter_mut().map(|op| &mut op.sql));
+        let count = ops.len();
+        ops.extend(caller.fence.map(fence::check_attempt));
         let transaction = SqlTransaction {
             database,
             request_id: caller.request_id.clone(),
             limits,
             ops,
         };
-        let result = self.make(transaction, deadline).await;
+        let mut result = self.make(transaction, deadline).await;
+        if caller.fence.is_some() {
+            result = result.and_then(|written| fence::without_check(written, count));
+        }
         span.end_write(&result);
         result
     }

@@ -138,6 +138,7 @@ impl Under {
         SqlCaller {
             namespace: &self.namespace,
             request_id: &self.request_id,
+            fence: None,
         }
     }
 

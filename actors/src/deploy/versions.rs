@@ -145,7 +145,9 @@ impl Deployer {
             name: name.clone(),
             version,
         };
-        self.meta.change(request_id, command).await
+        self.meta.change(request_id, command).await?;
+        self.events.function_deleted(namespace);
+        Ok(())
     }
 
     /// What the version needs that calls run after `version` is deleted, if it is the current one.

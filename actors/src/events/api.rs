@@ -2,11 +2,13 @@
 
 use bytes::Bytes;
 use orama_cluster::pubsub::Message;
-use orama_proto::api::events::DeadLetterChoice;
+use orama_proto::api::events::{DeadLetterChoice, InvocationAccepted, InvokeOptions};
 use orama_proto::command::{MetaCommand, MetaResponse};
 use orama_proto::invocation::{Lineage, Principal};
 use orama_proto::trigger::{TriggerRecord, TriggerSource};
-use orama_proto::{ApiError, FunctionName, Namespace, RequestId, Timestamp, Topic, TopicPattern};
+use orama_proto::{
+    ApiError, ErrorCode, FunctionName, Namespace, RequestId, Timestamp, Topic, TopicPattern,
+};
 
 use super::{AsyncCall, Events, Move, Publisher, Schedule};
 use crate::errors;
@@ -115,12 +117,13 @@ impl Events {
             .await
     }
 
-    /// Queues an asynchronous call. Returns the id by which its result can be read.
+    /// Queues an asynchronous call.
     pub async fn invoke_async(
         &self,
         invoker: &Invoker,
         invoke: Invoke,
-    ) -> Result<String, ApiError> {
+        options: &InvokeOptions,
+    ) -> Result<InvocationAccepted, ApiError> {
         let Invoke {
             request_id,
             principal,
@@ -135,6 +138,13 @@ impl Events {
             .await?;
         // A credential of another namespace proves nothing here, so it gets the quota of anonymous callers.
         let is_foreign = principal.namespace().is_some_and(|own| *own != namespace);
+        // End users could otherwise take each other's ids, block each other's keys and fill the quota.
+        let is_developer =
+            *principal == Principal::Admin || (!is_foreign && principal.key_limits().is_some());
+        if !is_developer && *options != InvokeOptions::default() {
+            let message = "delay, at, id and key need an API key of the namespace; end users go through a function";
+            return Err(ApiError::new(ErrorCode::Forbidden, message));
+        }
         let call = self.call(AsyncCall {
             id: request_id.cause(None),
             namespace: &namespace,
@@ -147,6 +157,7 @@ impl Events {
             },
             lineage: Lineage::default(),
             input,
+            options,
         });
         call.await
     }

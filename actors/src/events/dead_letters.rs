@@ -88,8 +88,9 @@ impl From<DeadLetterRow> for DeadLetter {
         Self {
             event_id: row.event,
             function: row.function,
+            key: Some(row.topic.clone()).filter(|key| !key.is_empty() && row.kind == "function"),
+            topic: Some(row.topic).filter(|topic| !topic.is_empty() && row.kind != "function"),
             kind: row.kind,
-            topic: Some(row.topic).filter(|topic| !topic.is_empty()),
             created_at: Timestamp(row.at),
             failed_at: Timestamp(row.failed_at),
             attempts: row.attempts,

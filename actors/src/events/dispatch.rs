@@ -2,7 +2,7 @@
 //! that starts its function, and another node soon after that one is gone.
 
 use std::collections::{BTreeSet, HashSet};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -119,12 +119,7 @@ impl Inner {
             server.woken.notify_one();
             return;
         }
-        let server = Arc::new(DatabaseServer {
-            woken: tokio::sync::Notify::new(),
-            waiting: AtomicU64::new(0),
-            held: AtomicU64::new(0),
-            oldest: AtomicU64::new(0),
-        });
+        let server = Arc::<DatabaseServer>::default();
         servers.insert(database.clone(), Arc::clone(&server));
         let serving = serve::run(Arc::clone(self), database.clone(), server);
         self.runtime.spawn(serving);

@@ -12,6 +12,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::event::Event;
+use super::ordering::{DISPATCH, Dispatch};
 use super::queue::{DATABASE_TIMEOUT, Queue, integer, text};
 use crate::database::{SqlCaller, platform_query, read_rows};
 
@@ -84,6 +85,7 @@ pub(super) struct DueEvents {
     pub(super) waiting: u64,
     /// The functions with events.
     pub(super) functions: Vec<FunctionEvents>,
+    pub(super) dispatch: Dispatch,
 }
 
 /// The events of one function.
@@ -108,12 +110,12 @@ fn rows_of(under_way: &HashMap<i64, usize>) -> SqlValue {
 }
 
 impl Queue {
-    /// The events that are due and not being handled yet. They are read from this node's replica, because the
-    /// leader's has everything that was applied.
+    /// The events that are due and not being handled yet.
     pub(super) async fn due(
         &self,
         namespace: &Namespace,
         wanted: &Wanted<'_>,
+        level: ReadLevel,
     ) -> Result<DueEvents, SqlError> {
         #[derive(Deserialize)]
         struct Waiting {
@@ -133,9 +135,10 @@ impl Queue {
                 "SELECT waiting FROM _orama_queue WHERE id = 1",
                 Vec::<SqlValue>::new(),
             ),
+            (DISPATCH, Vec::new()),
         ];
-        let found = self.read_here(namespace, queries).await?;
-        let [events, on_trial, functions, waiting] = &found[..] else {
+        let found = self.read(namespace, queries, level).await?;
+        let [events, on_trial, functions, waiting, dispatch] = &found[..] else {
             return Ok(DueEvents::default());
         };
         let waiting = read_rows::<Waiting>(waiting)?;
@@ -145,6 +148,7 @@ impl Queue {
             next: None,
             waiting: waiting.first().map_or(0, |w| w.waiting),
             functions: read_rows(functions)?,
+            dispatch: read_rows(dispatch)?.pop().unwrap_or_default(),
         };
         due.events.extend(read_rows::<Event>(on_trial)?);
         if due.functions.is_empty() && due.waiting > 0 {
@@ -165,7 +169,7 @@ impl Queue {
         }
         let next = "SELECT due FROM _orama_events WHERE due > ?1 ORDER BY due LIMIT 1";
         let queries = vec![(next, vec![args[0].clone()]), (BY_TIME, args)];
-        if let [next, events] = &self.read_here(namespace, queries).await?[..] {
+        if let [next, events] = &self.read(namespace, queries, ReadLevel::None).await?[..] {
             due.events = read_rows(events)?;
             due.more = !due.events.is_empty();
             due.next = read_rows::<Next>(next)?.first().map(|n| Timestamp(n.due));
@@ -188,23 +192,27 @@ impl Queue {
             rows_of(under_way),
             integer(most as u64),
         ];
-        let found = self.read_here(namespace, vec![(OLDEST, args)]).await?;
+        let found = self
+            .read(namespace, vec![(OLDEST, args)], ReadLevel::None)
+            .await?;
         found.first().map_or(Ok(Vec::new()), read_rows)
     }
 
-    /// Reads this node's replica as it is.
-    async fn read_here(
+    /// Runs queries on one snapshot.
+    pub(super) async fn read(
         &self,
         namespace: &Namespace,
         queries: Vec<(&'static str, Vec<SqlValue>)>,
+        level: ReadLevel,
     ) -> Result<Vec<Rows>, SqlError> {
         let request_id = RequestId::random();
         let caller = SqlCaller {
             namespace,
             request_id: &request_id,
+            fence: None,
         };
         let read = ReadOptions {
-            level: ReadLevel::None,
+            level,
             ..ReadOptions::default()
         };
         let queries = queries.into_iter();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use orama_proto::invocation::{Lineage, Principal, Trigger};
+use orama_proto::invocation::{Fence, Lineage, Principal, Trigger};
 use orama_proto::topology::{Release, Topology};
 use orama_proto::traceparent::TraceParent;
 use orama_proto::{FunctionName, Namespace, RequestId, Timestamp};
@@ -13,6 +13,7 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 use serde_json::{Value, json};
 
+use super::ordering::ORDERED;
 use crate::invoke::Invoke;
 
 /// A row of the table of events, or of dead letters.
@@ -26,9 +27,9 @@ pub(super) struct Event {
     /// The version of the function; 0 for the latest.
     pub(super) version: u64,
     pub(super) kind: Trigger,
-    /// The trigger's id; empty for a call.
+    /// The trigger's id. For a call it is empty or [`ORDERED`].
     pub(super) source: String,
-    /// Empty unless a message was published.
+    /// The topic of a message, or the key of an ordered event.
     pub(super) topic: String,
     pub(super) depth: u8,
     pub(super) calls: u8,
@@ -45,6 +46,9 @@ pub(super) struct Event {
     pub(super) attempts: u32,
     #[serde(deserialize_with = "blob")]
     pub(super) input: Bytes,
+    /// The epoch in which an ordered event was read to be started.
+    #[serde(skip)]
+    pub(super) epoch: Option<u64>,
 }
 
 /// Reads a BLOB, which rows have as base64.
@@ -74,6 +78,15 @@ pub(super) fn caller_text(
 }
 
 impl Event {
+    pub(super) fn is_ordered(&self) -> bool {
+        self.source == ORDERED
+    }
+
+    /// Whether this is what remains of a cancelled run's event.
+    pub(super) fn is_cancelled(&self) -> bool {
+        self.kind == Trigger::Workflow && self.topic.is_empty()
+    }
+
     /// The lines of [`Self::caller`]: the principal, the `traceparent` and the sender.
     fn caller_lines(&self) -> [&str; 3] {
         let mut lines = self.caller.split('\n');
@@ -105,11 +118,17 @@ impl Event {
                 call_depth: self.calls,
                 attempt: self.attempts.saturating_add(1),
                 client: None,
+                fence: self.epoch.map(|epoch| Fence {
+                    row: self.id,
+                    due: self.due,
+                    epoch,
+                }),
             },
             http_request: None,
             input: self.given(namespace),
-            // An event may reach its function twice. The function can recognise it by its id.
-            repeatable: true,
+            // An event may reach its function twice. The function can recognise it by its id. Another attempt of
+            // an ordered event needs a new token.
+            repeatable: !self.is_ordered(),
         }
     }
 
@@ -174,6 +193,7 @@ pub(super) mod tests {
             due: 0,
             attempts: 0,
             input: Bytes::copy_from_slice(input),
+            epoch: None,
         }
     }
 
@@ -256,7 +276,7 @@ pub(super) mod tests {
             trigger_depth: 2,
             call_depth: 1,
             attempt: 3,
-            client: None,
+            ..Lineage::default()
         };
         assert_eq!(invoke.lineage, led);
     }

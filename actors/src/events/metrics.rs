@@ -47,6 +47,11 @@ pub(super) struct Metrics {
     pub(super) dropped: IntCounter,
     pub(super) oldest: Gauge,
     pub(super) delay: Histogram,
+    pub(super) timers: IntGauge,
+    pub(super) durable_over_quota: IntCounter,
+    pub(super) superseded: IntCounter,
+    runs: Counters,
+    steps: Counters,
 }
 
 impl Metrics {
@@ -61,6 +66,30 @@ impl Metrics {
             |ended_as: AttemptResult| (ended_as, ended.with_label_values(&[ended_as.as_str()]));
         let metrics = Self {
             ended: AttemptResult::ALL.map(counter).to_vec(),
+            runs: Counters::register(
+                registry,
+                "orama_workflow_runs_total",
+                "Workflow runs that were started, and that ended, by status.",
+                &[("status", &["started", "completed", "failed", "cancelled"])],
+            )?,
+            steps: Counters::register(
+                registry,
+                "orama_workflow_steps_total",
+                "Recorded attempts of workflow steps, by result.",
+                &[("result", &["done", "retried", "failed"])],
+            )?,
+            timers: IntGauge::new(
+                "orama_timers_pending",
+                "Delayed invocations and sleeping workflow runs in the databases that this node leads.",
+            )?,
+            durable_over_quota: IntCounter::new(
+                "orama_durable_over_quota_total",
+                "Workflow runs and invocations with a delay or an id that were rejected because of their quota.",
+            )?,
+            superseded: IntCounter::new(
+                "orama_events_superseded_total",
+                "Batches of results of ordered events that were discarded because another node took over the queue.",
+            )?,
             published: IntCounter::new(
                 "orama_messages_published_total",
                 "Messages that clients and functions published through this node.",
@@ -112,7 +141,18 @@ impl Metrics {
         registry.register(Box::new(metrics.dropped.clone()))?;
         registry.register(Box::new(metrics.oldest.clone()))?;
         registry.register(Box::new(metrics.delay.clone()))?;
+        registry.register(Box::new(metrics.timers.clone()))?;
+        registry.register(Box::new(metrics.durable_over_quota.clone()))?;
+        registry.register(Box::new(metrics.superseded.clone()))?;
         Ok(metrics)
+    }
+
+    pub(super) fn run_became(&self, status: &str) {
+        self.runs.with_label_values(&[status]).inc();
+    }
+
+    pub(super) fn step_ended(&self, result: &str) {
+        self.steps.with_label_values(&[result]).inc();
     }
 
     pub(super) fn ended(&self, how: AttemptResult) {

@@ -1,4 +1,4 @@
-//! Messages that start functions, schedules, and asynchronous calls. See `OVERVIEW.md`.
+//! Messages that start functions, schedules, asynchronous calls and workflows. See `OVERVIEW.md`.
 
 mod api;
 mod concurrency;
@@ -8,6 +8,8 @@ mod due;
 mod event;
 pub(crate) mod host;
 mod metrics;
+mod options;
+mod ordering;
 mod outcome;
 mod publish;
 mod queue;
@@ -19,6 +21,8 @@ mod schedule;
 mod schedules;
 mod serve;
 mod throttle;
+mod timers;
+mod workflows;
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, AtomicUsize};
@@ -50,6 +54,7 @@ pub use host::transaction::Published;
 pub(crate) use publish::Publisher;
 pub(crate) use requests::AsyncCall;
 pub use schedule::Schedule;
+pub use workflows::RunFilter;
 
 /// Handle of the events. Cheap to clone.
 #[derive(Clone)]
@@ -67,6 +72,8 @@ struct Inner {
     metrics: Metrics,
     /// How many functions of one namespace events may run here at once.
     most: usize,
+    /// A random number that identifies this process as the owner of queues.
+    owner: u64,
     /// The data groups that this node led at the last check.
     led: RwLock<BTreeSet<GroupId>>,
     /// The databases with events that are being served.
@@ -102,6 +109,7 @@ impl Events {
             telemetry: telemetry.clone(),
             metrics: Metrics::register(registry)?,
             most: (places / 2).max(1),
+            owner: uuid::Uuid::new_v4().as_u64_pair().0 >> 12,
             led: RwLock::default(),
             servers: Mutex::default(),
             runtime: tokio::runtime::Handle::current(),

@@ -21,7 +21,7 @@ use super::publish::Publisher;
 use super::queue::{self, blob, in_entries, integer, text};
 use super::serve::HandledEvent;
 use super::{Events, Inner};
-use crate::database::platform_op;
+use crate::database::{check_epoch, is_superseded, platform_op};
 use crate::invoke::Completed;
 use crate::invoke::worker::{pause_before, random_share};
 use crate::log_limiter::LogLimiter;
@@ -37,10 +37,17 @@ const RETRY_DELAYS: [Duration; 4] = [
 const NODES_DIFFER_PAUSE: Duration = Duration::from_millis(100);
 /// Characters of an error that are kept.
 const ERROR_MAX_CHARS: usize = 2_000;
+/// How often a workflow's invocation is repeated after it has crashed or timed out, and the pause before that.
+const WORKFLOW_RETRIES: u32 = 3;
+const WORKFLOW_RETRY_DELAY: Duration = Duration::from_secs(1);
+
+pub(super) fn shortened(error: &str) -> String {
+    error.chars().take(ERROR_MAX_CHARS).collect()
+}
 
 /// What happens to an event next.
 #[derive(Debug, PartialEq, Eq)]
-enum NextStep {
+pub(super) enum NextStep {
     Done,
     /// There was no attempt, because the function had no room or no module.
     PutOff(Duration),
@@ -73,6 +80,23 @@ impl Inner {
             // The node stops, and another one will serve these events.
             return ids;
         }
+        let mut by_epoch: BTreeMap<Option<u64>, Vec<HandledEvent>> = BTreeMap::new();
+        for one in handled {
+            by_epoch.entry(one.event.epoch).or_default().push(one);
+        }
+        for (epoch, handled) in by_epoch {
+            self.note_in_epoch(&database, epoch, handled).await;
+        }
+        ids
+    }
+
+    /// Results of ordered events are discarded if their epoch has ended, since later attempts decide then.
+    async fn note_in_epoch(
+        self: &Arc<Self>,
+        database: &DatabaseId,
+        epoch: Option<u64>,
+        handled: Vec<HandledEvent>,
+    ) {
         let now = Timestamp::now();
         let mut ops = Vec::new();
         let mut done = Vec::new();
@@ -86,9 +110,17 @@ impl Inner {
             ..
         } in &handled
         {
+            if event.is_cancelled() {
+                done.push((event.id, event.event.as_str()));
+                continue;
+            }
             let attempts = event.attempts + u32::from(*was_tried);
-            let verdict = self.judge(&database, event, result.as_ref());
+            let verdict = self.judge(database, event, result.as_ref());
             self.metrics.ended(verdict.counted_as());
+            if event.kind == Trigger::Workflow {
+                ops.extend(self.workflow_outcome(event, result.as_ref(), verdict, now));
+                continue;
+            }
             match followed(event, result.as_ref(), &verdict, now) {
                 Some(op) if event.kind == Trigger::Function => {
                     let has_output = matches!(result, Some(Ok(done)) if !done.output.is_empty());
@@ -122,17 +154,16 @@ impl Inner {
             ops.push(queue::delete_handled(&done));
         }
         for ops in in_entries(ops) {
-            if !self.write(&database, ops).await {
+            if !self.write(database, ops, epoch).await {
                 // The next statement would record this as done.
-                return ids;
+                return;
             }
         }
         drop(handled);
-        dead.retain(|_| self.exists(&database));
+        dead.retain(|_| self.exists(database));
         for (event, attempts, error) in dead {
-            self.tell_of(&database, &event, attempts, &error, now).await;
+            self.tell_of(database, &event, attempts, &error, now).await;
         }
-        ids
     }
 
     fn judge(
@@ -146,7 +177,7 @@ impl Inner {
             Some(Err(error)) => error,
             None => return NextStep::Dead("the function ended without a result".into()),
         };
-        let dead = || NextStep::Dead(error.message.chars().take(ERROR_MAX_CHARS).collect());
+        let dead = || NextStep::Dead(shortened(&error.message));
         let namespace = &database.namespace;
         let version = (event.version > 0).then_some(event.version);
         match error.code {
@@ -155,6 +186,11 @@ impl Inner {
             | ErrorCode::FunctionUnavailable => {
                 let pause = error.retry_after.unwrap_or(1.0).clamp(0.1, 60.0);
                 NextStep::PutOff(Duration::from_secs_f64(pause * (0.5 + random_share())))
+            }
+            ErrorCode::FunctionExecutionFailed | ErrorCode::Timeout
+                if event.kind == Trigger::Workflow && event.attempts < WORKFLOW_RETRIES =>
+            {
+                NextStep::Again(WORKFLOW_RETRY_DELAY)
             }
             ErrorCode::FunctionExecutionFailed => {
                 match self.meta.function(namespace, &event.function, version) {
@@ -182,15 +218,22 @@ impl Inner {
         }
     }
 
-    /// Repeats the transaction until it is committed. Returns false when the node stops before: whoever leads
-    /// the database next finds the events as they were, and their functions get them again.
-    async fn write(&self, database: &DatabaseId, mut ops: Vec<SqlOp>) -> bool {
+    /// Repeats the transaction until it is committed. Returns false when the node stops or the epoch ends: whoever
+    /// leads the database next finds the events as they were, and their functions get them again.
+    async fn write(&self, database: &DatabaseId, mut ops: Vec<SqlOp>, epoch: Option<u64>) -> bool {
         let request_id = RequestId::random();
         let (mut is_full, mut tries) = (false, 0);
         loop {
-            let noted = self.queue.note(database, &request_id, ops.clone(), is_full);
+            let checked = epoch.map(check_epoch).into_iter().chain(ops.clone());
+            let noted = self
+                .queue
+                .note(database, &request_id, checked.collect(), is_full);
             let (error, rolled_back) = match noted.await {
                 Ok(None) => return true,
+                Ok(Some(error)) if is_superseded(&error) => {
+                    self.metrics.superseded.inc();
+                    return false;
+                }
                 Ok(Some(error)) => (error, true),
                 // The node's disk may be full, which passes.
                 Err(error) => (error, false),
@@ -200,7 +243,7 @@ impl Inner {
                     // Each statement gets its own transaction, in order, so that only those without room are
                     // left out.
                     for op in ops {
-                        if !Box::pin(self.write(database, vec![op])).await {
+                        if !Box::pin(self.write(database, vec![op], epoch)).await {
                             return false;
                         }
                     }
@@ -298,13 +341,7 @@ fn followed(
         _ => "error",
     };
     let error = match result {
-        Some(Err(error)) => Some(
-            error
-                .message
-                .chars()
-                .take(ERROR_MAX_CHARS)
-                .collect::<String>(),
-        ),
+        Some(Err(error)) => Some(shortened(&error.message)),
         _ => None,
     };
     if event.kind != Trigger::Function {

@@ -2,6 +2,7 @@
 
 use orama_cluster::Written;
 use orama_cluster::pubsub::Message;
+use orama_proto::invocation::Fence;
 use orama_proto::limits::{MESSAGE_MAX_BYTES, SQL_OPS_MAX, TRIGGER_DEPTH_MAX};
 use orama_proto::sql::{OpDone, SqlCode, SqlError, SqlOp, SqlOutcome, SqlValue};
 use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace, RequestId, Timestamp, Topic};
@@ -85,7 +86,7 @@ impl Events {
         mut ops: Vec<SqlOp>,
         topic: Topic,
         template: &str,
-        deadline: std::time::Instant,
+        (deadline, fence): (std::time::Instant, Option<Fence>),
     ) -> Result<TransactionAndMessage, SqlError> {
         #[derive(Deserialize)]
         struct SequenceRow {
@@ -107,6 +108,7 @@ impl Events {
         let caller = SqlCaller {
             namespace: by.namespace,
             request_id: by.request_id,
+            fence,
         };
         let written = events.queue.sql.execute_own(caller, ops, deadline).await?;
         let index = written.index;

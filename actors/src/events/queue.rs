@@ -86,6 +86,18 @@ pub(super) fn blob(bytes: &Bytes) -> SqlValue {
     SqlValue::Blob(bytes.to_vec())
 }
 
+/// An SQL expression for a column of microseconds as RFC 3339 text.
+macro_rules! rfc3339 {
+    ($column:literal) => {
+        concat!(
+            "strftime('%Y-%m-%dT%H:%M:%fZ', ",
+            $column,
+            " / 1e6, 'unixepoch')"
+        )
+    };
+}
+pub(super) use rfc3339;
+
 /// Splits statements into as many transactions as they need, in order.
 pub(super) fn in_entries(ops: Vec<SqlOp>) -> Vec<Vec<SqlOp>> {
     let mut entries: Vec<Vec<SqlOp>> = Vec::new();
@@ -322,6 +334,7 @@ impl Queue {
         let caller = SqlCaller {
             namespace,
             request_id,
+            fence: None,
         };
         let written = self
             .sql
@@ -343,6 +356,18 @@ impl Queue {
         Ok(committed(noted.await?).err())
     }
 
+    /// Commits a transaction in a database, also if that is full. A rollback is an error too.
+    pub(super) async fn commit_in(
+        &self,
+        database: &DatabaseId,
+        request_id: &RequestId,
+        ops: Vec<SqlOp>,
+    ) -> Result<(), SqlError> {
+        self.note(database, request_id, ops, true)
+            .await?
+            .map_or(Ok(()), Err)
+    }
+
     /// Like [`Self::rows`], and whether there were more than an answer can have.
     pub(super) async fn page<T: serde::de::DeserializeOwned>(
         &self,
@@ -354,6 +379,7 @@ impl Queue {
         let caller = SqlCaller {
             namespace,
             request_id: &request_id,
+            fence: None,
         };
         let queries = vec![platform_query(sql, args)];
         let until = Instant::now() + DATABASE_TIMEOUT;

@@ -3,19 +3,25 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use orama_proto::api::events::{InvocationState, TriggerInfo};
+use orama_proto::api::events::{InvocationAccepted, InvocationState, InvokeOptions, TriggerInfo};
 use orama_proto::invocation::{Lineage, Principal, Trigger};
 use orama_proto::limits::{ASYNC_CALL_KEPT_HOURS, ASYNC_CALL_MAX_BYTES};
+use orama_proto::topology::Release;
 use orama_proto::trigger::TriggerSource;
 use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace, RequestId, Timestamp};
 use serde::Deserialize;
 
 use super::event::caller_text;
+use super::options::{check_name, due_time, is_id_taken, take_id};
+use super::ordering::ORDERED;
 use super::queue::{self, NewEvent, Receiver, integer, text};
 use super::results::kept_since;
-use super::{Events, Schedule};
+use super::{Events, Schedule, timers};
 use crate::database::{self, platform_op};
 use crate::errors;
+
+/// A delay of this many microseconds starts a new chain of calls, so that a function can schedule itself again and again.
+const NEW_CHAIN_DELAY: u64 = 1_000_000;
 
 /// An asynchronous call.
 pub(crate) struct AsyncCall<'a> {
@@ -28,6 +34,7 @@ pub(crate) struct AsyncCall<'a> {
     pub(crate) principal: &'a Principal,
     pub(crate) lineage: Lineage,
     pub(crate) input: Bytes,
+    pub(crate) options: &'a InvokeOptions,
 }
 
 impl AsyncCall<'_> {
@@ -126,11 +133,14 @@ impl Events {
         }
     }
 
-    /// Queues a call. Returns the id by which its state and result can be read.
+    /// Queues a call, or sets its timer.
     ///
     /// # Errors
     /// `PAYLOAD_TOO_LARGE`, `RATE_LIMITED` when too many events wait or the quota for results is used up.
-    pub(crate) async fn call(&self, call: AsyncCall<'_>) -> Result<String, ApiError> {
+    pub(crate) async fn call(
+        &self,
+        mut call: AsyncCall<'_>,
+    ) -> Result<InvocationAccepted, ApiError> {
         if call.input.len() > ASYNC_CALL_MAX_BYTES {
             return Err(ApiError::new(
                 ErrorCode::PayloadTooLarge,
@@ -140,34 +150,81 @@ impl Events {
                 ),
             ));
         }
+        let (options, now) = (call.options, Timestamp::now());
+        let due = due_time(options.delay.as_deref(), options.at, now)?;
+        for (what, name) in [("id", &options.id), ("key", &options.key)] {
+            name.as_ref()
+                .map_or(Ok(()), |name| check_name(what, name))?;
+        }
+        if *options != InvokeOptions::default() {
+            self.0.meta.require_everywhere(Release::WORKFLOWS)?;
+        }
+        if due.is_some_and(|due| due.0 - now.0 >= NEW_CHAIN_DELAY) {
+            (call.lineage.trigger_depth, call.lineage.call_depth) =
+                (0, call.lineage.call_depth.min(1));
+        }
         self.expect_events(call.namespace).await?;
         let id = call.id.to_string();
-        let now = Timestamp::now();
         let caller = serde_json::to_string(call.principal)
             .map_err(|_| errors::unexpected("failed to encode the caller"))?;
         let version = call.version.unwrap_or(0);
         let receiver = Receiver {
             function: call.function.clone(),
-            trigger: String::new(),
+            trigger: options.key.as_ref().map_or("", |_| ORDERED).into(),
             is_paused: false,
         };
         let new = NewEvent {
             event: &id,
             kind: Trigger::Function.as_str(),
-            topic: "",
+            topic: options.key.as_deref().unwrap_or_default(),
             version,
             depth: call.lineage.trigger_depth,
             calls: call.lineage.call_depth,
             caller: &caller_text(&caller, None, &call.id, &self.0.meta.topology()),
             at: now,
             input: queue::blob(&call.input),
-            functions: &[receiver],
+            functions: std::slice::from_ref(&receiver),
         };
-        let mut ops = self.0.record_call(&call, now);
-        ops.push(queue::add(new, self.0.room()));
+        let mut ops = Vec::new();
+        if let Some(once) = &options.id {
+            ops.extend(take_id(call.function, once, &id, now, due.unwrap_or(now)));
+        }
+        if let Some(due) = due {
+            ops.extend(timers::set(new, &receiver, due, self.0.share()));
+        } else {
+            ops.extend(self.0.record_call(&call, now));
+            ops.push(queue::add(new, self.0.room()));
+        }
+        if due.is_some() || options.id.is_some() {
+            ops.push(self.0.check_quota(call.namespace));
+        } else if options.key.is_some() {
+            // Naming the table creates it, with the triggers that keep the order.
+            ops.push(platform_op(
+                "SELECT 1 FROM _orama_dispatch WHERE 0",
+                Vec::new(),
+            ));
+        }
         let written = self.0.queue.change(call.namespace, &call.id, ops).await;
-        written.map_err(|error| self.0.call_rejected(&call, &error))?;
-        Ok(id)
+        match (written, &options.id) {
+            (Ok(_), _) => Ok(InvocationAccepted {
+                invocation_id: id,
+                status: due.map_or("pending", |_| "scheduled").into(),
+                duplicate: false,
+            }),
+            (Err(error), Some(once)) if is_id_taken(&error) => {
+                let first = self
+                    .0
+                    .holder_of(call.namespace, call.function, once)
+                    .await?;
+                let state = self.called(call.namespace, &first).await;
+                Ok(InvocationAccepted {
+                    invocation_id: first,
+                    status: state.map_or_else(|_| "unknown".into(), |state| state.status),
+                    duplicate: true,
+                })
+            }
+            (Err(error), _) => Err(self.0.call_rejected(&call, &error)),
+        }
     }
 
     /// The state of an asynchronous call, and its result.
@@ -179,6 +236,10 @@ impl Events {
         namespace: &Namespace,
         id: &str,
     ) -> Result<InvocationState, ApiError> {
+        // In this order, because a timer may become a call between the two reads.
+        if let Some(scheduled) = self.0.scheduled(namespace, id).await? {
+            return Ok(scheduled);
+        }
         let sql = "SELECT id, function, status, at, ended_at, duration_ms, error, output FROM _orama_calls \
              WHERE id = ?1 AND at >= ?2";
         let args = vec![text(id), integer(kept_since(Timestamp::now()).0)];
@@ -196,6 +257,7 @@ impl Events {
             function: row.function,
             status: row.status,
             created_at: Timestamp(row.at),
+            run_at: None,
             completed_at: row.ended_at.map(Timestamp),
             duration_ms: row.duration_ms,
             output,

@@ -60,6 +60,7 @@ pub(super) async fn delete_expired_in(events: Weak<Inner>, databases: Vec<Databa
     for database in databases {
         if let Some(events) = events.upgrade().filter(|events| events.sweeps(&database)) {
             events.delete_expired(&database).await;
+            events.sweep_runs(&database).await;
         }
     }
 }
@@ -118,7 +119,9 @@ impl Inner {
     /// The error for the client when an invocation could not be queued.
     pub(super) fn call_rejected(&self, call: &AsyncCall<'_>, error: &SqlError) -> ApiError {
         if !error.message.contains(FULL) {
-            return self.refused(error);
+            return self
+                .over_quota(error)
+                .unwrap_or_else(|| self.refused(error));
         }
         self.metrics.over_quota.inc();
         let whose = match call.is_anonymous() {
@@ -173,9 +176,7 @@ impl Inner {
             }
             let ops = vec![platform_op(DELETE, vec![text(&json!(ids).to_string())])];
             let request_id = RequestId::random();
-            if let Some(error) = self.queue.note(database, &request_id, ops, true).await? {
-                return Err(error);
-            }
+            self.queue.commit_in(database, &request_id, ops).await?;
             deleted += ids.len() as u64;
         }
         Ok(deleted)

@@ -25,7 +25,7 @@ use crate::log_limiter::LogLimiter;
 
 /// How often events are looked at that wait for a disabled function: some may have waited too long.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3600);
-/// The pause after dead letters could not be deleted.
+/// The pause after dead letters could not be deleted, or timers could not be queued.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Events that are given up at once.
 const GIVEN_UP_AT_ONCE: usize = 20;
@@ -93,10 +93,14 @@ impl Inner {
             on_trial: &held.on_trial,
             dead_bytes: share,
         };
-        let due = self.queue.due(namespace, &wanted).await?;
+        let due = self.due_in_order(database, server, &wanted).await?;
 
         let mut found = ScanResult::default();
-        let mut times = vec![due.next];
+        let mut times = vec![
+            due.next,
+            self.check_timers(database, due.dispatch.next_timer, now)
+                .await,
+        ];
         let mut oldest: Vec<u64> = due.events.iter().map(|event| event.at).collect();
         let mut held_events = 0;
         for of in &due.functions {
@@ -149,8 +153,32 @@ impl Inner {
         times.push(paces.next(now));
         found.next = times.into_iter().flatten().min();
         let oldest = oldest.into_iter().min().map(Timestamp);
-        self.show(server, (due.waiting, held_events), oldest);
+        self.show(
+            server,
+            (due.waiting, held_events, due.dispatch.timers),
+            oldest,
+        );
         Ok(found)
+    }
+
+    /// Fires the timers that are due. Returns when to look at them again.
+    async fn check_timers(
+        &self,
+        database: &DatabaseId,
+        first: Option<u64>,
+        now: Timestamp,
+    ) -> Option<Timestamp> {
+        let first = Timestamp(first?);
+        if first > now {
+            return Some(first);
+        }
+        if let Err(error) = self.fire_timers(database, now).await {
+            static LIMITER: LogLimiter = LogLimiter::new();
+            if LIMITER.due() {
+                tracing::warn!(namespace = %database.namespace, error = error.message, "due timers cannot be queued; will retry");
+            }
+        }
+        Some(after(now, RETRY_DELAY))
     }
 
     /// Deletes the oldest dead letters of a function, until a tenth of its share is free. Returns whether that

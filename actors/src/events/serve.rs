@@ -6,7 +6,7 @@
 use std::collections::HashMap;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::future::{BoxFuture, FutureExt};
@@ -35,7 +35,11 @@ const OVER_LIMIT_INTERVAL: Duration = Duration::from_millis(50);
 /// The pause after a read that failed.
 const READ_RETRY_DELAY: Duration = Duration::from_millis(500);
 
+/// The longest sleep. Due times follow the wall clock, which may be corrected meanwhile.
+const SLEEP_MAX: Duration = Duration::from_secs(60);
+
 /// A database that this node serves.
+#[derive(Default)]
 pub(super) struct DatabaseServer {
     pub(super) woken: Notify,
     /// How many events waited at the last read.
@@ -44,6 +48,10 @@ pub(super) struct DatabaseServer {
     pub(super) held: AtomicU64,
     /// Since when the oldest event is due; 0 when none is.
     pub(super) oldest: AtomicU64,
+    /// How many delayed invocations and sleeping runs there were at the last read.
+    timers: AtomicU64,
+    /// Whether it has had ordered events, so that its reads must be linearizable.
+    pub(super) has_ordered: AtomicBool,
 }
 
 /// An event whose function has ended.
@@ -205,7 +213,7 @@ async fn until(at: Option<Timestamp>) {
     let now = Timestamp::now().0;
     let wait = at.map_or(0, |at| at.0.saturating_sub(now));
     // Half a millisecond more, so that it is due by then.
-    tokio::time::sleep(Duration::from_micros(wait + 500)).await;
+    tokio::time::sleep(Duration::from_micros(wait + 500).min(SLEEP_MAX)).await;
 }
 
 impl Inner {
@@ -218,11 +226,13 @@ impl Inner {
     ) {
         let mut invoke = event.invoke(&database.namespace);
         let (id, due) = (invoke.request_id, Timestamp(event.due.max(event.at)));
-        invoke.request_id = (self.telemetry).dequeued(id, &event.function, &event.topic, due);
+        let topic = if event.is_ordered() { "" } else { &event.topic };
+        invoke.request_id = (self.telemetry).dequeued(id, &event.function, topic, due);
         let waited = Timestamp::now().0.saturating_sub(event.at);
         if event.attempts == 0 {
             self.metrics.delay.observe(waited as f64 / 1e6);
         }
+        let is_cancelled = event.is_cancelled();
         let mut report = Report {
             handled: Some(HandledEvent {
                 event,
@@ -232,6 +242,10 @@ impl Inner {
             }),
             to: to.clone(),
         };
+        if is_cancelled {
+            // Dropping the report has the event deleted.
+            return;
+        }
         self.router.run_in_background(invoke, move |result| {
             if let Some(handled) = &mut report.handled {
                 handled.result = Some(result);
@@ -247,15 +261,15 @@ impl Inner {
         }
         servers.remove(database);
         drop(servers);
-        self.show(server, (0, 0), None);
+        self.show(server, (0, 0, 0), None);
         true
     }
 
-    /// Shows how many events wait, how many of them are held back, and since when the oldest one is due.
+    /// Shows how many events wait, how many of them are held back, how many timers there are, and since when the oldest one is due.
     pub(super) fn show(
         &self,
         server: &DatabaseServer,
-        (waiting, held): (u64, u64),
+        (waiting, held, timers): (u64, u64, u64),
         oldest: Option<Timestamp>,
     ) {
         let change = |count: &AtomicU64, now: u64| {
@@ -265,6 +279,7 @@ impl Inner {
         let metrics = &self.metrics;
         metrics.waiting.add(change(&server.waiting, waiting));
         metrics.held.add(change(&server.held, held));
+        metrics.timers.add(change(&server.timers, timers));
         let oldest = oldest.map_or(0, |at| at.0);
         server.oldest.store(oldest, Ordering::Relaxed);
     }

@@ -15,5 +15,6 @@ fn trigger(caller: &mut Caller<'_, Guest>) -> u32 {
         Trigger::Pubsub => 2,
         Trigger::Cron => 3,
         Trigger::Function => 4,
+        Trigger::Workflow => 5,
     }
 }

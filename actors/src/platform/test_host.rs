@@ -112,6 +112,7 @@ impl HostForTests {
         let caller = SqlCaller {
             namespace: context.namespace(),
             request_id: &context.request_id,
+            fence: None,
         };
         let args = |json: &Bytes| match json.is_empty() {
             true => Ok(Vec::new()),

@@ -313,6 +313,7 @@ pub(crate) async fn follow_receipts(push: Arc<Push>) {
             let caller = SqlCaller {
                 namespace: &namespace,
                 request_id: &RequestId::random(),
+                fence: None,
             };
             push.forget(caller, std::iter::once(device)).await;
         }
@@ -329,6 +330,7 @@ impl PushSender for Push {
         let caller = SqlCaller {
             namespace: context.namespace(),
             request_id: &context.request_id,
+            fence: None,
         };
         Box::pin(async move {
             let sent = self.send(caller, user, notification).await;

@@ -222,6 +222,7 @@ fn caller(context: &CallerContext) -> SqlCaller<'_> {
     SqlCaller {
         namespace: context.namespace(),
         request_id: &context.request_id,
+        fence: None,
     }
 }
 

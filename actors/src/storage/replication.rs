@@ -143,6 +143,7 @@ impl Inner {
         let caller = SqlCaller {
             namespace: &of.namespace,
             request_id: &request_id,
+            fence: None,
         };
         let sets: Vec<FileSet> = self.rows(caller, SETS, Vec::new()).await?;
         if sets.is_empty() {
@@ -295,6 +296,7 @@ impl Inner {
             let caller = SqlCaller {
                 namespace: &of.namespace,
                 request_id: &request_id,
+                fence: None,
             };
             let here = SqlValue::Text(self.cluster.node_id().to_string());
             let named: Result<Vec<Row>, _> = self.rows(caller, NAMED, vec![here]).await;

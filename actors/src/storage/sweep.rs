@@ -125,6 +125,7 @@ impl Inner {
         let caller = SqlCaller {
             namespace: &of.namespace,
             request_id: &request_id,
+            fence: None,
         };
         let here = self.cluster.node_id();
         let names: Vec<String> = ids.iter().map(FileId::to_string).collect();

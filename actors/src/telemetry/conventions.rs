@@ -53,7 +53,7 @@ impl Span {
                 Trigger::Http => "http",
                 Trigger::Pubsub => "pubsub",
                 Trigger::Cron => "timer",
-                Trigger::Websocket | Trigger::Function => "other",
+                Trigger::Websocket | Trigger::Function | Trigger::Workflow => "other",
             };
             span.text("faas.trigger", trigger);
             span.text("orama.namespace", function.namespace.as_str());

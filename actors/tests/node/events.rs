@@ -285,9 +285,10 @@ fn calls_run_in_their_callers_place_or_later() {
         let id = node
             .platform
             .events()
-            .invoke_async(node.platform.invoker(), invoke)
+            .invoke_async(node.platform.invoker(), invoke, &Default::default())
             .await
-            .unwrap();
+            .unwrap()
+            .invocation_id;
         let state = loop {
             let state = node
                 .platform
@@ -403,6 +404,7 @@ async fn change_own(node: &Node, sql: &str) -> u64 {
     let caller = SqlCaller {
         namespace: &ns("tenant"),
         request_id: &RequestId::random(),
+        fence: None,
     };
     let op = SqlOp {
         kind: OpKind::Own,
@@ -429,11 +431,10 @@ fn results_expire_without_further_invocations() {
         node.deploy("tenant", "echo", ECHO, FunctionSpec::default())
             .await;
         let invoke = node.invoke("tenant", "echo", Principal::Admin, b"recent");
-        let queued = node
-            .platform
-            .events()
-            .invoke_async(node.platform.invoker(), invoke);
-        let recent = queued.await.unwrap();
+        let (events, options) = (node.platform.events().clone(), Default::default());
+        let queued = events.invoke_async(node.platform.invoker(), invoke, &options);
+        let recent = queued.await.unwrap().invocation_id;
+        drop(events);
         // More than one transaction deletes.
         let old = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 1500) \
             INSERT INTO _orama_calls (id, function, version, status, at) SELECT i, 'gone', 0, 'success', 7 FROM n";

@@ -36,6 +36,7 @@ fn a_device_is_forgotten_when_a_receipt_says_that_its_app_is_gone() {
         let caller = SqlCaller {
             namespace: &shop,
             request_id: &id,
+            fence: None,
         };
         let phone = RegisterDeviceRequest {
             device_id: "phone".into(),

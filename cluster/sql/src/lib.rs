@@ -9,6 +9,7 @@ mod connection;
 mod databases;
 pub mod disk;
 mod dump;
+mod durable_tables;
 mod effects;
 mod exports;
 mod functions;
@@ -38,6 +39,7 @@ pub use dump::{
     builds_index, first_word, is_search_table, split_sql, sql_pieces, turns_foreign_keys_off,
     with_arguments,
 };
+pub use durable_tables::concerns_queue;
 pub use exports::{empty_file, make_plain, make_readable};
 pub use own_tables::rules_for;
 pub use platform_rows::{PlatformRows, restoring};

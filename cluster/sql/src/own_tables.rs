@@ -7,7 +7,7 @@
 
 use orama_proto::sql::SqlRules;
 
-use super::COMPACT;
+use super::{COMPACT, durable_tables};
 
 /// The tables and indexes, each with its name. SQLite keeps the texts as they are written here, by
 /// which they are known again: a tenant's table that was given such a name has another text.
@@ -241,7 +241,7 @@ pub(super) struct Set {
     rows: &'static [&'static str],
 }
 
-const SETS: [(SqlRules, Set); 5] = [
+const SETS: [(SqlRules, Set); 6] = [
     (
         SqlRules::OwnTables,
         Set {
@@ -282,6 +282,14 @@ const SETS: [(SqlRules, Set); 5] = [
             rows: &[COUNT_RESULTS, COUNT_ANONYMOUS_EVENTS],
         },
     ),
+    (
+        SqlRules::Search,
+        Set {
+            first: durable_tables::NAMES[0],
+            tables: durable_tables::TABLES,
+            rows: &[durable_tables::FIRST_ROW],
+        },
+    ),
 ];
 
 /// The tables that exist under these rules.
@@ -304,7 +312,10 @@ impl Set {
 pub fn rules_for(sql: &str) -> (SqlRules, SqlRules) {
     if sql == COMPACT {
         (SqlRules::LargeSorts, SqlRules::LargeSorts)
-    } else if sql == crate::SCRUB || sql == crate::restore::RESTORE {
+    } else if sql == crate::SCRUB
+        || sql == crate::restore::RESTORE
+        || durable_tables::NAMES.iter().any(|name| sql.contains(name))
+    {
         (SqlRules::Search, SqlRules::Search)
     } else if sql.contains("_orama_call_usage") || sql.contains("_orama_anonymous_calls") {
         (SqlRules::CallUsage, SqlRules::CallUsage)

@@ -1,6 +1,6 @@
 //! Reads and restores the rows that a backup keeps of the platform's own tables: events, dead letters, states of
-//! triggers, results of calls, and push devices. Records of files are not among them, because storing the files again
-//! creates them.
+//! triggers, results of calls, push devices, timers and workflow runs. Records of files are not among them, because
+//! storing the files again creates them.
 
 use std::path::Path;
 
@@ -20,7 +20,24 @@ struct Kept {
     write: &'static str,
 }
 
-const KEPT: [Kept; 6] = [
+/// A table that is kept with all its columns.
+macro_rules! whole {
+    ($table:literal, $values:literal) => {
+        Kept {
+            table: $table,
+            read: concat!("SELECT * FROM ", $table),
+            write: concat!(
+                "INSERT INTO ",
+                $table,
+                " VALUES (",
+                $values,
+                ") ON CONFLICT DO NOTHING"
+            ),
+        }
+    };
+}
+
+const KEPT: [Kept; 12] = [
     Kept {
         table: "_orama_queue",
         read: "SELECT sequence FROM _orama_queue WHERE id = 1",
@@ -61,6 +78,17 @@ const KEPT: [Kept; 6] = [
         write: "INSERT INTO _orama_devices (id, user, device, provider, token, platform, app_version, created_at, \
             updated_at, last_seen) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10) ON CONFLICT DO NOTHING",
     },
+    // Events with keys need the triggers that come with this table, even if the following ones are empty.
+    Kept {
+        table: "_orama_dispatch",
+        read: "SELECT epoch FROM _orama_dispatch",
+        write: "UPDATE _orama_dispatch SET epoch = ?1",
+    },
+    whole!("_orama_timers", "?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?"),
+    whole!("_orama_invocation_ids", "?, ?, ?, ?"),
+    whole!("_orama_runs", "?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?"),
+    whole!("_orama_steps", "?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?"),
+    whole!("_orama_signals", "?, ?, ?, ?, ?"),
 ];
 
 /// The statement that writes a row of a backup; `None` for a table that this release does not know.
@@ -166,7 +194,12 @@ mod tests {
             INSERT INTO _orama_dead_letters VALUES (1, 'd', 'f', 2, 'cron', 't', '', 1, 0, '', 1, 1, 2, 'no', x'');
             INSERT INTO _orama_triggers VALUES ('t', 1, 0, NULL, NULL, NULL);
             INSERT INTO _orama_calls VALUES ('c', 'f', 1, 'done', 1, 2, 3, NULL, x'01');
-            INSERT INTO _orama_devices VALUES ('i', 'u', 'd', 'ntfy', 'k', NULL, NULL, 1, 1, NULL);",
+            INSERT INTO _orama_devices VALUES ('i', 'u', 'd', 'ntfy', 'k', NULL, NULL, 1, 1, NULL);
+            INSERT INTO _orama_timers VALUES (4, 't', 'f', 1, 'function', '', '', 0, 0, '', 1, 2, x'01');
+            INSERT INTO _orama_invocation_ids VALUES ('f', 'once', 't', 3);
+            INSERT INTO _orama_runs VALUES (5, 'r', 'e', 'f', 1, 0, '', 'failed', 0, 1, 2, 'no', NULL, '{}');
+            INSERT INTO _orama_steps VALUES (6, 'r', 's', 'do', 'done', 1, 1, 2, NULL, NULL, '1');
+            INSERT INTO _orama_signals VALUES (7, 'r', 'paid', 1, 'true');",
         )
         .unwrap();
         let kept = rows(&from);
@@ -188,6 +221,18 @@ mod tests {
             .query_row("SELECT waiting FROM _orama_queue", [], |row| row.get(0))
             .unwrap();
         assert_eq!(waiting, 1);
+        let used = || -> (i64, i64) {
+            let sql = "SELECT timers, bytes FROM _orama_dispatch";
+            conn.query_row(sql, [], |row| Ok((row.get(0)?, row.get(1)?)))
+                .unwrap()
+        };
+        assert_eq!(used(), (1, 5 * 128 + 20));
+        conn.execute_batch(
+            "UPDATE _orama_steps SET output = '12'; UPDATE _orama_runs SET error = NULL;
+            DELETE FROM _orama_runs; DELETE FROM _orama_timers; DELETE FROM _orama_invocation_ids",
+        )
+        .unwrap();
+        assert_eq!(used(), (0, 0));
     }
 
     #[test]

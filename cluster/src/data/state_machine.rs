@@ -77,10 +77,10 @@ pub(super) type OwnWrites = Arc<OnceLock<Box<dyn Fn(&DatabaseId) + Send + Sync>>
 /// Called with the time that a tenant's statements took in SQLite. Must not block.
 pub(super) type SqlTime = Arc<OnceLock<Box<dyn Fn(&DatabaseId, Duration) + Send + Sync>>>;
 
-/// Whether a transaction has statements of the platform's own.
+/// Whether a transaction has statements of the platform's own that the listener should hear of.
 pub(super) fn has_own(transaction: &SqlTransaction) -> bool {
     let mut ops = transaction.ops.iter();
-    ops.any(|op| op.kind == OpKind::Own)
+    ops.any(|op| op.kind == OpKind::Own && orama_sql::concerns_queue(&op.sql))
 }
 
 /// The rules for the platform's own statements in a transaction, if there are any: the oldest that will

@@ -17,7 +17,7 @@ use serde::Serialize;
 
 use super::catalog::{Catalog, Function, Space};
 use super::keys::{self, NameRecord};
-use super::{restore, topology, triggers};
+use super::{pins, restore, topology, triggers};
 use orama_raft::Change;
 
 /// Function names a namespace may ever have used, deleted ones included: their
@@ -117,11 +117,13 @@ pub(super) fn live<'a>(
         .ok_or_else(|| missing("function", name))
 }
 
-/// Removes the oldest versions beyond the limit, never the one that runs.
-fn prune(function: &mut Function, changes: &mut Vec<Change>) {
-    while function.versions.len() > limits::VERSIONS_KEPT {
+/// Removes the oldest versions beyond the limit, never the one that runs. Pinned versions stay, and do not count.
+fn prune(function: &mut Function, pinned: &[u64], changes: &mut Vec<Change>) {
+    let is_unpinned = |version: &&u64| !pinned.contains(version);
+    while function.versions.keys().filter(is_unpinned).count() > limits::VERSIONS_KEPT {
         let running = function.latest_active().map(|v| v.version);
-        let oldest = function.versions.keys().find(|v| Some(**v) != running);
+        let mut unpinned = function.versions.keys().filter(is_unpinned);
+        let oldest = unpinned.find(|v| Some(**v) != running);
         let Some(gone) = oldest.copied().and_then(|v| function.versions.remove(&v)) else {
             return;
         };
@@ -167,7 +169,9 @@ pub(super) fn add_version(
     function
         .versions
         .insert(version.version, Arc::new(version.clone()));
-    prune(function, changes);
+    let pinned = space.settings.keys().filter_map(pins::pinned);
+    let pinned = pinned.filter_map(|(of, number)| (of == *name).then_some(number));
+    prune(function, &pinned.collect::<Vec<_>>(), changes);
     Ok(MetaResponse::Version(Box::new(version)))
 }
 
@@ -325,9 +329,21 @@ impl Step<'_> {
             } => {
                 let space = self.space(&namespace)?;
                 if !space.settings.contains_key(&name) {
-                    let count = space.settings.len();
-                    let most = limits::SETTINGS_PER_NAMESPACE;
-                    limit("settings of a namespace", count, most)?;
+                    let pinned = space.settings.keys().filter_map(pins::pinned).count();
+                    if pins::pinned(&name).is_some() {
+                        limit(
+                            "versions that workflow runs use",
+                            pinned,
+                            limits::PINS_PER_NAMESPACE,
+                        )?;
+                    } else {
+                        let count = space.settings.len() - pinned;
+                        limit(
+                            "settings of a namespace",
+                            count,
+                            limits::SETTINGS_PER_NAMESPACE,
+                        )?;
+                    }
                 }
                 let key = keys::setting(&namespace, &name);
                 space.settings.insert(name.clone(), Arc::new(value.clone()));

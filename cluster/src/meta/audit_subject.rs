@@ -127,7 +127,7 @@ pub(super) fn of_request(
 /// The resource of a change to a setting. The names of most settings mean nothing to users.
 fn of_setting(namespace: &Namespace, name: &SecretName, draft: &AuditRecord) -> Option<String> {
     match Domain::of_setting(name) {
-        _ if BOOKKEEPING.contains(&name.as_str()) => None,
+        _ if BOOKKEEPING.contains(&name.as_str()) || super::pins::pinned(name).is_some() => None,
         Some(domain) => Some(domain.to_string()),
         None if draft.resource.is_empty() => Some(namespace.to_string()),
         None => Some(draft.resource.clone()),

@@ -17,6 +17,7 @@ mod machine;
 #[cfg(test)]
 mod model;
 mod namespaces;
+mod pins;
 mod quotas;
 #[cfg(test)]
 mod random_commands;
@@ -41,6 +42,7 @@ use orama_proto::{Namespace, Timestamp};
 pub use audit_scope::{AuditScope, RequestAudit};
 pub use catalog::Trigger;
 pub(crate) use machine::MetaMachine;
+pub use pins::pin_setting;
 pub use quotas::LimitedNamespace;
 pub use restore::{OFFLINE, PAUSED, RESTORING};
 pub use store::MetaStore;

@@ -213,6 +213,9 @@ pub struct DeadLetter {
     /// The topic of the message.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topic: Option<String>,
+    /// The key of an ordered invocation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
     /// When the event was created.
     pub created_at: Timestamp,
     /// When the last attempt failed.
@@ -245,8 +248,25 @@ pub struct DeadLettersMoved {
 pub struct InvocationAccepted {
     /// The id of the call, for `GET /v1/invocations/{id}`.
     pub invocation_id: String,
-    /// Always `pending`.
+    /// `pending`, or `scheduled` for a delayed invocation. For a duplicate, the status of the first one, if it is known.
     pub status: String,
+    /// Whether an invocation with this `id` was accepted before, so that nothing was queued.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub duplicate: bool,
+}
+
+/// The options of an asynchronous invocation.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct InvokeOptions {
+    /// How long to wait, such as `30s` or `3d`.
+    pub delay: Option<String>,
+    /// When to run, instead of `delay`.
+    pub at: Option<Timestamp>,
+    /// The function accepts each id once.
+    pub id: Option<String>,
+    /// The function's invocations with the same key run one at a time, in order.
+    pub key: Option<String>,
 }
 
 /// The response to deleting results of asynchronous invocations.
@@ -263,10 +283,14 @@ pub struct InvocationState {
     pub invocation_id: String,
     /// The function's name.
     pub function: String,
-    /// `pending` until the last attempt has ended, then `success`, `error` or `timeout`.
+    /// `pending` until the last attempt has ended, then `success`, `error` or `timeout`. A delayed invocation is
+    /// `scheduled` until it is due, or `cancelled`.
     pub status: String,
-    /// When the call was made.
+    /// When the call was made. For a delayed one that is no longer `scheduled`, when it became due or was cancelled.
     pub created_at: Timestamp,
+    /// When a `scheduled` invocation is due.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub run_at: Option<Timestamp>,
     /// When the last attempt ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completed_at: Option<Timestamp>,

@@ -30,6 +30,7 @@ fn golden_forwarded_invocations() {
         ("by-token", jwt, Trigger::Pubsub),
         ("by-admin", Principal::Admin, Trigger::Cron),
         ("by-system", Principal::System, Trigger::Function),
+        ("by-workflow", Principal::System, Trigger::Workflow),
     ];
     has_every_variant(invokes.iter().map(|(_, it, _)| it));
     has_every_variant(invokes.iter().map(|(_, _, it)| it));
@@ -37,7 +38,7 @@ fn golden_forwarded_invocations() {
         trigger_depth: 2,
         call_depth: 3,
         attempt: 4,
-        client: None,
+        ..Lineage::default()
     };
     let led = ("by-event", Principal::System, Trigger::Pubsub, led);
     let sent = Lineage {
@@ -45,13 +46,25 @@ fn golden_forwarded_invocations() {
         ..Lineage::default()
     };
     let sent = ("by-client", Principal::Anonymous, Trigger::Websocket, sent);
+    let mut fenced = (
+        "by-ordered-event",
+        Principal::System,
+        Trigger::Function,
+        led.3,
+    );
+    fenced.3.fence = Some(crate::invocation::Fence {
+        row: 5,
+        due: 6,
+        epoch: 7,
+    });
     let asked = Lineage::default();
     let asked = ("by-request", Principal::Anonymous, Trigger::Http, asked);
     let traced = ("by-trace", Principal::Anonymous, Trigger::Http, asked.3);
     let parent = TraceParent::parse("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01");
     let invokes = invokes.map(|(sample, by, trigger)| (sample, by, trigger, Lineage::default()));
-    for (sample, principal, trigger, lineage) in
-        invokes.into_iter().chain([led, sent, asked, traced])
+    for (sample, principal, trigger, lineage) in invokes
+        .into_iter()
+        .chain([led, sent, asked, traced, fenced])
     {
         let invoke = ForwardedInvoke {
             request_id: RequestId::from("r-1").with_parent(parent.filter(|_| sample == "by-trace")),

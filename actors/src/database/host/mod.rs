@@ -191,6 +191,7 @@ async fn read(
     let who = SqlCaller {
         namespace: &function.namespace,
         request_id: &request_id,
+        fence: None,
     };
     let sql = shown(queries.iter().map(|query| &query.sql));
     let answer = store.query(who, queries, options, deadline);
@@ -239,10 +240,11 @@ async fn write(
 ) -> Result<Written, SqlError> {
     let guest = caller.data();
     let (function, request_id) = (guest.function.clone(), guest.request_id.clone());
-    let deadline = guest.deadline.at;
+    let (deadline, fence) = (guest.deadline.at, guest.lineage.fence);
     let who = SqlCaller {
         namespace: &function.namespace,
         request_id: &request_id,
+        fence,
     };
     let sql = shown(ops.iter().map(|op| &op.sql));
     let written = store.execute(who, ops, deadline);

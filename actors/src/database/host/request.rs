@@ -100,6 +100,7 @@ impl Request {
         let who = SqlCaller {
             namespace: context.namespace(),
             request_id: &context.request_id,
+            fence: context.lineage.fence,
         };
         let deadline = context.deadline;
         match self {

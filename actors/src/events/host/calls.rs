@@ -11,6 +11,7 @@ use serde_json::json;
 use tokio::sync::Semaphore;
 use wasmtime::Caller;
 
+use crate::events::Events;
 use crate::hostfn::CallerContext;
 use crate::hostfn::bytes::{bytes, give, text, warn};
 use crate::runtime::guest::Guest;
@@ -48,6 +49,11 @@ pub trait Functions: Send + Sync + 'static {
     ) -> BoxFuture<'a, Result<Bytes, ApiError>> {
         let _ = callers_slot;
         self.invoke(context, name, input)
+    }
+
+    /// The service behind delayed and ordered calls and workflows.
+    fn durable(&self) -> Option<&Events> {
+        None
     }
 
     /// Queues a call that survives a restart of the node.

@@ -1,12 +1,17 @@
 //! Host functions that publish messages and invoke other functions on behalf of the caller.
 
 pub(crate) mod calls;
+pub(crate) mod durable;
 pub(crate) mod pubsub;
 pub(crate) mod transaction;
+
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use orama_cluster::pubsub::Message;
+use orama_proto::api::events::{InvocationAccepted, InvokeOptions};
+use orama_proto::function::FunctionVersion;
 use orama_proto::invocation::{Lineage, Trigger};
 use orama_proto::sql::{SqlCode, SqlError, SqlOp};
 use orama_proto::{ApiError, FunctionName, Topic};
@@ -52,6 +57,41 @@ fn nested(context: &CallerContext, name: FunctionName, input: Bytes) -> Invoke {
 }
 
 impl Events {
+    /// The function that the caller may queue or start as a workflow.
+    fn callee(
+        &self,
+        context: &CallerContext,
+        name: &FunctionName,
+    ) -> Result<Arc<FunctionVersion>, ApiError> {
+        let Some(callee) = self.0.meta.resolve(context.namespace(), name, None) else {
+            let message = format!("there is no function {name:?} that may run");
+            return Err(ApiError::not_found(message));
+        };
+        check_invocable_by(&callee, &context.principal, Some(&context.function.name))?;
+        Ok(callee)
+    }
+
+    async fn enqueue_with(
+        &self,
+        context: &CallerContext,
+        name: &FunctionName,
+        input: Bytes,
+        options: &InvokeOptions,
+    ) -> Result<InvocationAccepted, ApiError> {
+        self.callee(context, name)?;
+        let call = self.call(AsyncCall {
+            id: context.request_id.cause(Some(&context.function.name)),
+            namespace: context.namespace(),
+            function: name,
+            version: None,
+            principal: &context.principal,
+            lineage: callee_lineage(context),
+            input,
+            options,
+        });
+        call.await
+    }
+
     async fn await_messages(&self, context: &CallerContext, count: usize) -> Result<(), ApiError> {
         let (quotas, namespace) = (&self.0.quotas, context.namespace().as_str());
         quotas
@@ -85,8 +125,14 @@ impl Messages for Events {
             let admitted = self.await_messages(context, 1).await;
             admitted.map_err(|error| SqlError::new(SqlCode::Unavailable, error.message))?;
             let by = publisher(context);
-            let done =
-                Events::execute_and_publish(self, by, ops, topic, template, context.deadline);
+            let done = Events::execute_and_publish(
+                self,
+                by,
+                ops,
+                topic,
+                template,
+                (context.deadline, context.lineage.fence),
+            );
             let done = done.await?;
             Ok(Published {
                 written: done.written,
@@ -134,22 +180,14 @@ impl Functions for Events {
         input: Bytes,
     ) -> BoxFuture<'a, Result<(), ApiError>> {
         Box::pin(async move {
-            let namespace = context.namespace();
-            let Some(callee) = self.0.meta.resolve(namespace, &name, None) else {
-                let message = format!("there is no function {name:?} that may run");
-                return Err(ApiError::not_found(message));
-            };
-            check_invocable_by(&callee, &context.principal, Some(&context.function.name))?;
-            let call = self.call(AsyncCall {
-                id: context.request_id.cause(Some(&context.function.name)),
-                namespace,
-                function: &name,
-                version: None,
-                principal: &context.principal,
-                lineage: callee_lineage(context),
-                input,
-            });
-            call.await.map(drop)
+            let options = InvokeOptions::default();
+            self.enqueue_with(context, &name, input, &options)
+                .await
+                .map(drop)
         })
+    }
+
+    fn durable(&self) -> Option<&Events> {
+        Some(self)
     }
 }

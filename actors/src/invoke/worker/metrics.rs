@@ -9,12 +9,13 @@ use prometheus::{Histogram, HistogramOpts, IntCounter, IntGauge, Registry};
 
 use super::rejection::Rejection;
 
-const TRIGGERS: [Trigger; 5] = [
+const TRIGGERS: [Trigger; 6] = [
     Trigger::Http,
     Trigger::Websocket,
     Trigger::Pubsub,
     Trigger::Cron,
     Trigger::Function,
+    Trigger::Workflow,
 ];
 const STATUSES: [InvocationStatus; 3] = [
     InvocationStatus::Success,

@@ -61,8 +61,7 @@ impl Api {
         let namespace = Namespace::parse(call.capture(0))?;
         let caller = SqlCaller {
             namespace: &namespace,
-            request_id: &call.request_id,
-        };
+            request_id: &call.request_id, fence: None };
         let export = self.platform.admin().backup_database(caller).await?;
         Ok(database_file(export, &namespace))
     }
@@ -138,8 +137,7 @@ impl Api {
         let rows: OwnRows = decode(&body)?;
         let caller = SqlCaller {
             namespace: &namespace,
-            request_id: &call.request_id,
-        };
+            request_id: &call.request_id, fence: None };
         self.platform.admin().restore_rows(caller, rows).await?;
         message("Rows restored")
     }

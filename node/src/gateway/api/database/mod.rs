@@ -171,8 +171,7 @@ impl Api {
         let namespace = call.namespace()?;
         let caller = SqlCaller {
             namespace: &namespace,
-            request_id: &call.request_id,
-        };
+            request_id: &call.request_id, fence: None };
         let export = self.platform.sql().export(caller).await.map_err(refused)?;
         Ok(database_file(export, &namespace))
     }
@@ -225,8 +224,7 @@ impl Api {
         let namespace = call.namespace()?;
         let caller = SqlCaller {
             namespace: &namespace,
-            request_id: &call.request_id,
-        };
+            request_id: &call.request_id, fence: None };
         let deadline = within(SQL_READ_MAX_SECS);
         let answer = self
             .platform
@@ -243,8 +241,7 @@ impl Api {
         let namespace = call.namespace()?;
         let caller = SqlCaller {
             namespace: &namespace,
-            request_id: &call.request_id,
-        };
+            request_id: &call.request_id, fence: None };
         schema_audit::describe(&ops);
         // Most transactions have less.
         let deadline = within(SQL_INDEX_MAX_SECS);

@@ -1,0 +1,174 @@
+//! Host functions for durable work: `durable_request` schedules invocations and controls workflow runs, and
+//! `workflow_step` serves the steps of a run. Both take a request in JSON and a payload, and return JSON.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use orama_proto::api::events::InvokeOptions;
+use orama_proto::limits::{CALL_DEPTH_MAX, INVOKE_BODY_MAX_BYTES};
+use orama_proto::topology::Release;
+use orama_proto::{ApiError, FunctionName};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use wasmtime::Caller;
+
+use crate::database::host::{DatabaseUse, HostResult};
+use crate::events::workflows::{Execution, NewRun, StepResponse};
+use crate::events::{Events, Functions};
+use crate::hostfn::CallerContext;
+use crate::hostfn::bytes::{bytes, give, warn};
+use crate::runtime::guest::Guest;
+use crate::runtime::import::{Import, import};
+use crate::runtime::slices;
+
+type Callees = Arc<dyn Functions>;
+
+pub(crate) const FAMILY: &[Import<Callees>] = &[
+    import!(bytes durable_request(request: u32, request_len: u32, payload: u32, payload_len: u32) = durable(callees)).since(Release::WORKFLOWS),
+    import!(bytes workflow_step(request: u32, request_len: u32, payload: u32, payload_len: u32) = step(callees)).since(Release::WORKFLOWS),
+];
+
+#[derive(Deserialize)]
+#[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
+enum Request {
+    Invoke {
+        function: FunctionName,
+        options: InvokeOptions,
+    },
+    CancelInvocation {
+        id: String,
+    },
+    Start {
+        function: FunctionName,
+        id: Option<String>,
+    },
+    Signal {
+        id: String,
+        name: String,
+    },
+    Get {
+        id: String,
+    },
+    Cancel {
+        id: String,
+    },
+}
+
+fn arguments<'a>(
+    caller: &mut Caller<'_, Guest>,
+    callees: &'a Callees,
+    [request, request_len, payload, payload_len]: [u32; 4],
+) -> Result<(&'a Events, CallerContext, Bytes, Bytes), String> {
+    let events = callees.durable().ok_or("there is no event queue here")?;
+    let context =
+        CallerContext::of(caller.data()).ok_or("not available while the module initializes")?;
+    let request = bytes(caller, request, request_len, INVOKE_BODY_MAX_BYTES)?;
+    let payload = bytes(caller, payload, payload_len, INVOKE_BODY_MAX_BYTES)?;
+    Ok((events, context, request, payload))
+}
+
+async fn durable(
+    mut caller: Caller<'_, Guest>,
+    callees: Callees,
+    request: u32,
+    request_len: u32,
+    payload: u32,
+    payload_len: u32,
+) -> HostResult {
+    let result = match arguments(
+        &mut caller,
+        &callees,
+        [request, request_len, payload, payload_len],
+    ) {
+        Ok((events, context, request, payload)) => {
+            slices::wait(
+                &mut caller,
+                Box::pin(serve(events, &context, &request, payload)),
+            )
+            .await
+        }
+        Err(error) => Err(ApiError::validation(error)),
+    };
+    let response = match result {
+        Ok(result) => json!({"result": result}),
+        Err(error) => json!({"error": error.message, "code": error.code.as_str()}),
+    };
+    give(&mut caller, response.to_string().as_bytes()).await
+}
+
+async fn serve(
+    events: &Events,
+    context: &CallerContext,
+    request: &[u8],
+    payload: Bytes,
+) -> Result<Value, ApiError> {
+    let request = serde_json::from_slice(request);
+    let request = request
+        .map_err(|error| ApiError::validation(format!("the request is not valid: {error}")))?;
+    let namespace = context.namespace();
+    Ok(match request {
+        Request::Invoke { .. } | Request::Start { .. }
+            if context.lineage.call_depth >= CALL_DEPTH_MAX =>
+        {
+            return Err(ApiError::validation(format!(
+                "functions may call each other {CALL_DEPTH_MAX} deep"
+            )));
+        }
+        Request::Invoke { function, options } => json!(
+            events
+                .enqueue_with(context, &function, payload, &options)
+                .await?
+        ),
+        Request::CancelInvocation { id } => json!(events.cancel_invocation(namespace, &id).await?),
+        Request::Start { function, id } => {
+            let function = events.callee(context, &function)?;
+            let new = NewRun {
+                event: context.request_id.cause(Some(&context.function.name)),
+                id: id.as_deref(),
+                function: &function,
+                principal: &context.principal,
+                is_from_function: true,
+                input: &payload,
+            };
+            json!(events.add_run(new).await?)
+        }
+        Request::Signal { id, name } => {
+            json!(events.signal_run(namespace, &id, &name, &payload).await?)
+        }
+        Request::Get { id } => json!(events.run_details(namespace, &id).await?),
+        Request::Cancel { id } => json!(events.cancel_run(namespace, &id).await?),
+    })
+}
+
+async fn step(
+    mut caller: Caller<'_, Guest>,
+    callees: Callees,
+    request: u32,
+    request_len: u32,
+    payload: u32,
+    payload_len: u32,
+) -> HostResult {
+    let response = match arguments(
+        &mut caller,
+        &callees,
+        [request, request_len, payload, payload_len],
+    ) {
+        Ok((events, context, request, payload)) => {
+            let trigger = caller.data().trigger;
+            let mut execution = std::mem::take(caller.data_mut().notes.of::<Execution>());
+            let step =
+                Box::pin(events.step((&context, trigger), &mut execution, &request, &payload));
+            let (response, warning) = slices::wait(&mut caller, step).await;
+            if let Some(warning) = warning {
+                warn(&mut caller, &warning);
+            }
+            let notes = &mut caller.data_mut().notes;
+            let database = notes.of::<DatabaseUse>();
+            database.written = database.written.max(execution.written);
+            *notes.of::<Execution>() = execution;
+            response
+        }
+        Err(error) => StepResponse::Aborted { error },
+    };
+    give(&mut caller, &serde_json::to_vec(&response)?).await
+}

@@ -1,0 +1,173 @@
+//! Lists runs, and reads a run with its steps.
+
+use orama_proto::api::workflows::{RunDetails, RunList, RunStatus, WorkflowRun, WorkflowStep};
+use orama_proto::limits::RUN_KEPT_DAYS;
+use orama_proto::sql::{ReadLevel, SqlError, SqlValue};
+use orama_proto::{ApiError, FunctionName, Namespace};
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::database::{self, read_rows};
+use crate::events::Events;
+use crate::events::queue::{integer, rfc3339, text};
+
+const LISTED_MAX: u64 = 1_000;
+
+/// A query of runs, with further columns.
+macro_rules! runs_where {
+    ($columns:literal, $rest:literal) => {
+        concat!(
+            "SELECT r.id AS position, run AS id, r.function, r.version, status, r.event AS request_id, error, ",
+            rfc3339!("r.at"), " AS created_at, ", rfc3339!("t.due"), " AS wakes_at, ",
+            rfc3339!("ended_at"), " AS ended_at", $columns,
+            " FROM _orama_runs AS r LEFT JOIN _orama_timers AS t ON t.event = r.event WHERE ", $rest
+        )
+    };
+}
+
+/// Selects a page of runs.
+#[derive(Debug, Clone)]
+pub struct RunFilter {
+    pub function: Option<FunctionName>,
+    pub status: Option<RunStatus>,
+    /// The previous page's [`RunList::next`].
+    pub after: Option<u64>,
+    /// At most 1,000 are returned.
+    pub limit: u64,
+}
+
+#[derive(Deserialize)]
+struct Row<T> {
+    #[serde(flatten)]
+    fields: T,
+    #[serde(default)]
+    position: u64,
+    input_json: Option<String>,
+    output_json: Option<String>,
+}
+
+/// JSON that is nested too deeply to be parsed is shown as text.
+fn value(json: String) -> Value {
+    serde_json::from_str(&json).unwrap_or(Value::String(json))
+}
+
+fn no_run(id: &str) -> ApiError {
+    let id: String = id.chars().take(200).collect();
+    ApiError::not_found(format!(
+        "Run not found: {id:?} (finished runs are kept for {RUN_KEPT_DAYS} days)"
+    ))
+}
+
+impl Events {
+    pub async fn runs(
+        &self,
+        namespace: &Namespace,
+        filter: &RunFilter,
+    ) -> Result<RunList, ApiError> {
+        let sql = runs_where!(
+            "",
+            "r.id < ?1 AND r.function = ifnull(?2, r.function) AND status = ifnull(?3, status) \
+             ORDER BY r.id DESC LIMIT ?4"
+        );
+        let limit = filter.limit.clamp(1, LISTED_MAX);
+        let args = vec![
+            integer(filter.after.unwrap_or(u64::MAX)),
+            filter
+                .function
+                .as_ref()
+                .map_or(SqlValue::Null, |name| text(name.as_str())),
+            filter
+                .status
+                .map_or(SqlValue::Null, |status| text(status.as_str())),
+            integer(limit + 1),
+        ];
+        let rows = self
+            .0
+            .queue
+            .rows::<Row<WorkflowRun>>(namespace, sql, args)
+            .await;
+        let mut rows = rows.map_err(|error| database::api_error(&error))?;
+        let has_more = rows.len() as u64 > limit && rows.pop().is_some();
+        Ok(RunList {
+            next: rows.last().map(|row| row.position).filter(|_| has_more),
+            runs: rows.into_iter().map(|row| row.fields).collect(),
+        })
+    }
+
+    pub(super) async fn run(
+        &self,
+        namespace: &Namespace,
+        id: &str,
+    ) -> Result<WorkflowRun, ApiError> {
+        let found = self
+            .0
+            .queue
+            .rows(namespace, runs_where!("", "run = ?1"), vec![text(id)])
+            .await;
+        found
+            .map_err(|error| database::api_error(&error))?
+            .pop()
+            .ok_or_else(|| no_run(id))
+    }
+
+    /// # Errors
+    /// `NOT_FOUND`.
+    pub async fn run_details(
+        &self,
+        namespace: &Namespace,
+        id: &str,
+    ) -> Result<RunDetails, ApiError> {
+        let found = self.read_details(namespace, id).await;
+        found
+            .map_err(|error| database::api_error(&error))?
+            .ok_or_else(|| no_run(id))
+    }
+
+    async fn read_details(
+        &self,
+        namespace: &Namespace,
+        id: &str,
+    ) -> Result<Option<RunDetails>, SqlError> {
+        let queries = [
+            runs_where!(", r.input AS input_json, output AS output_json", "run = ?1"),
+            concat!(
+                "SELECT name, kind, status, attempts, error, output AS output_json, ",
+                rfc3339!("started_at"),
+                " AS started_at, ",
+                rfc3339!("ended_at"),
+                " AS ended_at, ",
+                rfc3339!("due"),
+                " AS due_at FROM _orama_steps AS s WHERE run = ?1 ORDER BY s.started_at, id"
+            ),
+            concat!(
+                "SELECT name, ",
+                rfc3339!("at"),
+                " AS created_at FROM _orama_signals WHERE run = ?1 ORDER BY id"
+            ),
+        ];
+        let queries = queries.map(|sql| (sql, vec![text(id)])).into();
+        let found = self
+            .0
+            .queue
+            .read(namespace, queries, ReadLevel::Linearizable)
+            .await?;
+        let [run, steps, signals] = &found[..] else {
+            return Ok(None);
+        };
+        let Some(run) = read_rows::<Row<WorkflowRun>>(run)?.pop() else {
+            return Ok(None);
+        };
+        let steps = read_rows::<Row<WorkflowStep>>(steps)?.into_iter();
+        let steps = steps.map(|row| WorkflowStep {
+            output: row.output_json.map(value),
+            ..row.fields
+        });
+        Ok(Some(RunDetails {
+            run: run.fields,
+            input: run.input_json.map(value).unwrap_or_default(),
+            output: run.output_json.map(value),
+            steps: steps.collect(),
+            signals: read_rows(signals)?,
+        }))
+    }
+}

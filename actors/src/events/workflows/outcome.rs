@@ -1,0 +1,136 @@
+//! Records how an invocation of a workflow ended: the run sleeps, completes or fails.
+//!
+//! All invocations of a run have one event id, and may have one row id. So statements name an event by its row and its
+//! due time. They are in an order in which they can be split into several transactions.
+
+use orama_proto::ApiError;
+use orama_proto::Timestamp;
+use orama_proto::sql::{SqlOp, SqlValue};
+use serde::Deserialize;
+use serde_json::value::RawValue;
+
+use super::json_value;
+use crate::database::platform_op;
+use crate::events::Inner;
+use crate::events::event::Event;
+use crate::events::options::DELAY_MAX;
+use crate::events::outcome::{NextStep, after, shortened};
+use crate::events::queue::{integer, text};
+use crate::invoke::Completed;
+
+/// Precedes the SDK's report in the output, where the function may have printed other text. JSON cannot contain it.
+const SEPARATOR: u8 = 0x1e;
+
+/// The SDK's report.
+#[derive(Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Report<'a> {
+    #[serde(borrow)]
+    Output(&'a RawValue),
+    Error(String),
+    /// Until this time, in microseconds.
+    Suspend(u64),
+}
+
+fn report(output: &[u8]) -> Report<'_> {
+    let start = output.iter().rposition(|byte| *byte == SEPARATOR);
+    let report = start.and_then(|start| serde_json::from_slice(&output[start + 1..]).ok());
+    match report {
+        Some(Report::Output(value)) => {
+            match json_value("the workflow's result", value.get().as_bytes()) {
+                Ok(_) => Report::Output(value),
+                Err(error) => Report::Error(error.message),
+            }
+        }
+        Some(report) => report,
+        None => Report::Error(
+            "the function has no workflow handler, or exited before that returned".into(),
+        ),
+    }
+}
+
+impl Inner {
+    pub(in crate::events) fn workflow_outcome(
+        &self,
+        event: &Event,
+        result: Option<&Result<Completed, ApiError>>,
+        verdict: NextStep,
+        now: Timestamp,
+    ) -> Vec<SqlOp> {
+        let op = |sql, more: Vec<SqlValue>| {
+            let row = [SqlValue::Integer(event.id), integer(event.due)];
+            platform_op(sql, row.into_iter().chain(more).collect())
+        };
+        let postpone = |pause, attempts: u32| {
+            let sql = "UPDATE _orama_events SET due = ?3, attempts = ?4 WHERE id = ?1 AND due = ?2";
+            vec![op(
+                sql,
+                vec![integer(after(now, pause).0), integer(attempts.into())],
+            )]
+        };
+        let end = |status, output, error| {
+            self.metrics.run_became(status);
+            let sql = "UPDATE _orama_runs SET status = ?3, ended_at = ?4, output = ?5, error = ?6 WHERE ended_at IS NULL \
+                AND run = (SELECT topic FROM _orama_events WHERE id = ?1 AND due = ?2)";
+            vec![op(sql, vec![text(status), integer(now.0), output, error])]
+        };
+        let report = match (verdict, result) {
+            (NextStep::PutOff(pause), _) => return postpone(pause, event.attempts),
+            (NextStep::Again(pause), _) => return postpone(pause, event.attempts + 1),
+            (NextStep::Done, Some(Ok(completed))) => report(&completed.output),
+            (NextStep::Dead(error), _) => Report::Error(error),
+            _ => Report::Error("the function was deleted".into()),
+        };
+        let mut ops = match report {
+            Report::Output(value) => end("completed", text(value.get()), SqlValue::Null),
+            Report::Error(error) => end("failed", SqlValue::Null, text(&shortened(&error))),
+            Report::Suspend(until) => vec![
+                op(
+                    "UPDATE _orama_runs SET status = 'sleeping' WHERE ended_at IS NULL \
+                     AND run = (SELECT topic FROM _orama_events WHERE id = ?1 AND due = ?2)",
+                    Vec::new(),
+                ),
+                op(
+                    "INSERT INTO _orama_timers \
+                     (event, function, version, kind, source, topic, depth, calls, caller, at, due, input) \
+                     SELECT e.event, e.function, e.version, kind, source, topic, depth, e.calls, e.caller, ?3, \
+                     CASE WHEN signalled THEN ?3 ELSE ?4 END, e.input \
+                     FROM _orama_events AS e JOIN _orama_runs ON run = topic \
+                     WHERE e.id = ?1 AND due = ?2 AND ended_at IS NULL ON CONFLICT (event) DO NOTHING",
+                    vec![
+                        integer(now.0),
+                        integer(until.clamp(now.0, after(now, DELAY_MAX).0)),
+                    ],
+                ),
+            ],
+        };
+        ops.push(op(
+            "DELETE FROM _orama_events WHERE id = ?1 AND due = ?2",
+            Vec::new(),
+        ));
+        ops
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_report_follows_whatever_the_function_printed() {
+        let output = b"a line \x1e\n\x1e{\"output\": [1.10]}\n";
+        assert!(matches!(report(output), Report::Output(value) if value.get() == "[1.10]"));
+        assert!(matches!(report(b"\x1e{\"suspend\":7}"), Report::Suspend(7)));
+        let large = format!("\x1e{{\"output\":\"{}\"}}", "x".repeat(1 << 20));
+        assert!(
+            matches!(report(large.as_bytes()), Report::Error(error) if error.contains("the limit is"))
+        );
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn output_without_a_report_fails_the_run(text in "[^\x1e]*") {
+            assert!(matches!(report(text.as_bytes()), Report::Error(_)));
+        }
+    }
+}

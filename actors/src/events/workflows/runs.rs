@@ -1,0 +1,378 @@
+//! Starts, signals, cancels, retries and deletes runs. An unfinished run has either an event or a timer.
+
+use orama_proto::api::workflows::{RunStarted, RunStatus, WorkflowRun};
+use orama_proto::function::FunctionVersion;
+use orama_proto::invocation::{Principal, Trigger};
+use orama_proto::limits::RUN_SIGNALS_MAX;
+use orama_proto::sql::{SqlOp, SqlOutcome};
+use orama_proto::topology::Release;
+use orama_proto::{ApiError, ErrorCode, Namespace, RequestId, Timestamp};
+
+use super::json_value;
+use crate::database::{self, platform_op};
+use crate::errors;
+use crate::events::Events;
+use crate::events::event::caller_text;
+use crate::events::options::check_name;
+use crate::events::ordering::ORDERED;
+use crate::events::queue::{self, NewEvent, Receiver, integer, text};
+use crate::invoke::{Invoke, Invoker};
+
+const ID_TAKEN: &str = "UNIQUE constraint failed: _orama_runs.run";
+const ID_MAX_BYTES: usize = 128;
+
+/// Removes the event and the timer of the run `?1`. A running attempt is thereby superseded.
+const UNQUEUE: [&str; 2] = [
+    "DELETE FROM _orama_events WHERE source = 'ordered' AND kind = 'workflow' AND topic = ?1 \
+     AND function = (SELECT function FROM _orama_runs WHERE run = ?1)",
+    "DELETE FROM _orama_timers WHERE event = (SELECT event FROM _orama_runs WHERE run = ?1)",
+];
+
+/// Supersedes a running attempt, and leaves the row for the dispatcher to delete. If it were deleted now, the next
+/// event could get its id, and would wait until that attempt has ended.
+const CANCEL_EVENT: &str = "UPDATE _orama_events SET topic = '', due = due - 1 \
+    WHERE source = 'ordered' AND kind = 'workflow' AND topic = ?1 \
+    AND function = (SELECT function FROM _orama_runs WHERE run = ?1)";
+
+pub(in crate::events) struct NewRun<'a> {
+    /// The request id of all its invocations, and its id unless it is given one.
+    pub(in crate::events) event: RequestId,
+    pub(in crate::events) id: Option<&'a str>,
+    pub(in crate::events) function: &'a FunctionVersion,
+    pub(in crate::events) principal: &'a Principal,
+    pub(in crate::events) is_from_function: bool,
+    pub(in crate::events) input: &'a [u8],
+}
+
+fn conflict(run: &WorkflowRun, why: &str) -> ApiError {
+    let message = format!(
+        "run {:?} has the status {}: {why}",
+        run.id,
+        run.status.as_str()
+    );
+    ApiError::new(ErrorCode::Conflict, message)
+}
+
+/// A run's id is part of URLs and commands.
+fn check_id(id: &str) -> Result<(), ApiError> {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.:@".contains(c);
+    match id.len() <= ID_MAX_BYTES
+        && id.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && id.chars().all(is_allowed)
+    {
+        true => Ok(()),
+        false => Err(ApiError::validation(format!(
+            "a run's id must have 1 to {ID_MAX_BYTES} letters, digits or -_.:@, and start with a letter or digit"
+        ))),
+    }
+}
+
+impl Events {
+    /// Starts a run for a client, with the invocation's input.
+    pub async fn start_run(
+        &self,
+        invoker: &Invoker,
+        invoke: &Invoke,
+        id: Option<&str>,
+    ) -> Result<RunStarted, ApiError> {
+        let function = invoker.target(
+            &invoke.principal,
+            &invoke.namespace,
+            &invoke.name,
+            invoke.version,
+        );
+        let function = function.await?;
+        self.add_run(NewRun {
+            event: invoke.request_id.cause(None),
+            id,
+            function: &function,
+            principal: &invoke.principal,
+            is_from_function: false,
+            input: &invoke.input,
+        })
+        .await
+    }
+
+    pub(in crate::events) async fn add_run(&self, new: NewRun<'_>) -> Result<RunStarted, ApiError> {
+        let (events, namespace) = (&self.0, &new.function.namespace);
+        let (function, version) = (&new.function.name, new.function.version);
+        new.id.map_or(Ok(()), check_id)?;
+        let (id, input) = (
+            new.id.unwrap_or(new.event.as_str()),
+            json_value("the input", new.input)?,
+        );
+        events.meta.require_everywhere(Release::WORKFLOWS)?;
+        self.expect_events(namespace).await?;
+        events.pin(namespace, function, version).await?;
+        let principal = serde_json::to_string(new.principal);
+        let principal = principal.map_err(|_| errors::unexpected("failed to encode the caller"))?;
+        let caller = caller_text(&principal, None, &new.event, &events.meta.topology());
+        // A run may start the next one. The quota ends such a chain, not the depth.
+        let (now, calls) = (Timestamp::now(), u8::from(new.is_from_function));
+        let insert = platform_op(
+            "INSERT INTO _orama_runs (run, event, function, version, calls, caller, status, signalled, at, input) \
+             VALUES (?1, ?2, ?3, ?4, ?5, ?6, 'running', 0, ?7, ?8)",
+            vec![
+                text(id),
+                text(new.event.as_str()),
+                text(function.as_str()),
+                integer(version),
+                integer(calls.into()),
+                text(&caller),
+                integer(now.0),
+                text(input),
+            ],
+        );
+        let event = NewEvent {
+            event: new.event.as_str(),
+            kind: Trigger::Workflow.as_str(),
+            topic: id,
+            version,
+            depth: 0,
+            calls,
+            caller: &caller,
+            at: now,
+            input: queue::blob(&bytes::Bytes::new()),
+            functions: &[Receiver {
+                function: function.clone(),
+                trigger: ORDERED.into(),
+                is_paused: false,
+            }],
+        };
+        let ops = vec![
+            insert,
+            events.check_quota(namespace),
+            queue::add(event, events.room()),
+        ];
+        let (version, duplicate) = match events.queue.change(namespace, &new.event, ops).await {
+            Ok(_) => (version, false),
+            Err(error) if error.message.contains(ID_TAKEN) => {
+                match self.run(namespace, id).await? {
+                    run if run.function == *function => (run.version, true),
+                    run => {
+                        let message = format!(
+                            "the id {id:?} belongs to a run of the function {:?}",
+                            run.function.as_str()
+                        );
+                        return Err(ApiError::new(ErrorCode::Conflict, message));
+                    }
+                }
+            }
+            Err(error) => {
+                return Err(events
+                    .over_quota(&error)
+                    .unwrap_or_else(|| events.refused(&error)));
+            }
+        };
+        if !duplicate {
+            events.metrics.run_became("started");
+        }
+        Ok(RunStarted {
+            id: id.to_owned(),
+            version,
+            duplicate,
+        })
+    }
+
+    /// Commits statements if the run has one of these statuses. Returns the rows that each of them has changed.
+    async fn change_run(
+        &self,
+        namespace: &Namespace,
+        id: &str,
+        statuses: &[RunStatus],
+        mut ops: Vec<SqlOp>,
+    ) -> Result<Option<Vec<u64>>, ApiError> {
+        const OTHER_STATUS: &str = "NOT NULL constraint failed: _orama_dispatch.owner";
+        let check = "UPDATE _orama_dispatch SET owner = NULL WHERE NOT EXISTS \
+            (SELECT 1 FROM _orama_runs WHERE run = ?1 AND status IN (SELECT value FROM json_each(?2)))";
+        let statuses = serde_json::json!(statuses).to_string();
+        ops.insert(0, platform_op(check, vec![text(id), text(&statuses)]));
+        match self
+            .0
+            .queue
+            .change(namespace, &RequestId::random(), ops)
+            .await
+        {
+            Ok(written) => Ok(match written.outcome {
+                SqlOutcome::Committed(done) => {
+                    Some(done.iter().skip(1).map(|op| op.rows_affected).collect())
+                }
+                SqlOutcome::RolledBack { .. } => None,
+            }),
+            Err(error) if error.message.contains(OTHER_STATUS) => Ok(None),
+            Err(error) => Err(database::api_error(&error)),
+        }
+    }
+
+    /// Sends a signal, which is kept until a step waits for it.
+    ///
+    /// # Errors
+    /// `NOT_FOUND`; `CONFLICT` for a finished run; `RATE_LIMITED` if too many signals wait.
+    pub async fn signal_run(
+        &self,
+        namespace: &Namespace,
+        id: &str,
+        name: &str,
+        payload: &[u8],
+    ) -> Result<WorkflowRun, ApiError> {
+        check_name("a signal's name", name)?;
+        // A step gets `null` when it times out.
+        let payload = Some(json_value("the payload", payload)?).filter(|json| *json != "null");
+        let (run, now) = (self.run(namespace, id).await?, integer(Timestamp::now().0));
+        let ops = vec![
+            platform_op(
+                "INSERT INTO _orama_signals (run, name, at, payload) SELECT ?1, ?2, ?3, ?4 \
+                 WHERE (SELECT count(*) FROM _orama_signals WHERE run = ?1) < ?5",
+                vec![
+                    text(id),
+                    text(name),
+                    now.clone(),
+                    text(payload.unwrap_or("true")),
+                    integer(RUN_SIGNALS_MAX),
+                ],
+            ),
+            // For a run that has already looked for the signal, and is about to sleep.
+            platform_op(
+                "UPDATE _orama_runs SET signalled = 1 WHERE run = ?1",
+                vec![text(id)],
+            ),
+            platform_op(
+                "UPDATE _orama_timers SET due = min(due, ?2) WHERE event = (SELECT event FROM _orama_runs WHERE run = ?1)",
+                vec![text(id), now],
+            ),
+        ];
+        let unfinished = [RunStatus::Running, RunStatus::Sleeping];
+        match self
+            .change_run(namespace, id, &unfinished, ops)
+            .await?
+            .as_deref()
+        {
+            Some([0, ..]) => Err(ApiError::new(
+                ErrorCode::RateLimited,
+                format!("run {id:?} has {RUN_SIGNALS_MAX} signals that no step has received"),
+            )),
+            Some(_) => Ok(run),
+            None => Err(conflict(
+                &self.run(namespace, id).await?,
+                "a finished run receives no signals",
+            )),
+        }
+    }
+
+    /// Cancels a run. Cancelling it again changes nothing.
+    ///
+    /// # Errors
+    /// `NOT_FOUND`; `CONFLICT` if it has completed or failed.
+    pub async fn cancel_run(
+        &self,
+        namespace: &Namespace,
+        id: &str,
+    ) -> Result<WorkflowRun, ApiError> {
+        self.run(namespace, id).await?;
+        let statements = [CANCEL_EVENT, UNQUEUE[1]];
+        let mut ops = Vec::from(statements.map(|sql| platform_op(sql, vec![text(id)])));
+        ops.push(platform_op(
+            "UPDATE _orama_runs SET status = 'cancelled', ended_at = ?2 WHERE run = ?1",
+            vec![text(id), integer(Timestamp::now().0)],
+        ));
+        let unfinished = [RunStatus::Running, RunStatus::Sleeping];
+        if self
+            .change_run(namespace, id, &unfinished, ops)
+            .await?
+            .is_some()
+        {
+            self.0.metrics.run_became("cancelled");
+        }
+        match self.run(namespace, id).await? {
+            run if run.status == RunStatus::Cancelled => Ok(run),
+            run => Err(conflict(&run, "a finished run cannot be cancelled")),
+        }
+    }
+
+    /// Continues a failed run after its finished steps. With a version, an unfinished run is moved to it as well.
+    ///
+    /// # Errors
+    /// `NOT_FOUND` for the run or the version; `CONFLICT` for any other status.
+    pub async fn retry_run(
+        &self,
+        namespace: &Namespace,
+        id: &str,
+        version: Option<u64>,
+    ) -> Result<WorkflowRun, ApiError> {
+        let run = self.run(namespace, id).await?;
+        let statuses = match version {
+            Some(_) => &[RunStatus::Failed, RunStatus::Running, RunStatus::Sleeping][..],
+            None => &[RunStatus::Failed],
+        };
+        let version = version.unwrap_or(run.version);
+        self.0.meta.catch_up().await?;
+        if self
+            .0
+            .meta
+            .function(namespace, &run.function, Some(version))
+            .is_none()
+        {
+            let function = &run.function;
+            return Err(ApiError::not_found(format!(
+                "Function not found: \"{function}@{version}\"; name another version"
+            )));
+        }
+        self.0.pin(namespace, &run.function, version).await?;
+        let statements = [
+            // If another step followed a failed one, the workflow has handled the failure, perhaps by a refund.
+            "DELETE FROM _orama_steps AS failed WHERE run = ?1 AND status = 'failed' \
+             AND (SELECT status FROM _orama_runs WHERE run = ?1) = 'failed' \
+             AND NOT EXISTS (SELECT 1 FROM _orama_steps WHERE run = ?1 AND started_at > failed.ended_at)",
+            UNQUEUE[0],
+            UNQUEUE[1],
+        ];
+        let mut ops: Vec<SqlOp> = statements
+            .map(|sql| platform_op(sql, vec![text(id)]))
+            .into();
+        ops.push(platform_op(
+            "UPDATE _orama_runs SET status = 'running', version = ?2, ended_at = NULL, error = NULL WHERE run = ?1",
+            vec![text(id), integer(version)],
+        ));
+        ops.push(platform_op(
+            "INSERT INTO _orama_events \
+             (event, function, version, kind, source, topic, depth, calls, caller, at, due, attempts, input) \
+             SELECT event, function, version, 'workflow', 'ordered', run, 0, calls, caller, ?2, ?2, 0, x'' \
+             FROM _orama_runs WHERE run = ?1",
+            vec![text(id), integer(Timestamp::now().0)],
+        ));
+        let changed = self.change_run(namespace, id, statuses, ops).await?;
+        let run = self.run(namespace, id).await?;
+        match changed {
+            Some(_) => Ok(run),
+            None => Err(conflict(
+                &run,
+                "only a failed run can be retried, and an unfinished one moved to a version",
+            )),
+        }
+    }
+
+    /// Deletes a finished run before it expires.
+    ///
+    /// # Errors
+    /// `NOT_FOUND`; `CONFLICT` if it has not finished.
+    pub async fn delete_run(
+        &self,
+        namespace: &Namespace,
+        id: &str,
+    ) -> Result<WorkflowRun, ApiError> {
+        let run = self.run(namespace, id).await?;
+        let ops = vec![platform_op(
+            "DELETE FROM _orama_runs WHERE run = ?1",
+            vec![text(id)],
+        )];
+        let finished = [
+            RunStatus::Completed,
+            RunStatus::Failed,
+            RunStatus::Cancelled,
+        ];
+        match self.change_run(namespace, id, &finished, ops).await? {
+            Some(_) => Ok(run),
+            None => Err(conflict(&run, "cancel it first")),
+        }
+    }
+}

@@ -1,0 +1,167 @@
+//! Deletes expired runs and invocation ids, and keeps exactly the versions pinned that runs use.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use orama_cluster::meta::pin_setting;
+use orama_proto::command::MetaCommand;
+use orama_proto::limits::RUN_KEPT_DAYS;
+use orama_proto::sealed::SealedValue;
+use orama_proto::sql::{DatabaseId, SqlValue};
+use orama_proto::{ApiError, FunctionName, Namespace, RequestId, Timestamp};
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+
+use crate::database::{self, platform_op};
+use crate::errors;
+use crate::events::queue::{integer, text};
+use crate::events::{Events, Inner};
+
+const RUN_KEPT: Duration = Duration::from_secs(RUN_KEPT_DAYS * 86_400);
+
+/// A query of a batch of rows, and the statement that changes them.
+macro_rules! in_batches {
+    ($change:literal, $select:literal) => {
+        ($select, concat!($change, " WHERE rowid IN (", $select, ")"))
+    };
+}
+
+#[derive(Deserialize)]
+struct Used {
+    function: FunctionName,
+    version: u64,
+}
+
+impl Inner {
+    /// Keeps deploys from pruning a version.
+    pub(super) async fn pin(
+        &self,
+        namespace: &Namespace,
+        function: &FunctionName,
+        version: u64,
+    ) -> Result<(), ApiError> {
+        let name = pin_setting(function, version)
+            .filter(|name| self.meta.setting(namespace, name).is_none());
+        let Some(name) = name else {
+            return Ok(());
+        };
+        let command = MetaCommand::PutSetting {
+            namespace: namespace.clone(),
+            name,
+            value: SealedValue::flag(),
+        };
+        let pinned = self.meta.propose(&RequestId::random(), command).await;
+        pinned.map(drop).map_err(errors::propose)
+    }
+
+    /// A failure is not retried, because the next sweep finds the same work.
+    pub(in crate::events) async fn sweep_runs(&self, database: &DatabaseId) {
+        if let Err(error) = self.try_sweep_runs(database).await {
+            tracing::debug!(namespace = %database.namespace, %error, "workflow runs were not swept");
+        }
+    }
+
+    async fn try_sweep_runs(&self, database: &DatabaseId) -> Result<(), ApiError> {
+        let (namespace, now) = (&database.namespace, Timestamp::now().0);
+        let ids = in_batches!(
+            "DELETE FROM _orama_invocation_ids",
+            "SELECT rowid FROM _orama_invocation_ids WHERE expires < ?1 LIMIT 1000"
+        );
+        self.repeat(database, ids, vec![integer(now)]).await?;
+        let runs = in_batches!(
+            "DELETE FROM _orama_runs",
+            "SELECT id FROM _orama_runs WHERE ended_at < ?1 LIMIT 100"
+        );
+        let expired = now.saturating_sub(RUN_KEPT.as_secs() * 1_000_000);
+        self.repeat(database, runs, vec![integer(expired)]).await?;
+
+        // Read before the runs, so that a version which is pinned meanwhile stays pinned.
+        let mut unused = self.meta.pinned_versions(namespace);
+        let sql = "SELECT DISTINCT function, version FROM _orama_runs WHERE status IN ('running', 'sleeping', 'failed')";
+        let used = self.queue.rows::<Used>(namespace, sql, Vec::new()).await;
+        for Used { function, version } in used.map_err(|error| database::api_error(&error))? {
+            if self
+                .meta
+                .function(namespace, &function, Some(version))
+                .is_some()
+            {
+                self.pin(namespace, &function, version).await?;
+                unused.retain(|pin| (&pin.0, pin.1) != (&function, version));
+                continue;
+            }
+            // Its runs fail when they wake, which should not take a year.
+            let wake = in_batches!(
+                "UPDATE _orama_timers SET due = ?1",
+                "SELECT id FROM _orama_timers WHERE due > ?1 AND kind = 'workflow' AND function = ?2 AND version = ?3 \
+                 LIMIT 1000"
+            );
+            self.repeat(
+                database,
+                wake,
+                vec![integer(now), text(function.as_str()), integer(version)],
+            )
+            .await?;
+        }
+        for (function, version) in unused {
+            // The next run would pin the current version again.
+            let current = self
+                .meta
+                .resolve(namespace, &function, None)
+                .map(|current| current.version);
+            if let Some(name) = pin_setting(&function, version).filter(|_| current != Some(version))
+            {
+                let namespace = namespace.clone();
+                let unpinned = self
+                    .meta
+                    .propose(
+                        &RequestId::random(),
+                        MetaCommand::DeleteSetting { namespace, name },
+                    )
+                    .await;
+                unpinned.map_err(errors::propose)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs a statement of `in_batches!` until no row is left. Without any row, nothing is written.
+    async fn repeat(
+        &self,
+        database: &DatabaseId,
+        (select, change): (&'static str, &'static str),
+        args: Vec<SqlValue>,
+    ) -> Result<(), ApiError> {
+        let failed = |error| database::api_error(&error);
+        loop {
+            let rows = self
+                .queue
+                .rows::<IgnoredAny>(&database.namespace, select, args.clone())
+                .await;
+            if rows.map_err(failed)?.is_empty() || !self.exists(database) {
+                return Ok(());
+            }
+            let ops = vec![platform_op(change, args.clone())];
+            self.queue
+                .commit_in(database, &RequestId::random(), ops)
+                .await
+                .map_err(failed)?;
+        }
+    }
+}
+
+impl Events {
+    /// Fails the runs of deleted versions in the background, without waiting for the next sweep.
+    pub(crate) fn function_deleted(&self, namespace: &Namespace) {
+        let entry = self.0.meta.namespace(namespace);
+        if let Some(entry) = entry.filter(|_| !self.0.meta.pinned_versions(namespace).is_empty()) {
+            let database = DatabaseId {
+                namespace: namespace.clone(),
+                born: entry.created_at,
+            };
+            let events = Arc::clone(&self.0);
+            self.0
+                .runtime
+                .spawn(async move { events.sweep_runs(&database).await });
+        }
+    }
+}
