@@ -50,6 +50,10 @@ func dbTransaction(ops unsafe.Pointer, opsLen uint32) uint64 {
 	return onNode("db_transaction", at(ops, opsLen)).kept()
 }
 
+func durableRequest(request unsafe.Pointer, requestLen uint32, payload unsafe.Pointer, payloadLen uint32) uint64 {
+	return 0
+}
+
 func ephemeralStateClear(topic unsafe.Pointer, topicLen uint32, key unsafe.Pointer, keyLen uint32) uint32 {
 	return 0
 }
@@ -103,6 +107,10 @@ func getRequestID() uint64 {
 }
 
 func getSecret(name unsafe.Pointer, nameLen uint32) uint64 {
+	return 0
+}
+
+func getTrigger() uint32 {
 	return 0
 }
 
@@ -163,6 +171,10 @@ func storageURL(cid unsafe.Pointer, cidLen uint32, kind unsafe.Pointer, kindLen 
 }
 
 func streamHTTPResponse(data unsafe.Pointer, dataLen uint32) uint32 {
+	return 0
+}
+
+func workflowStep(request unsafe.Pointer, requestLen uint32, payload unsafe.Pointer, payloadLen uint32) uint64 {
 	return 0
 }
 

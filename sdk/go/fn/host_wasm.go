@@ -37,6 +37,9 @@ func dbQueryV2(sql unsafe.Pointer, sqlLen uint32, args unsafe.Pointer, argsLen u
 //go:wasmimport env db_transaction
 func dbTransaction(ops unsafe.Pointer, opsLen uint32) uint64
 
+//go:wasmimport env durable_request
+func durableRequest(request unsafe.Pointer, requestLen uint32, payload unsafe.Pointer, payloadLen uint32) uint64
+
 //go:wasmimport env ephemeral_state_clear
 func ephemeralStateClear(topic unsafe.Pointer, topicLen uint32, key unsafe.Pointer, keyLen uint32) uint32
 
@@ -78,6 +81,9 @@ func getRequestID() uint64
 
 //go:wasmimport env get_secret
 func getSecret(name unsafe.Pointer, nameLen uint32) uint64
+
+//go:wasmimport env get_trigger
+func getTrigger() uint32
 
 //go:wasmimport env get_ws_client_id
 func getWSClientID() uint64
@@ -129,6 +135,9 @@ func storageURL(cid unsafe.Pointer, cidLen uint32, kind unsafe.Pointer, kindLen 
 
 //go:wasmimport env stream_http_response
 func streamHTTPResponse(data unsafe.Pointer, dataLen uint32) uint32
+
+//go:wasmimport env workflow_step
+func workflowStep(request unsafe.Pointer, requestLen uint32, payload unsafe.Pointer, payloadLen uint32) uint64
 
 //go:wasmimport env ws_broadcast
 func wsBroadcast(topic unsafe.Pointer, topicLen uint32, data unsafe.Pointer, dataLen uint32) uint32

@@ -1,7 +1,14 @@
-// Publishes on topics and calls functions, itself among them, and writes down what comes.
+// Publishes on topics and calls functions, itself among them, and writes down what comes. Deployed without
+// PLACE, it is a workflow.
 package main
 
-import "orama/fn"
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"orama/fn"
+)
 
 type input struct {
 	fn.Event[any]
@@ -9,7 +16,75 @@ type input struct {
 	N  int
 }
 
-func main() { fn.Handle(use) }
+func main() {
+	if fn.Env("PLACE") == "" {
+		fn.Workflow(flow)
+	} else {
+		fn.Handle(use)
+	}
+}
+
+func flow(in input, step fn.Step) (any, error) {
+	if in.Do == "twice" {
+		step.Sleep("same", 0)
+		step.Sleep("same", 0)
+		return "the error was ignored", nil
+	}
+	attempt, err := fn.Do(step.Retry(1, time.Millisecond), "flaky", func(a fn.Attempt) (int, error) {
+		if a.Number == 1 || a.Key == "" {
+			return 0, errors.New("not yet")
+		}
+		return a.Number, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	_, declined := fn.Do(step, "card", func(a fn.Attempt) (string, error) {
+		return "", fmt.Errorf("attempt %d: %w", a.Number, fn.NonRetryable(errors.New("declined")))
+	})
+	if err := step.Transaction("record", fn.SQL("INSERT INTO orders VALUES (?)", in.N)); err != nil {
+		return nil, err
+	}
+	refused := step.Transaction("wrong", fn.SQL("INSERT INTO orders VALUES (0)"), fn.SQL("nonsense"))
+	step.Sleep("nap", 20*time.Millisecond)
+	step.SleepUntil("past", time.Unix(1, 0))
+	var parcel string
+	if _, err := step.WaitFor("parcel", fn.Wait{Signal: "shipped"}, &parcel); err != nil {
+		return nil, err
+	}
+	came, err := step.WaitFor("never", fn.Wait{Timeout: time.Millisecond}, nil)
+	return []any{step.ID, attempt, declined.Error(), fn.Code(refused), parcel, came}, err
+}
+
+func durable() (any, error) {
+	var results []any
+	note := func(result any, err error) {
+		if err != nil {
+			result = fn.Code(err)
+		}
+		results = append(results, result)
+	}
+	soon := fn.InvokeOptions{Delay: 20 * time.Millisecond, ID: "once", Key: "k"}
+	for range [2]int{} {
+		accepted, err := fn.InvokeAsyncWith("uses", input{Do: "later", N: 4}, soon)
+		note(accepted.Duplicate, err)
+	}
+	inAnHour := fn.InvokeOptions{At: time.Now().Add(time.Hour)}
+	accepted, _ := fn.InvokeAsyncWith("uses", input{Do: "later", N: 5}, inAnHour)
+	note(nil, fn.CancelInvocation(accepted.ID))
+	for _, id := range []string{"order", "order", "dropped"} {
+		started, err := fn.StartWorkflow("flow", input{N: len(id)}, id)
+		note(started.Duplicate, err)
+	}
+	note(nil, fn.SignalWorkflow("order", "shipped", "parcel 9"))
+	note(nil, fn.CancelWorkflow("dropped"))
+	for _, id := range []string{"dropped", "unknown"} {
+		run, err := fn.GetWorkflow(id)
+		note(run.Status, err)
+	}
+	twice, err := fn.StartWorkflow("flow", input{Do: "twice"}, "")
+	return []any{results, accepted.ID, twice.ID}, err
+}
 
 func use(in input) (any, error) {
 	db := fn.DB()
@@ -17,6 +92,8 @@ func use(in input) (any, error) {
 	case in.Topic != "":
 		_, err := db.Exec("INSERT INTO heard VALUES (?, ?, ?)", in.Topic, []any{in.Data}, len(in.Bytes))
 		return nil, err
+	case in.Do == "durable":
+		return durable()
 	case in.Do == "double":
 		return 2 * in.N, nil
 	case in.Do == "later":

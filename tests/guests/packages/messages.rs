@@ -1,12 +1,90 @@
-//! Publishes on topics and calls functions, itself among them, and writes down what comes.
+//! Publishes on topics and calls functions, itself among them, and writes down what comes. Deployed without
+//! PLACE, it is a workflow.
 
-use orama_fn::{args, db, invoke, invoke_async, object, publish, publish_batch, Json};
+use std::time::Duration;
+
+use orama_fn::*;
+
+type Outcome = std::result::Result<Json, Box<dyn std::error::Error>>;
 
 fn main() {
-    orama_fn::handle(used)
+    match env("PLACE").as_str() {
+        "" => workflow(flow),
+        _ => handle(used),
+    }
 }
 
-fn used(input: Json) -> Result<Json, Box<dyn std::error::Error>> {
+fn flow(input: Json, step: &Step) -> Outcome {
+    let moment = Duration::from_millis(1);
+    if input["do"].as_str() == Some("twice") {
+        let _ = step.sleep("same", Duration::ZERO);
+        let _ = step.sleep("same", Duration::ZERO);
+        return Ok("the error was ignored".into());
+    }
+    let attempt = step.retry(1, moment).run("flaky", |attempt| {
+        if attempt.number == 1 || attempt.key.is_empty() {
+            return Err("not yet".into());
+        }
+        Ok(attempt.number)
+    })?;
+    let declined = step.run::<Json>("card", |attempt| {
+        let number = attempt.number;
+        Err(non_retryable(format!("attempt {number}: declined")))
+    });
+    let insert = "INSERT INTO orders VALUES (?)";
+    step.transaction("record", &[(insert, args![input["n"].as_i64()])])?;
+    let refused = step.transaction("wrong", &[(insert, args![0]), ("nonsense", args![])]);
+    step.sleep("nap", 20 * moment)?;
+    step.sleep_until("past", "2001-01-01T00:00:00Z")?;
+    let (signal, timeout) = ("shipped", None);
+    let parcel = step.wait_for("parcel", Wait { signal, timeout })?;
+    let (signal, timeout) = ("", Some(moment));
+    let came = step.wait_for("never", Wait { signal, timeout })?;
+    Ok(Json::Array(vec![
+        step.id.as_str().into(),
+        attempt,
+        declined.unwrap_err().to_string().into(),
+        refused.unwrap_err().code.into(),
+        parcel.into(),
+        came.is_some().into(),
+    ]))
+}
+
+fn durable() -> Outcome {
+    let mut results: Vec<Json> = Vec::new();
+    let later = |n: i64| object! { "do": "later", "n": n }.to_string();
+    let soon = InvokeOptions {
+        delay: Some(Duration::from_millis(20)),
+        id: "once",
+        key: "k",
+        ..Default::default()
+    };
+    for _ in 0..2 {
+        results.push(invoke_async_with("uses", later(4), soon)?.duplicate.into());
+    }
+    let in_an_hour = InvokeOptions {
+        delay: Some(Duration::from_secs(3600)),
+        ..Default::default()
+    };
+    let accepted = invoke_async_with("uses", later(5), in_an_hour)?;
+    cancel_invocation(&accepted.id)?;
+    results.push(Json::Null);
+    for id in ["order", "order", "dropped"] {
+        let started = start_workflow("flow", object! { "n": id.len() }, Some(id))?;
+        results.push(started.duplicate.into());
+    }
+    signal_workflow("order", "shipped", "parcel 9")?;
+    cancel_workflow("dropped")?;
+    results.extend([Json::Null, Json::Null]);
+    for id in ["dropped", "unknown"] {
+        let status = get_workflow(id).map_or_else(|error| error.code, |run| run.status);
+        results.push(status.into());
+    }
+    let twice = start_workflow("flow", object! { "do": "twice" }, None)?;
+    Ok([Json::from(results), accepted.id.into(), twice.id.into()].into())
+}
+
+fn used(input: Json) -> Outcome {
     let n = input["n"].as_i64().unwrap_or_default();
     if let Some(topic) = input["topic"].as_str() {
         let data = Json::from(vec![input["data"].clone()]);
@@ -20,6 +98,7 @@ fn used(input: Json) -> Result<Json, Box<dyn std::error::Error>> {
         return Ok(Json::Null);
     }
     match input["do"].as_str() {
+        Some("durable") => return durable(),
         Some("double") => return Ok(Json::from(2 * n)),
         Some("later") => {
             let data = Json::from(vec![n]);

@@ -236,19 +236,66 @@ async fn functions_publish_and_call_each_other() {
         assert_eq!(missing, expected);
 
         // Each message and the later call, as the function saw them.
-        let database = Database::of(&tenant);
         let all = "SELECT group_concat(topic || data || bytes, ' ' ORDER BY topic) FROM heard";
         let wanted = format!(
             r#"four[{{"seq":{sequence}}}]0 later[3]0 one[{{"id":7}}]0 three[null]2 two["text"]0"#
         );
-        let deadline = Instant::now() + Duration::from_secs(20);
-        loop {
-            let heard = database.value(all, Vec::new()).await;
-            if heard == wanted.as_str() {
-                break;
-            }
-            assert!(Instant::now() < deadline, "{heard}, not {wanted}");
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+        await_value(&tenant, all, &wanted).await;
+        durable_work(&tenant, &orama).await;
     }
+}
+
+async fn await_value(tenant: &Tenant, sql: &str, wanted: &str) {
+    let database = Database::of(tenant);
+    let deadline = Instant::now() + Duration::from_secs(20);
+    loop {
+        let value = database.value(sql, Vec::new()).await;
+        if value == wanted {
+            break;
+        }
+        assert!(Instant::now() < deadline, "{value}, not {wanted}");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+async fn finished_run(tenant: &Tenant, id: &str) -> Value {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    loop {
+        let reply = tenant.get(&format!("/v1/runs/{id}")).await;
+        let details = reply.expect(200).json();
+        if !details["run"]["ended_at"].is_null() {
+            return details;
+        }
+        assert!(Instant::now() < deadline, "{details}");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+/// Deploys the module of `uses` again as a workflow, and lets `uses` schedule invocations and control runs.
+async fn durable_work(tenant: &Tenant, orama: &Orama) {
+    let dir = orama.home().join("uses");
+    std::fs::write(dir.join("function.yaml"), "name: flow\n").unwrap();
+    orama.ok_in(&dir, &["function", "deploy"]).await;
+    let direct = tenant.invoke("flow", "{}").await;
+    direct.expect_error(ErrorCode::ValidationFailed, &["is a workflow"]);
+
+    let reply = tenant.invoke("uses", r#"{"do":"durable"}"#).await;
+    let reply = reply.expect(200).json();
+    let calls = r#"[false,true,null,false,true,false,null,null,"cancelled","NOT_FOUND"]"#;
+    assert_eq!(reply[0].to_string(), calls);
+    let path = format!("/v1/invocations/{}", reply[1].as_str().unwrap());
+    assert_eq!(tenant.get(&path).await.json()["status"], "cancelled");
+    let later = "SELECT group_concat(data, '' ORDER BY data) FROM heard WHERE topic = 'later'";
+    await_value(tenant, later, "[3][4]").await;
+
+    let order = finished_run(tenant, "order").await;
+    let declined = "step card: attempt 1: declined";
+    let output = json!(["order", 2, declined, "INVALID_ARGUMENT", "parcel 9", false]);
+    assert_eq!(order["output"], output, "{order}");
+    // The cancelled run may have inserted 7.
+    let orders = "SELECT group_concat(id) FROM orders WHERE id != 7";
+    await_value(tenant, orders, "5").await;
+    let twice = finished_run(tenant, reply[2].as_str().unwrap()).await;
+    let error = twice["run"]["error"].as_str().unwrap_or_default();
+    assert!(error.contains("\"same\""), "{twice}");
 }

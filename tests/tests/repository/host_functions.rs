@@ -47,7 +47,6 @@ const LEFT_OUT: &[(&str, &[Sdk], &str)] = &[
     ("fetch_start", &[Sdk::Go], "`httpclient` declares it"),
     ("websocket_start", COMPILED, "they have no client yet"),
     ("websocket_send", COMPILED, "they have no client yet"),
-    ("get_trigger", COMPILED, "they have one handler"),
     ("get_compatibility", COMPILED, EVENT_LOOP),
     ("finish_response", COMPILED, EVENT_LOOP),
     ("db_start", COMPILED, EVENT_LOOP),

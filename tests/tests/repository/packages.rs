@@ -27,6 +27,7 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ("fetch_stream", "the package `httpclient` in Go"),
     ("serve", "`Run` serves many invocations in Go"),
     ("serve_json", "`Handle` serves many invocations in Go"),
+    ("do", "`Step::run` in Rust"),
     ("subject", "a field of what `Caller` answers in Go"),
 ];
 
@@ -142,7 +143,18 @@ const OTHERWISE_IN_JS: &[(&[&str], &str)] = &[
     ),
     (&["code", "error", "unwrap"], "`OramaError`"),
     (&["into"], "results have their rows"),
-    (&["cache_add_for", "storage_read"], "options"),
+    (
+        &["cache_add_for", "storage_read", "invoke_async_with"],
+        "options",
+    ),
+    (
+        &["workflow", "do", "retry", "sleep", "sleep_until"],
+        "the `workflow` handler and its `step`",
+    ),
+    (&["wait_for"], "a member of `step`"),
+    (&["non_retryable"], "`NonRetryableError`"),
+    (&["start_workflow", "signal_workflow"], "`workflows`"),
+    (&["get_workflow", "cancel_workflow"], "`workflows`"),
     (&["send_text", "send_binary"], "the type of the data"),
     (&["socket_protocol"], "a member of `Socket`"),
 ];

@@ -282,9 +282,9 @@ pub fn exec_and_publish<A: AsRef<[Arg]>>(
 }
 
 /// The kind of a statement that may both read and write.
-const WRITES: &str = r#""kind":"exec","#;
+pub(crate) const WRITES: &str = r#""kind":"exec","#;
 
-fn operations<A: AsRef<[Arg]>>(kind: &str, statements: &[(&str, A)]) -> String {
+pub(crate) fn operations<A: AsRef<[Arg]>>(kind: &str, statements: &[(&str, A)]) -> String {
     let op = |(sql, args): &(&str, A)| {
         let (sql, args) = (Json::from(*sql), list(args.as_ref()));
         format!(r#"{{{kind}"sql":{sql},"args":{args}}}"#)
@@ -294,7 +294,7 @@ fn operations<A: AsRef<[Arg]>>(kind: &str, statements: &[(&str, A)]) -> String {
 }
 
 /// Decodes a response, which may be an error.
-fn envelope(call: &str, answer: &[u8]) -> Result<Json> {
+pub(crate) fn envelope(call: &str, answer: &[u8]) -> Result<Json> {
     if answer.is_empty() {
         return Err(Error::new(call, "the platform returned no response"));
     }

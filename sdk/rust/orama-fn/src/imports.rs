@@ -12,6 +12,7 @@ host_functions! {
     fn db_query_batch(ops: *const u8, ops_len: usize) -> u64;
     fn db_query_v2(sql: *const u8, sql_len: usize, args: *const u8, args_len: usize) -> u64;
     fn db_transaction(ops: *const u8, ops_len: usize) -> u64;
+    fn durable_request(request: *const u8, request_len: usize, payload: *const u8, payload_len: usize) -> u64;
     fn ephemeral_state_clear(topic: *const u8, topic_len: usize, key: *const u8, key_len: usize) -> u32;
     fn ephemeral_state_list(topic: *const u8, topic_len: usize) -> u64;
     fn ephemeral_state_set(topic: *const u8, topic_len: usize, key: *const u8, key_len: usize, payload: *const u8, payload_len: usize, ttl_ms: i64) -> u32;
@@ -27,6 +28,7 @@ host_functions! {
     fn get_http_request() -> u64;
     fn get_request_id() -> u64;
     fn get_secret(name: *const u8, name_len: usize) -> u64;
+    fn get_trigger() -> u32;
     fn get_ws_client_id() -> u64;
     fn hash_password(password: *const u8, password_len: usize) -> u64;
     fn http_fetch(method: *const u8, method_len: usize, url: *const u8, url_len: usize, headers: *const u8, headers_len: usize, body: *const u8, body_len: usize) -> u64;
@@ -44,6 +46,7 @@ host_functions! {
     fn storage_size(cid: *const u8, cid_len: usize) -> i64;
     fn storage_url(cid: *const u8, cid_len: usize, kind: *const u8, kind_len: usize, seconds: i64) -> u64;
     fn stream_http_response(data: *const u8, data_len: usize) -> u32;
+    fn workflow_step(request: *const u8, request_len: usize, payload: *const u8, payload_len: usize) -> u64;
     fn ws_broadcast(topic: *const u8, topic_len: usize, data: *const u8, data_len: usize) -> u32;
     fn ws_pubsub_bridge(client: *const u8, client_len: usize, topic: *const u8, topic_len: usize) -> u32;
     fn ws_pubsub_unbridge(client: *const u8, client_len: usize, topic: *const u8, topic_len: usize) -> u32;

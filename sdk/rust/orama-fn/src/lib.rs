@@ -26,6 +26,7 @@ mod base64;
 mod cache;
 mod context;
 pub mod db;
+mod durable;
 mod error;
 mod host;
 mod http;
@@ -39,6 +40,7 @@ mod storage;
 mod streaming;
 #[cfg(feature = "serde")]
 pub mod typed;
+mod workflow;
 
 use std::fmt::Display;
 use std::io::{Read, Write};
@@ -46,6 +48,7 @@ use std::io::{Read, Write};
 pub use auth::*;
 pub use cache::*;
 pub use context::*;
+pub use durable::*;
 pub use error::{fail, Error, Failure, Result};
 pub use http::*;
 pub use json::Json;
@@ -54,6 +57,7 @@ pub use request::*;
 pub use sockets::*;
 pub use storage::*;
 pub use streaming::*;
+pub use workflow::*;
 
 /// Passes the input to `handler` and sends its result to the caller, both as raw bytes.
 ///

@@ -1,0 +1,182 @@
+//! Runs a function as a workflow.
+
+use std::fmt::{self, Display};
+use std::io::Write;
+use std::time::Duration;
+
+use crate::durable::{milliseconds, non_empty, text};
+use crate::host::{call, taken};
+use crate::{db, fail, log_error, object, Error, Json, Result};
+
+const TRIGGER_WORKFLOW: u32 = 5;
+
+type AnyError = Box<dyn std::error::Error>;
+
+/// Like [`handle`](crate::handle), for a function that runs as a workflow. After each sleep, wait or retry, `handler`
+/// runs again from the top, and finished steps return their stored results. So everything that has an effect, or that
+/// may give another result next time, belongs in a step.
+///
+/// A step that has to wait ends the program without running destructors.
+pub fn workflow<E: Display>(handler: impl FnOnce(Json, &Step) -> std::result::Result<Json, E>) {
+    crate::run(|_| {
+        if call!(get_trigger()) != TRIGGER_WORKFLOW {
+            let message = "this function is a workflow; `orama workflow start` starts it";
+            return Err(fail(400, message));
+        }
+        let run = send(object! { "op": "load" }, "").map_err(String::from);
+        let output = run.and_then(|run| {
+            let step = Step {
+                id: text(&run["id"]),
+                retry: None,
+            };
+            handler(run["input"].clone(), &step).map_err(|e| format!("{e:#}"))
+        });
+        let output = output.map(|output| report(object! { "output": output }));
+        Ok(output.unwrap_or_else(|error| failed_report(&error)))
+    });
+}
+
+/// Runs the steps of a workflow. Each step of a run needs its own name.
+#[derive(Debug, Clone)]
+pub struct Step {
+    /// The id of the run.
+    pub id: String,
+    retry: Option<(u32, Duration)>,
+}
+
+/// One attempt of a step.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Attempt {
+    /// It starts at 1.
+    pub number: i64,
+    /// It is the same in all attempts of the step. Use it as an idempotency key.
+    pub key: String,
+}
+
+/// The options of [`Step::wait_for`].
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Wait<'a> {
+    /// The signal's name. The default is the step's name.
+    pub signal: &'a str,
+    /// How long to wait. The default is a year.
+    pub timeout: Option<Duration>,
+}
+
+impl Step {
+    /// Returns a `Step` whose [`run`](Self::run) retries that often. The pause starts at `backoff` and doubles. The
+    /// default is 3 retries and one second.
+    pub fn retry(&self, retries: u32, backoff: Duration) -> Self {
+        let (id, retry) = (self.id.clone(), Some((retries, backoff)));
+        Self { id, retry }
+    }
+
+    /// Runs `code` at least once and stores its result. Returns an error once the retries are used up.
+    pub fn run<T: Into<Json>>(
+        &self,
+        name: &str,
+        code: impl FnOnce(Attempt) -> std::result::Result<T, AnyError>,
+    ) -> Result<Json> {
+        let (retries, backoff) = self.retry.unzip();
+        let backoff = backoff.map(milliseconds);
+        let begin =
+            object! { "op": "begin", "name": name, "retries": retries, "backoff": &backoff };
+        let mut response = send(begin, "")?;
+        if let Some(number) = response["attempt"].as_i64() {
+            let key = text(&response["key"]);
+            response = match code(Attempt { number, key }) {
+                Ok(value) => {
+                    let end = object! { "op": "end", "name": name };
+                    send(end, &value.into().to_string())?
+                }
+                Err(error) => {
+                    let retries = error.is::<NonRetryable>().then_some(0).or(retries);
+                    let request = object! {
+                        "op": "fail", "name": name, "error": format!("{error:#}"),
+                        "retries": retries, "backoff": backoff
+                    };
+                    send(request, "")?
+                }
+            };
+        }
+        Ok(response["output"].clone())
+    }
+
+    /// Runs the statements atomically and exactly once. It returns no rows.
+    pub fn transaction<A: AsRef<[db::Arg]>>(
+        &self,
+        name: &str,
+        statements: &[(&str, A)],
+    ) -> Result<()> {
+        let ops = db::operations(db::WRITES, statements);
+        let response = send(object! { "op": "transaction", "name": name }, &ops);
+        response.map(drop).map_err(|mut error| {
+            if let Some((code, message)) = error.message.clone().split_once(": ") {
+                (error.code, error.message) = (code.into(), message.into());
+            }
+            error
+        })
+    }
+
+    /// Continues the run after a duration.
+    pub fn sleep(&self, name: &str, duration: Duration) -> Result<()> {
+        let delay = milliseconds(duration);
+        send(object! { "op": "sleep", "name": name, "delay": delay }, "").map(drop)
+    }
+
+    /// Continues the run at a time in RFC 3339, such as `2030-01-01T09:00:00Z`.
+    pub fn sleep_until(&self, name: &str, at: &str) -> Result<()> {
+        send(object! { "op": "sleep", "name": name, "at": at }, "").map(drop)
+    }
+
+    /// Waits for a signal. Returns its payload (`true` without one), or `None` after the timeout.
+    pub fn wait_for(&self, name: &str, wait: Wait<'_>) -> Result<Option<Json>> {
+        let (signal, timeout) = (non_empty(wait.signal), wait.timeout.map(milliseconds));
+        let request = object! { "op": "wait", "name": name, "signal": signal, "timeout": timeout };
+        let payload = send(request, "")?["output"].clone();
+        Ok((payload != Json::Null).then_some(payload))
+    }
+}
+
+/// Returns an error with which [`Step::run`] fails without another attempt.
+pub fn non_retryable(error: impl Display) -> AnyError {
+    Box::new(NonRetryable(format!("{error:#}")))
+}
+
+#[derive(Debug)]
+struct NonRetryable(String);
+
+impl Display for NonRetryable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for NonRetryable {}
+
+/// Exits if the run is suspended or aborted, so that the workflow cannot ignore that.
+fn send(request: Json, payload: &str) -> Result<Json> {
+    let call = format!("step {}", text(&request["name"]));
+    let request = request.to_string();
+    let response = Json::parse(&taken(call!(workflow_step(request, payload))))
+        .map_err(|e| Error::new(&call, format!("invalid platform response: {e}")))?;
+    let report = match response["state"].as_str() {
+        Some("failed") => return Err(Error::new(&call, text(&response["error"]))),
+        Some("suspended") => report(object! { "suspend": &response["until"] }),
+        Some("aborted") => failed_report(&text(&response["error"])),
+        _ => return Ok(response),
+    };
+    let mut stdout = std::io::stdout();
+    let written = stdout.write_all(&report).and_then(|()| stdout.flush());
+    #[allow(clippy::disallowed_methods)]
+    std::process::exit(written.is_err().into())
+}
+
+/// The output that tells the platform how the invocation ended.
+fn report(outcome: Json) -> Vec<u8> {
+    format!("\x1e{outcome}").into_bytes()
+}
+
+fn failed_report(error: &str) -> Vec<u8> {
+    log_error(error);
+    report(object! { "error": error })
+}
