@@ -71,6 +71,10 @@ impl Audit {
             E::RetryDeadLetters | E::RetryChosenDeadLetters => Request("dead_letters.retry"),
             E::DiscardDeadLetters | E::DiscardChosenDeadLetters => Request("dead_letters.discard"),
             E::DeleteResult | E::DeleteResults => Sampled("results.delete"),
+            E::CancelInvocation => Sampled("invocation.cancel"),
+            E::CancelRun => Sampled("run.cancel"),
+            E::RetryRun => Sampled("run.retry"),
+            E::DeleteRun => Sampled("run.delete"),
             E::CacheClear => Sampled("cache.clear"),
             E::Unpin => Sampled("file.delete"),
             E::FileUrl => Sampled("file.share"),
@@ -103,10 +107,10 @@ impl Audit {
             E::EndRestore => FirstChange("restore.done"),
             E::RestoreModule | E::RestoreTransaction | E::RestoreRows | E::RestoreFile => RESTORE_PART,
 
-            E::Invoke | E::InvokeIn | E::Site | E::FunctionSocket => INVOCATION,
+            E::Invoke | E::InvokeIn | E::Site | E::FunctionSocket | E::StartRun => INVOCATION,
             E::StoreModule | E::StorePages => UNPUBLISHED,
             E::Publish | E::PublishBatch | E::Subscribe | E::SendPush | E::Upload | E::Pin
-            | E::CachePut | E::CacheDelete | E::CacheIncr | E::HostCall => APPLICATION,
+            | E::CachePut | E::CacheDelete | E::CacheIncr | E::HostCall | E::SignalRun => APPLICATION,
             E::Challenge | E::SignIn | E::RefreshSession | E::LogOut
             | E::RegisterDevice | E::DeleteDevice => END_USER,
             E::SetRegister => Exempt("registers only hold values for consistency tests"),
@@ -121,7 +125,7 @@ impl Audit {
             | E::DbQuery | E::DbFind | E::DbFindOne | E::DbSelect | E::DbSchema | E::DbStatements | E::DbHistory
             | E::Presence | E::Topics | E::OpenTopics | E::WhoAmI | E::Jwks | E::WalletSettings | E::ListIssuers
             | E::OpenApi | E::Health | E::Version | E::Status | E::NetworkStatus | E::Peers
-            | E::Stats | E::ClusterStats | E::Warnings | E::Queues | E::OwnKeys
+            | E::Stats | E::ClusterStats | E::Warnings | E::Queues | E::OwnKeys | E::ListRuns | E::GetRun
             | E::AuditLog | E::MonthlyUsage | E::OwnUsage => Read,
         }
     }

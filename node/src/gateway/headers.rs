@@ -35,6 +35,11 @@ headers! {
     ORAMA_BACKUP_KEY = "orama-backup-key",
     /// Says that the request may safely run twice.
     IDEMPOTENCY_KEY = "idempotency-key",
+    /// The options of an asynchronous invocation.
+    ORAMA_DELAY = "orama-delay",
+    ORAMA_AT = "orama-at",
+    ORAMA_INVOCATION_ID = "orama-invocation-id",
+    ORAMA_KEY = "orama-key",
     /// In responses the request's id; in requests the client's own, for the log.
     X_REQUEST_ID = "x-request-id",
     /// The trace that the request belongs to (W3C Trace Context).

@@ -122,3 +122,11 @@ const fn query(name: &'static str, meaning: &'static str) -> Parameter {
         meaning,
     }
 }
+
+const fn header(name: &'static str, meaning: &'static str) -> Parameter {
+    Parameter {
+        place: "header",
+        name,
+        meaning,
+    }
+}

@@ -280,6 +280,15 @@ impl Api {
         respond::ok(&state)
     }
 
+    pub(super) async fn cancel_invocation(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+        let (events, namespace) = (self.platform.events(), call.namespace()?);
+        respond::ok(
+            &events
+                .cancel_invocation(&namespace, call.capture(0))
+                .await?,
+        )
+    }
+
     pub(super) async fn delete_result(&self, call: &Call) -> Result<HttpResponse, ApiError> {
         let (events, namespace) = (self.platform.events(), call.namespace()?);
         let count = events.delete_result(&namespace, call.capture(0)).await?;

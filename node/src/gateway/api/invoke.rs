@@ -16,17 +16,20 @@ use orama_actors::outbound::belongs_to_connection;
 use orama_actors::rate_limit::ClientRequest;
 use orama_actors::runtime::HttpExchange;
 use orama_proto::api::InvokeText;
-use orama_proto::api::events::InvocationAccepted;
+use orama_proto::api::events::InvokeOptions;
 use orama_proto::function::{Compatibility, FunctionVersion};
 use orama_proto::http::HttpHead;
 use orama_proto::invocation::{Lineage, Principal, Trigger};
-use orama_proto::{ApiError, Namespace, RequestId};
+use orama_proto::{ApiError, Namespace, RequestId, Timestamp};
 use serde::de::IgnoredAny;
 
 use super::Api;
 use crate::gateway::batching::yield_to_ready_tasks;
 use crate::gateway::credential::forbidden;
-use crate::gateway::headers::{IDEMPOTENCY_KEY, X_DURATION_MS, X_ORAMA_NODE};
+use crate::gateway::headers::{
+    IDEMPOTENCY_KEY, ORAMA_AT, ORAMA_DELAY, ORAMA_INVOCATION_ID, ORAMA_KEY, X_DURATION_MS,
+    X_ORAMA_NODE,
+};
 use crate::gateway::path::{self, FunctionRef};
 use crate::gateway::pipeline::Call;
 use crate::gateway::routes::Endpoint;
@@ -41,6 +44,47 @@ fn is_repeatable(headers: &HeaderMap) -> bool {
     headers
         .get(IDEMPOTENCY_KEY)
         .is_some_and(|key| !key.is_empty())
+}
+
+/// The options of an asynchronous invocation; `None` for a synchronous one.
+fn async_options(call: &Call) -> Result<Option<Box<InvokeOptions>>, ApiError> {
+    // The query and the headers of a site are the function's own.
+    if call.endpoint == Endpoint::Site {
+        return Ok(None);
+    }
+    let headers = call.request.headers();
+    if !path::flag(call.request.query_string(), "async")? {
+        let mut names = headers.keys();
+        let is_option = |name: &&HeaderName| {
+            **name == ORAMA_DELAY
+                || **name == ORAMA_AT
+                || **name == ORAMA_INVOCATION_ID
+                || **name == ORAMA_KEY
+        };
+        return match names.find(is_option) {
+            Some(name) => Err(ApiError::validation(format!(
+                "the header {name} needs ?async=1"
+            ))),
+            None => Ok(None),
+        };
+    }
+    let text = |name: HeaderName| {
+        let value = headers
+            .get(&name)
+            .map(|value| String::from_utf8(value.as_bytes().to_vec()));
+        value
+            .transpose()
+            .map_err(|_| ApiError::validation(format!("the header {name} is not UTF-8")))
+    };
+    let not_a_time =
+        || ApiError::validation("Orama-At must be a time such as 2026-01-31T09:00:00Z");
+    let at = text(ORAMA_AT)?.map(|at| Timestamp::parse(&at).ok_or_else(not_a_time));
+    Ok(Some(Box::new(InvokeOptions {
+        delay: text(ORAMA_DELAY)?,
+        at: at.transpose()?,
+        id: text(ORAMA_INVOCATION_ID)?,
+        key: text(ORAMA_KEY)?,
+    })))
 }
 
 impl Api {
@@ -110,11 +154,15 @@ impl Api {
         }
         let repeatable = is_repeatable(call.request.headers());
         let bodies = self.platform.bodies().of(&namespace);
-        // The query of a site is the function's own.
-        let later =
-            call.endpoint != Endpoint::Site && path::flag(call.request.query_string(), "async")?;
+        let later = match async_options(call) {
+            Ok(options) => options,
+            Err(error) => {
+                super::quotas::drain_small_body(call).await;
+                return Err(error);
+            }
+        };
         // An asynchronous invocation waits in its queue instead.
-        if !later
+        if later.is_none()
             && *call.principal != Principal::Admin
             && let Err(error) = self.platform.quotas().check_invocation(namespace.as_str())
         {
@@ -143,12 +191,9 @@ impl Api {
             input,
             repeatable,
         };
-        if later {
+        if let Some(options) = later {
             let (events, invoker) = (self.platform.events(), self.platform.invoker());
-            let accepted = InvocationAccepted {
-                invocation_id: Box::pin(events.invoke_async(invoker, invoke)).await?,
-                status: "pending".into(),
-            };
+            let accepted = Box::pin(events.invoke_async(invoker, invoke, &options)).await?;
             return respond::json(StatusCode::ACCEPTED, &accepted);
         }
         let is_head = call.request.method() == Method::HEAD;

@@ -29,6 +29,7 @@ mod storage;
 mod streams;
 mod subscribe;
 mod usage;
+mod workflows;
 
 use std::sync::Arc;
 
@@ -222,6 +223,15 @@ endpoints! { |api, call|
     Invocation => api.invocation(&call).await,
     DeleteResult => api.delete_result(&call).await,
     DeleteResults => api.delete_results(&call).await,
+    CancelInvocation => api.cancel_invocation(&call).await,
+
+    StartRun => api.start_run(call).await,
+    ListRuns => api.runs(&call).await,
+    GetRun => api.run_details(&call).await,
+    SignalRun => api.signal_run(call).await,
+    CancelRun => api.cancel_run(&call).await,
+    RetryRun => api.retry_run(call).await,
+    DeleteRun => api.delete_run(&call).await,
 
     ListSecrets => api.list_secrets(&call).await,
     SetSecret => api.set_secret(call).await,

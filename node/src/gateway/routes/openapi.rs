@@ -35,7 +35,9 @@ const CAPTURES: &[(&str, &str)] = &[
     ("namespace", "A namespace's name."),
     ("node", "A node's name or id."),
     ("path", "Any path. It may contain slashes."),
+    ("run", "A workflow run's id."),
     ("secret", "A secret's name."),
+    ("signal", "The signal's name."),
     ("trigger", "The trigger's id."),
 ];
 
@@ -144,6 +146,9 @@ impl Route {
     pub(super) fn tag(&self) -> &'static str {
         const TAGS: &[(&str, &str)] = &[
             ("/v1/functions/secrets", "Secrets"),
+            ("/v1/functions/{function}/runs", "Workflows"),
+            ("/v1/runs", "Workflows"),
+            ("/v1/invocations", "Functions"),
             ("/v1/functions", "Functions"),
             ("/v1/invoke", "Functions"),
             ("/v1/host-calls", "Functions"),

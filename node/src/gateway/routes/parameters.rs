@@ -1,6 +1,6 @@
 //! Query parameters and headers that the route table refers to.
 
-use super::{Parameter, query};
+use super::{Parameter, header, query};
 
 pub(super) const OF_INVOKE: &[Parameter] = &[
     query(
@@ -8,17 +8,37 @@ pub(super) const OF_INVOKE: &[Parameter] = &[
         "The function's namespace, if the request has no credential.",
     ),
     LATER,
+    DELAY,
+    AT,
+    INVOCATION_ID,
+    KEY,
     REPEATABLE,
 ];
-pub(super) const LATER: Parameter = query(
+pub(super) const OF_INVOKE_IN: &[Parameter] = &[LATER, DELAY, AT, INVOCATION_ID, KEY, REPEATABLE];
+const LATER: Parameter = query(
     "async",
     "`1` invokes asynchronously and returns 202. The result is kept for a day at `/v1/invocations/{id}`.",
 );
-pub(super) const REPEATABLE: Parameter = Parameter {
-    place: "header",
-    name: "Idempotency-Key",
-    meaning: "Any value. Marks the request as safe to run twice, so it is retried if the node that runs it fails.",
-};
+const DELAY: Parameter = header(
+    "Orama-Delay",
+    "With `async` and an API key: runs after this duration, such as `30s` or `3d`, at most `366d`.",
+);
+const AT: Parameter = header(
+    "Orama-At",
+    "Instead of `Orama-Delay`: runs at this time, such as `2026-01-31T09:00:00Z`.",
+);
+const INVOCATION_ID: Parameter = header(
+    "Orama-Invocation-Id",
+    "With `async` and an API key: the function accepts this id once. A repeat returns the first invocation.",
+);
+const KEY: Parameter = header(
+    "Orama-Key",
+    "With `async` and an API key: the function's invocations with the same key run one at a time, in order.",
+);
+const REPEATABLE: Parameter = header(
+    "Idempotency-Key",
+    "Any value. Marks the request as safe to run twice, so it is retried if the node that runs it fails.",
+);
 const LIMIT: Parameter = query(
     "limit",
     "Maximum number of invocations, 1 to 500. Default: 50.",
@@ -103,6 +123,18 @@ pub(super) const OF_DEAD_LETTERS: &[Parameter] = &[
         "Pagination cursor: `next` from the previous response.",
     ),
 ];
+pub(super) const OF_RUNS: &[Parameter] = &[
+    FUNCTION,
+    query(
+        "status",
+        "`running`, `sleeping`, `completed`, `failed` or `cancelled`.",
+    ),
+    query("limit", "Maximum number of runs, 1 to 1,000. Default: 100."),
+    query(
+        "after",
+        "Pagination cursor: `next` from the previous response.",
+    ),
+];
 /// Read consistency. Fields in the body take precedence.
 pub(super) const OF_READS: &[Parameter] = &[
     query(
@@ -165,11 +197,10 @@ pub(super) const OF_USAGE: &[Parameter] = &[
         "Pagination cursor: `next` from the previous response.",
     ),
 ];
-pub(super) const BACKUP_KEY: Parameter = Parameter {
-    place: "header",
-    name: "Orama-Backup-Key",
-    meaning: "32 bytes in base64, which the client derives from its backup key.",
-};
+pub(super) const BACKUP_KEY: Parameter = header(
+    "Orama-Backup-Key",
+    "32 bytes in base64, which the client derives from its backup key.",
+);
 
 /// For WebSockets, where browsers cannot send headers.
 const API_KEY: Parameter = query("api_key", "An API key, instead of a header.");

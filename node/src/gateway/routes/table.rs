@@ -35,6 +35,7 @@ use orama_proto::api::storage::{
 };
 use orama_proto::api::usage::UsageReport;
 use orama_proto::api::warnings::WarningList;
+use orama_proto::api::workflows::{RetryRunRequest, RunDetails, RunList, RunStarted, WorkflowRun};
 use orama_proto::api::{
     ActorList, ClusterStatus, CreateKeyRequest, CreateKeyResponse, CreateNamespaceRequest,
     CreateNamespaceResponse, CreateTokenRequest, DeployForm, DeployResponse, DrainRequest,
@@ -53,15 +54,16 @@ use super::Policy::{self, Admin, AnyCredential, Key, Optional, Owner, Public, To
 use super::contents::{archive, content, database, form, input, json, module, output, socket};
 use super::parameters::OF_AUDIT;
 use super::parameters::{
-    AFTER, BACKUP_KEY, CALLS, IF_VERSION, LATER, OF_CLUSTER_STATS, OF_DEAD_LETTERS, OF_DELETION,
-    OF_FILES, OF_FUNCTION_SOCKET, OF_INVOKE, OF_LOGS, OF_PUBLIC_FILE, OF_READS, OF_SEARCH,
-    OF_STATS, OF_SUBSCRIBE, OF_USAGE, REPEATABLE, SETTINGS, USAGE_PERIOD, USED,
+    AFTER, BACKUP_KEY, CALLS, IF_VERSION, OF_CLUSTER_STATS, OF_DEAD_LETTERS, OF_DELETION, OF_FILES,
+    OF_FUNCTION_SOCKET, OF_INVOKE, OF_INVOKE_IN, OF_LOGS, OF_PUBLIC_FILE, OF_READS, OF_RUNS,
+    OF_SEARCH, OF_STATS, OF_SUBSCRIBE, OF_USAGE, SETTINGS, USAGE_PERIOD, USED,
 };
 use super::{DELETE, Endpoint, GET, PATCH, POST, PUT, Route, on, query};
 
 const ANY_KEY: Policy = Key(&Scope::ALL);
 const DEPLOY: Policy = Key(&[Scope::Deploy]);
 const DEPLOY_OR_READ: Policy = Key(&[Scope::Deploy, Scope::Read]);
+const INVOKE: Policy = Key(&[Scope::Invoke]);
 const PUBLISH: Policy = Key(&[Scope::Publish]);
 const READ: Policy = Key(&[Scope::Read]);
 
@@ -198,7 +200,7 @@ pub(crate) const ROUTES: &[Route] = &[
         .takes(json::<RollbackRequest>)
         .returns("Rolls back by publishing a copy of an earlier version as a new version.", &[(200, json::<RollbackResponse>)]),
     on(POST, "/v1/invoke/{namespace}/{function}", Optional, Endpoint::InvokeIn)
-        .with(&[LATER, REPEATABLE])
+        .with(OF_INVOKE_IN)
         .takes(input)
         .returns(
             "Invokes a function of a namespace with the request body as input. The function can read the HTTP method.",
@@ -247,6 +249,8 @@ pub(crate) const ROUTES: &[Route] = &[
         .returns("Returns the status and result of an asynchronous invocation.", &[(200, json::<InvocationState>)]),
     on(DELETE, "/v1/invocations/{invocation}", Owner, Endpoint::DeleteResult)
         .returns("Deletes the result of an asynchronous invocation. A pending invocation still runs.", &[(200, json::<ResultsDeleted>)]),
+    on(POST, "/v1/invocations/{invocation}/cancel", Owner, Endpoint::CancelInvocation)
+        .returns("Cancels a delayed invocation. Returns 409 once it is due.", &[(200, json::<InvocationState>)]),
     on(DELETE, "/v1/functions/{function}/results", Owner, Endpoint::DeleteResults)
         .returns("Deletes the results of all asynchronous invocations of a function, also of a deleted one.", &[(200, json::<ResultsDeleted>)]),
     on(GET, "/v1/functions/{function}/triggers", DEPLOY_OR_READ, Endpoint::ListTriggers)
@@ -280,6 +284,29 @@ pub(crate) const ROUTES: &[Route] = &[
         .returns("Discards one dead letter.", &[(200, json::<DeadLettersMoved>)]),
     on(POST, "/v1/functions/{function}/dead-letters/{event}/retry", Owner, Endpoint::RetryDeadLetters)
         .returns("Retries one dead letter.", &[(200, json::<DeadLettersMoved>)]),
+
+    on(POST, "/v1/functions/{function}/runs", INVOKE, Endpoint::StartRun)
+        .with(&[query("id", "The run's id, unique in the namespace. Default: a generated id.")])
+        .takes(json::<Value>)
+        .returns(
+            "Starts a workflow run with the request body as input. Returns 200 if a run with this id already exists.",
+            &[(202, json::<RunStarted>), (200, json::<RunStarted>)],
+        ),
+    on(GET, "/v1/runs", READ, Endpoint::ListRuns)
+        .with(OF_RUNS)
+        .returns("Lists workflow runs, newest first.", &[(200, json::<RunList>)]),
+    on(GET, "/v1/runs/{run}", READ, Endpoint::GetRun)
+        .returns("Returns a run with its input, output, steps and pending signals.", &[(200, json::<RunDetails>)]),
+    on(DELETE, "/v1/runs/{run}", Owner, Endpoint::DeleteRun)
+        .returns("Deletes a finished run before it expires.", &[(200, json::<WorkflowRun>)]),
+    on(POST, "/v1/runs/{run}/signals/{signal}", INVOKE, Endpoint::SignalRun)
+        .takes(json::<Value>)
+        .returns("Sends a signal with the optional body as payload. It is kept until a step waits for it.", &[(200, json::<WorkflowRun>)]),
+    on(POST, "/v1/runs/{run}/cancel", Owner, Endpoint::CancelRun)
+        .returns("Cancels a run. Finished steps are not undone.", &[(200, json::<WorkflowRun>)]),
+    on(POST, "/v1/runs/{run}/retry", Owner, Endpoint::RetryRun)
+        .takes(json::<RetryRunRequest>)
+        .returns("Continues a failed run, or moves a run to another version. The body is optional.", &[(200, json::<WorkflowRun>)]),
 
     on(POST, "/v1/pubsub/publish", Topic(Scope::Publish), Endpoint::Publish)
         .takes(json::<PublishRequest>)

@@ -1,0 +1,109 @@
+//! Starts, shows and controls workflow runs.
+
+use std::sync::Arc;
+
+use actix_web::HttpResponse;
+use actix_web::http::StatusCode;
+use bytes::Bytes;
+use orama_actors::events::RunFilter;
+use orama_actors::invoke::Invoke;
+use orama_proto::ApiError;
+use orama_proto::api::workflows::RetryRunRequest;
+use orama_proto::invocation::{Lineage, Trigger};
+use orama_proto::limits::WORKFLOW_VALUE_MAX_BYTES;
+
+use super::Api;
+use crate::gateway::path::{self, FunctionRef};
+use crate::gateway::pipeline::Call;
+use crate::gateway::{body, respond};
+
+/// The default size of a page of runs.
+const RUNS_LISTED: u64 = 100;
+
+async fn read_body(call: &mut Call) -> Result<Bytes, ApiError> {
+    body::refuse_encoding(call.request.headers())?;
+    call.read(WORKFLOW_VALUE_MAX_BYTES, "the request body")
+        .await
+}
+
+impl Api {
+    pub(super) async fn start_run(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+        let input = read_body(&mut call).await?;
+        let (namespace, function) = (call.namespace()?, FunctionRef::parse(call.capture(0))?);
+        let id = path::query(call.request.query_string(), "id")?;
+        self.admit(&call, &namespace, &function).await?;
+        let invoke = Invoke {
+            request_id: call.request_id.clone(),
+            namespace,
+            name: function.name,
+            version: function.version,
+            principal: Arc::clone(&call.principal),
+            trigger: Trigger::Workflow,
+            lineage: Lineage::default(),
+            http_request: None,
+            input,
+            repeatable: false,
+        };
+        let (events, invoker) = (self.platform.events(), self.platform.invoker());
+        let started = events.start_run(invoker, &invoke, id.as_deref()).await?;
+        match started.duplicate {
+            true => respond::ok(&started),
+            false => respond::json(StatusCode::ACCEPTED, &started),
+        }
+    }
+
+    pub(super) async fn runs(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+        let query = call.request.query_string();
+        let function = path::query(query, "function")?;
+        let function = function.map(|name| FunctionRef::without_version(&name));
+        let status = path::query(query, "status")?;
+        let status = status.map(|name| serde_json::from_value(name.into()));
+        let filter = RunFilter {
+            function: function.transpose()?,
+            status: status.transpose().map_err(|_| {
+                ApiError::validation(
+                    "status must be running, sleeping, completed, failed or cancelled",
+                )
+            })?,
+            after: path::number(query, "after")?,
+            limit: path::number(query, "limit")?.unwrap_or(RUNS_LISTED),
+        };
+        let (events, namespace) = (self.platform.events(), call.namespace()?);
+        respond::ok(&events.runs(&namespace, &filter).await?)
+    }
+
+    pub(super) async fn run_details(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+        let (events, namespace) = (self.platform.events(), call.namespace()?);
+        respond::ok(&events.run_details(&namespace, call.capture(0)).await?)
+    }
+
+    pub(super) async fn signal_run(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+        let payload = read_body(&mut call).await?;
+        let (events, namespace) = (self.platform.events(), call.namespace()?);
+        let (id, name) = (call.capture(0), call.capture(1));
+        respond::ok(&events.signal_run(&namespace, id, name, &payload).await?)
+    }
+
+    pub(super) async fn cancel_run(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+        let (events, namespace) = (self.platform.events(), call.namespace()?);
+        respond::ok(&events.cancel_run(&namespace, call.capture(0)).await?)
+    }
+
+    pub(super) async fn retry_run(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+        let RetryRunRequest { version } = match read_body(&mut call).await?.trim_ascii() {
+            [] => RetryRunRequest::default(),
+            json => body::parse_json("retry", json)?,
+        };
+        let (events, namespace) = (self.platform.events(), call.namespace()?);
+        respond::ok(
+            &events
+                .retry_run(&namespace, call.capture(0), version)
+                .await?,
+        )
+    }
+
+    pub(super) async fn delete_run(&self, call: &Call) -> Result<HttpResponse, ApiError> {
+        let (events, namespace) = (self.platform.events(), call.namespace()?);
+        respond::ok(&events.delete_run(&namespace, call.capture(0)).await?)
+    }
+}
