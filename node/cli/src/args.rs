@@ -25,6 +25,7 @@ use super::domain::DomainCommand;
 use super::logs::{LogsCommand, TraceArgs};
 use super::push::PushCommand;
 use super::storage::StorageCommand;
+use super::workflow::WorkflowCommand;
 use crate::node_settings::{DevArgs, NodeRecoverArgs, NodeRunArgs};
 
 const ENVIRONMENT_HELP: &str = "\
@@ -102,6 +103,9 @@ pub enum Command {
     /// Create, build, deploy and invoke functions
     #[command(subcommand, arg_required_else_help = true)]
     Function(FunctionCommand),
+    /// Start, inspect and control workflow runs
+    #[command(subcommand, arg_required_else_help = true)]
+    Workflow(WorkflowCommand),
     /// Search the invocation logs of all functions in a namespace
     ///
     /// Prints the most recent matches, oldest first. A log holds the lines that the function wrote and its error, so

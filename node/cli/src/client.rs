@@ -275,7 +275,9 @@ impl Client {
         query: &[(&str, &str)],
     ) -> Result<reqwest::RequestBuilder, CliError> {
         let mut url = self.path(path)?;
-        url.query_pairs_mut().extend_pairs(query);
+        if !query.is_empty() {
+            url.query_pairs_mut().extend_pairs(query);
+        }
         Ok(self.request(method, url, CALL_TIMEOUT))
     }
 

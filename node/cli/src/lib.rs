@@ -46,6 +46,7 @@ mod table;
 mod target;
 pub mod text;
 mod usage;
+mod workflow;
 
 use std::process::ExitCode;
 
@@ -201,6 +202,7 @@ async fn dispatch(app: &mut App, command: Command) -> Result<(), CliError> {
         Command::Console => console::run(app).await,
         Command::Deploy(args) => function::deploy_all(app, &args).await,
         Command::Function(command) => function::run(app, command).await,
+        Command::Workflow(command) => workflow::run(app, command).await,
         Command::Logs(command) => logs::run(app, command).await,
         Command::Trace(args) => logs::trace(app, args).await,
         Command::Audit(args) => audit::run(app, args).await,

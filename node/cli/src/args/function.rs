@@ -121,6 +121,11 @@ pub enum FunctionCommand {
         #[arg(long, conflicts_with = "wait")]
         delete: bool,
     },
+    /// Cancel a delayed invocation that is not due yet
+    Cancel {
+        /// The invocation id that `invoke --async` printed
+        id: String,
+    },
     /// Delete the results of all asynchronous invocations of a function
     DeleteResults {
         /// The function's name
@@ -181,6 +186,23 @@ pub struct InvokeArgs {
     /// Invoke asynchronously and print an id for `orama function result`
     #[arg(long = "async")]
     pub later: bool,
+    /// Run after this duration, such as 30s, 2h or 3d
+    #[arg(
+        long,
+        value_name = "DURATION",
+        requires = "later",
+        conflicts_with = "at"
+    )]
+    pub delay: Option<String>,
+    /// Run at this time, such as 2026-01-31T09:00:00Z
+    #[arg(long, value_name = "TIME", requires = "later")]
+    pub at: Option<String>,
+    /// Deduplicate: the function accepts an invocation with this id once
+    #[arg(long, requires = "later")]
+    pub id: Option<String>,
+    /// Run one at a time and in order with the function's other invocations that have this key
+    #[arg(long, requires = "later")]
+    pub key: Option<String>,
 }
 
 /// `orama function triggers …`

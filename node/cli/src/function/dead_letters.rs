@@ -9,7 +9,7 @@ use super::super::App;
 use super::super::args::{DeadLetterFilterArgs, DeadLettersCommand};
 use super::super::client::Response;
 use super::super::error::CliError;
-use super::super::output::short_time;
+use super::super::output::{printable, short_time};
 use super::super::prompt::confirm;
 use super::super::table::Table;
 use super::named;
@@ -36,6 +36,9 @@ pub async fn run(app: &mut App, command: DeadLettersCommand) -> Result<(), CliEr
             let letter: DeadLetter = answer.parse()?;
             let attempts = letter.attempts;
             app.out.line(format!("Event:     {}", letter.event_id))?;
+            if let Some(key) = &letter.key {
+                app.out.line(format!("Key:       {}", printable(key)))?;
+            }
             app.out.line(format!("Came:      {}", letter.created_at))?;
             app.out.line(format!(
                 "Failed:    {} (attempt {attempts})",
@@ -175,9 +178,11 @@ fn show(
     }
     let mut table = Table::new(&["EVENT", "TOPIC", "FAILED", "ATTEMPTS", "ERROR"]);
     for letter in &list.dead_letters {
+        let key = letter.key.as_ref().map(|key| format!("key {key}"));
         table.row([
             letter.event_id.clone(),
-            letter.topic.clone().unwrap_or_else(|| letter.kind.clone()),
+            key.or_else(|| letter.topic.clone())
+                .unwrap_or_else(|| letter.kind.clone()),
             short_time(letter.failed_at),
             letter.attempts.to_string(),
             first_line(&letter.error),

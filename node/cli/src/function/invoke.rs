@@ -2,17 +2,20 @@
 
 use std::time::Duration;
 
+use orama_proto::Timestamp;
 use orama_proto::api::events::{InvocationAccepted, InvocationState, ResultsDeleted};
 use orama_proto::limits::{
     INVOKE_BODY_LARGEST_BYTES, RETRY_BACKOFF_MAX_SECS, RETRY_MAX, TIMEOUT_MAX_SECS,
 };
-use reqwest::Url;
+use reqwest::header::CONTENT_TYPE;
+use reqwest::{Method, Url};
 
 use super::super::App;
 use super::super::args::InvokeArgs;
-use super::super::client::Client;
+use super::super::client::{CALL_TIMEOUT, Client};
 use super::super::error::CliError;
 use super::super::input::input;
+use super::super::output::short_time;
 use super::addressed;
 
 /// Enough for every attempt with the longest timeout and the pauses between them, so that the gateway ends the
@@ -21,10 +24,10 @@ const INVOKE_TIMEOUT: Duration = Duration::from_secs(
     (TIMEOUT_MAX_SECS * (RETRY_MAX + 1) + RETRY_BACKOFF_MAX_SECS * RETRY_MAX) as u64 + 60,
 );
 
-/// The status of a call that has not ended.
-const PENDING: &str = "pending";
-/// The pause between two requests for its status.
+/// The pause between two requests for the status of a call.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The longest pause while a delayed call is not due. It may be cancelled meanwhile.
+const SCHEDULED_POLL_MAX: Duration = Duration::from_secs(5);
 
 /// # Errors
 /// A failed invocation is [`CliError::Api`].
@@ -44,8 +47,20 @@ pub async fn run(app: &mut App, args: InvokeArgs) -> Result<(), CliError> {
         None => vec!["functions", &name, "invoke"],
     };
     let query: &[(&str, &str)] = if args.later { &[("async", "1")] } else { &[] };
+    let mut request = client.build_request(Method::POST, &path, query)?;
+    for (header, value) in [
+        ("orama-delay", args.delay),
+        ("orama-at", args.at),
+        ("orama-invocation-id", args.id),
+        ("orama-key", args.key),
+    ] {
+        if let Some(value) = value {
+            request = request.header(header, value);
+        }
+    }
+    let request = request.header(CONTENT_TYPE, "application/json");
     let answer = client
-        .bytes(&path, query, input, INVOKE_TIMEOUT)
+        .send(request.body(input).timeout(INVOKE_TIMEOUT))
         .await
         .map_err(|error| with_advice(error, &app.orama(), &name))?;
     if app.out.json() {
@@ -55,6 +70,10 @@ pub async fn run(app: &mut App, args: InvokeArgs) -> Result<(), CliError> {
         let accepted: InvocationAccepted = answer.parse()?;
         let (id, orama) = (accepted.invocation_id, app.orama());
         app.out.line(format!("Invocation:  {id}"))?;
+        if accepted.duplicate {
+            app.out
+                .line("Duplicate:   this id was accepted before; nothing was queued")?;
+        }
         return app
             .out
             .line(format!("Its result:  {orama} function result {id}"));
@@ -78,10 +97,14 @@ pub async fn result(app: &mut App, id: &str, wait: bool) -> Result<(), CliError>
     let (answer, state) = loop {
         let answer = client.get(&["invocations", id], &[]).await?;
         let state: InvocationState = answer.parse()?;
-        if !wait || state.status != PENDING {
+        if !wait || !matches!(state.status.as_str(), "pending" | "scheduled") {
             break (answer, state);
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
+        let due_in = state
+            .run_at
+            .map_or(0, |at| at.0.saturating_sub(Timestamp::now().0));
+        let pause = Duration::from_micros(due_in).clamp(POLL_INTERVAL, SCHEDULED_POLL_MAX);
+        tokio::time::sleep(pause).await;
     };
     if app.out.json() {
         return app.out.raw(&answer.body);
@@ -89,8 +112,16 @@ pub async fn result(app: &mut App, id: &str, wait: bool) -> Result<(), CliError>
     let took = state
         .duration_ms
         .map_or(String::new(), |ms| format!(" in {ms} ms"));
-    app.out
-        .progress(format_args!("{}: {}{took}", state.function, state.status));
+    let due = state
+        .run_at
+        .map_or(String::new(), |at| format!(" for {}", short_time(at)));
+    app.out.progress(format_args!(
+        "{}: {}{due}{took}",
+        state.function, state.status
+    ));
+    if state.status == "cancelled" {
+        return Err(CliError::Failed("the invocation was cancelled".into()));
+    }
     if let Some(error) = state.error {
         return Err(CliError::Failed(error));
     }
@@ -99,6 +130,16 @@ pub async fn result(app: &mut App, id: &str, wait: bool) -> Result<(), CliError>
         (None, Some(base64)) => app.out.line(base64),
         (None, None) => Ok(()),
     }
+}
+
+/// `orama function cancel`
+pub async fn cancel(app: &mut App, id: &str) -> Result<(), CliError> {
+    let (client, path) = (app.client()?, ["invocations", id, "cancel"]);
+    let response = client.bytes(&path, &[], Vec::new(), CALL_TIMEOUT).await?;
+    if app.out.json() {
+        return app.out.raw(&response.body);
+    }
+    app.out.line(format!("Cancelled invocation {id}"))
 }
 
 /// Deletes the results of asynchronous invocations at an API path.

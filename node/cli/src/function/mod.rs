@@ -19,6 +19,7 @@ mod versions;
 
 pub use init::{Language, Purpose};
 use orama_proto::FunctionName;
+pub(crate) use triggers::first_line;
 
 use super::args::{DeployAllArgs, FunctionCommand};
 use super::error::CliError;
@@ -54,6 +55,7 @@ pub async fn run(app: &mut App, command: FunctionCommand) -> Result<(), CliError
             true => invoke::delete_results(app, &["invocations", &id]).await,
             false => invoke::result(app, &id, wait).await,
         },
+        FunctionCommand::Cancel { id } => invoke::cancel(app, &id).await,
         FunctionCommand::DeleteResults { name } => {
             invoke::delete_results(app, &["functions", &name, "results"]).await
         }
@@ -73,7 +75,7 @@ fn named(text: &str) -> Result<FunctionName, CliError> {
 
 /// Parses `NAME` or `NAME@VERSION`. An invalid version is an error, because it must not silently become the
 /// latest one.
-fn addressed(text: &str) -> Result<String, CliError> {
+pub(crate) fn addressed(text: &str) -> Result<String, CliError> {
     let Some((name, version)) = text.split_once('@') else {
         return Ok(named(text)?.to_string());
     };

@@ -131,7 +131,7 @@ fn source(topic: Option<&str>, cron: Option<&str>) -> String {
 }
 
 /// The first line of an error, for lists. The log has all of it.
-pub(super) fn first_line(error: &str) -> String {
+pub(crate) fn first_line(error: &str) -> String {
     const SHOWN: usize = 80;
     let line = error.lines().next().unwrap_or_default();
     // The function's name is shown beside it.

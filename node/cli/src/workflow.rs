@@ -1,0 +1,332 @@
+//! `orama workflow …`: starts, shows and controls workflow runs.
+
+use std::time::Duration;
+
+use clap::Subcommand;
+use orama_proto::api::workflows::{
+    RetryRunRequest, RunDetails, RunList, RunStarted, RunStatus, WorkflowRun, WorkflowStep,
+};
+use orama_proto::limits::WORKFLOW_VALUE_MAX_BYTES;
+use reqwest::Method;
+use serde_json::Value;
+
+use crate::App;
+use crate::client::{CALL_TIMEOUT, Client, Response};
+use crate::error::CliError;
+use crate::function::{addressed, first_line};
+use crate::input::input;
+use crate::output::{printable, seconds, short_time};
+use crate::table::Table;
+
+/// The pauses of `--wait` double from the first to the second, since a run may take days.
+const POLL_FIRST: Duration = Duration::from_millis(50);
+const POLL_MAX: Duration = Duration::from_secs(2);
+
+/// `orama workflow …`
+#[derive(Debug, Subcommand)]
+pub enum WorkflowCommand {
+    /// Start a run of a function's workflow
+    Start {
+        /// NAME, or NAME@VERSION
+        function: String,
+        /// The run's id; nothing is started if it already exists [default: a generated id]
+        #[arg(long)]
+        id: Option<String>,
+        /// The input as JSON; @FILE reads a file, - reads stdin
+        #[arg(
+            long,
+            short,
+            value_name = "JSON",
+            default_value = "{}",
+            allow_hyphen_values = true
+        )]
+        data: String,
+        /// Wait for the run to finish, and print its output
+        #[arg(long)]
+        wait: bool,
+    },
+    /// List runs, newest first
+    #[command(visible_alias = "ls")]
+    List {
+        /// Only runs of this function
+        #[arg(long, value_name = "NAME")]
+        function: Option<String>,
+        /// Only runs with this status
+        #[arg(long, value_parser = ["running", "sleeping", "completed", "failed", "cancelled"])]
+        status: Option<String>,
+        /// Show the next page, with the cursor that the previous page printed
+        #[arg(long, value_name = "CURSOR")]
+        after: Option<u64>,
+    },
+    /// Show a run with its steps
+    Show {
+        /// The run's id
+        id: String,
+    },
+    /// Send a signal to a run; it is kept until a step waits for it
+    Signal {
+        /// The run's id
+        id: String,
+        /// The signal's name
+        name: String,
+        /// The payload as JSON; @FILE reads a file, - reads stdin
+        #[arg(
+            long,
+            short,
+            value_name = "JSON",
+            default_value = "true",
+            allow_hyphen_values = true
+        )]
+        data: String,
+    },
+    /// Cancel a run; finished steps are not undone
+    Cancel {
+        /// The run's id
+        id: String,
+    },
+    /// Continue a failed run after its finished steps
+    Retry {
+        /// The run's id
+        id: String,
+        /// Continue on this version of the function; also moves a running or sleeping run
+        #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+        version: Option<u64>,
+    },
+    /// Delete a finished run before it expires
+    #[command(visible_alias = "rm")]
+    Delete {
+        /// The run's id
+        id: String,
+    },
+}
+
+pub async fn run(app: &mut App, command: WorkflowCommand) -> Result<(), CliError> {
+    let client = app.client()?;
+    match command {
+        WorkflowCommand::Start {
+            function,
+            id,
+            data,
+            wait,
+        } => {
+            let path = ["functions", &addressed(&function)?, "runs"];
+            let query = id.as_deref().map(|id| ("id", id));
+            let body = input(&data, WORKFLOW_VALUE_MAX_BYTES)?;
+            let response = client
+                .bytes(&path, query.as_slice(), body, CALL_TIMEOUT)
+                .await?;
+            started(app, &client, &response, wait).await
+        }
+        WorkflowCommand::List {
+            function,
+            status,
+            after,
+        } => {
+            let after = after.map(|cursor| cursor.to_string());
+            let filters = [
+                ("function", &function),
+                ("status", &status),
+                ("after", &after),
+            ];
+            let query = filters
+                .iter()
+                .filter_map(|(name, value)| Some((*name, value.as_deref()?)));
+            let query: Vec<_> = query.collect();
+            list(app, &client.get(&["runs"], &query).await?)
+        }
+        WorkflowCommand::Show { id } => show(app, &client.get(&["runs", &id], &[]).await?),
+        WorkflowCommand::Signal { id, name, data } => {
+            let path = ["runs", &id, "signals", &name];
+            let body = input(&data, WORKFLOW_VALUE_MAX_BYTES)?;
+            let response = client.bytes(&path, &[], body, CALL_TIMEOUT).await?;
+            confirm(app, &response, "Signalled")
+        }
+        WorkflowCommand::Cancel { id } => {
+            let path = ["runs", &id, "cancel"];
+            let response = client.bytes(&path, &[], Vec::new(), CALL_TIMEOUT).await?;
+            confirm(app, &response, "Cancelled")
+        }
+        WorkflowCommand::Retry { id, version } => {
+            let (path, body) = (["runs", &id, "retry"], RetryRunRequest { version });
+            confirm(
+                app,
+                &client.json(Method::POST, &path, &body).await?,
+                "Retrying",
+            )
+        }
+        WorkflowCommand::Delete { id } => {
+            confirm(app, &client.delete(&["runs", &id]).await?, "Deleted")
+        }
+    }
+}
+
+async fn started(
+    app: &mut App,
+    client: &Client,
+    response: &Response,
+    wait: bool,
+) -> Result<(), CliError> {
+    let RunStarted {
+        id,
+        version,
+        duplicate,
+    } = response.parse()?;
+    let summary = match duplicate {
+        true => format!("Run {id} already exists; nothing was started"),
+        false => format!("Started run {id} on version {version}"),
+    };
+    if wait {
+        app.out.progress(summary);
+        return await_output(app, client, &id).await;
+    }
+    if app.out.json() {
+        return app.out.raw(&response.body);
+    }
+    let orama = app.orama();
+    app.out
+        .line(format!("{summary}\nIts steps:  {orama} workflow show {id}"))
+}
+
+/// Prints the output of a run once it has finished.
+///
+/// # Errors
+/// Also fails if the run has failed or was cancelled.
+async fn await_output(app: &mut App, client: &Client, id: &str) -> Result<(), CliError> {
+    let mut pause = POLL_FIRST;
+    loop {
+        tokio::time::sleep(pause).await;
+        pause = POLL_MAX.min(pause * 2);
+        let response = client.get(&["runs", id], &[]).await?;
+        let RunDetails { run, output, .. } = response.parse()?;
+        if !run.status.is_finished() {
+            continue;
+        }
+        if app.out.json() {
+            app.out.raw(&response.body)?;
+        } else if run.status == RunStatus::Completed {
+            app.out.value(&output.unwrap_or_default())?;
+        }
+        return match (run.status, run.error) {
+            (RunStatus::Completed, _) => Ok(()),
+            (_, Some(error)) => Err(CliError::Failed(format!("run {id} failed: {error}"))),
+            (_, None) => Err(CliError::Failed(format!("run {id} was cancelled"))),
+        };
+    }
+}
+
+fn confirm(app: &mut App, response: &Response, action: &str) -> Result<(), CliError> {
+    if app.out.json() {
+        return app.out.raw(&response.body);
+    }
+    let WorkflowRun {
+        id,
+        function,
+        version,
+        ..
+    } = response.parse()?;
+    app.out
+        .line(format!("{action} run {id} of {function}@{version}"))
+}
+
+fn list(app: &mut App, response: &Response) -> Result<(), CliError> {
+    if app.out.json() {
+        return app.out.raw(&response.body);
+    }
+    let RunList { runs, next } = response.parse()?;
+    let mut table = Table::new(&["RUN", "FUNCTION", "STATUS", "STARTED", "DETAILS"]);
+    for run in runs {
+        let wakes = run.wakes_at.map(|at| format!("until {}", short_time(at)));
+        table.row([
+            run.id,
+            format!("{}@{}", run.function, run.version),
+            run.status.as_str().to_owned(),
+            short_time(run.created_at),
+            run.error
+                .as_deref()
+                .map(first_line)
+                .or(wakes)
+                .unwrap_or_default(),
+        ]);
+    }
+    app.out.table(&table, "No runs found.")?;
+    match next {
+        Some(next) => app.out.line(format!("There are more: add --after {next}")),
+        None => Ok(()),
+    }
+}
+
+fn show(app: &mut App, response: &Response) -> Result<(), CliError> {
+    if app.out.json() {
+        return app.out.raw(&response.body);
+    }
+    let details: RunDetails = response.parse()?;
+    let run = details.run;
+    let signals: Vec<_> = details
+        .signals
+        .into_iter()
+        .map(|signal| signal.name)
+        .collect();
+    let signals =
+        (!signals.is_empty()).then(|| format!("{} (not received yet)", signals.join(", ")));
+    let fields = [
+        ("Run:", Some(run.id)),
+        (
+            "Function:",
+            Some(format!("{}@{}", run.function, run.version)),
+        ),
+        ("Status:", Some(run.status.as_str().to_owned())),
+        ("Started:", Some(short_time(run.created_at))),
+        ("Wakes:", run.wakes_at.map(short_time)),
+        ("Ended:", run.ended_at.map(short_time)),
+        ("Input:", Some(abridged(&details.input))),
+        ("Output:", details.output.as_ref().map(abridged)),
+        ("Error:", run.error),
+        ("Signals:", signals),
+        (
+            "Trace:",
+            Some(format!("{} trace {}", app.orama(), run.request_id)),
+        ),
+    ];
+    for (label, value) in fields {
+        if let Some(value) = value {
+            app.out.line(format!("{label:<11}{}", printable(&value)))?;
+        }
+    }
+    let mut table = Table::new(&[
+        "STEP", "KIND", "STATUS", "ATTEMPTS", "STARTED", "TOOK", "RESULT",
+    ]);
+    for step in details.steps {
+        table.row(step_cells(step));
+    }
+    app.out.line("")?;
+    app.out.table(&table, "No steps have been recorded.")
+}
+
+fn step_cells(step: WorkflowStep) -> [String; 7] {
+    let took = step
+        .ended_at
+        .map(|at| at.0.saturating_sub(step.started_at.0));
+    let result = [
+        step.due_at.map(|at| format!("until {}", short_time(at))),
+        step.output.as_ref().map(abridged),
+        step.error.as_deref().map(first_line),
+    ];
+    let result: Vec<_> = result.into_iter().flatten().collect();
+    [
+        step.name,
+        step.kind,
+        step.status,
+        step.attempts.to_string(),
+        short_time(step.started_at),
+        took.map_or_else(
+            || "-".to_owned(),
+            |micros| seconds(Duration::from_micros(micros)),
+        ),
+        result.join("; "),
+    ]
+}
+
+/// The beginning of a value; `--json` shows all of it.
+fn abridged(value: &Value) -> String {
+    first_line(&value.to_string())
+}
