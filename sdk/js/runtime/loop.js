@@ -170,7 +170,8 @@ export function interrupt(reason) {
 /**
  * Runs the loop until `value` resolves, and returns the result. Other work may still be pending.
  * @param {any} value
- * @param {() => boolean} [shouldStop] Ends the wait without a result. It is called when no microtask is left.
+ * @param {(isStuck: boolean) => boolean} [shouldStop] Ends the wait without a result. It is called when no microtask
+ * is left, and again with `isStuck` if there is no timer or operation either.
  */
 export function runUntil(value, shouldStop) {
   if (typeof value?.then !== "function") return value;
@@ -179,9 +180,11 @@ export function runUntil(value, shouldStop) {
     runJobs();
     const result = system.resultOf(promise, PENDING);
     if (result !== PENDING) return result;
-    if (shouldStop?.()) return;
+    if (shouldStop?.(false)) return;
     if (interruption) throw interruption.reason;
-    if (!turn()) throw new Error(STUCK);
+    if (turn()) continue;
+    if (shouldStop?.(true)) return;
+    throw new Error(STUCK);
   }
 }
 

@@ -120,8 +120,8 @@ export function runWorkflow(handler) {
   }
 
   run();
-  // Steps that have begun may finish, so that their work is recorded.
-  runUntil(never(), () => isAborted || (running === 0 && (outcome !== undefined || until < Infinity)));
+  // Steps that have begun may finish, so that their work is recorded. One that awaits a suspended step is stuck.
+  runUntil(never(), (isStuck) => isAborted || ((running === 0 || isStuck) && (!!outcome || until < Infinity)));
   outcome ??= json({ suspend: until });
   settleAll();
   return SEPARATOR + outcome;

@@ -1,0 +1,37 @@
+//! JavaScript workflows behave the same with and without `compatibility: workers` and `reuse`.
+
+use orama_tests::Node;
+use serde_json::json;
+
+use super::{Shop, function};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn steps_work_in_each_mode_of_the_event_loop() {
+    let node = Node::start().await;
+    let shop = Shop::on(&node).await;
+    for (name, is_workers, reuse) in [
+        ("plain", false, false),
+        ("reused", false, true),
+        ("workers", true, false),
+        ("both", true, true),
+    ] {
+        let mut deploy = function(name, "durable-loop.js").metadata("reuse", json!(reuse));
+        if is_workers {
+            deploy = deploy.metadata("compatibility", json!("workers"));
+        }
+        shop.0.deploy(deploy).await;
+        let start = async |id: &str, input: &str| {
+            let path = format!("/v1/functions/{name}/runs?id={id}");
+            shop.post(&path, input).await.expect(202);
+        };
+        let nested = format!("{name}-nested");
+        start(&nested, r#"{"nested":true}"#).await;
+        shop.expect_failure(&nested, &["\"inner\"", "cannot be nested"])
+            .await;
+        start(name, "{}").await;
+        let output = shop.output(name).await;
+        assert_eq!(output, json!([1, 2, null, "down"]), "{name}");
+        let notes = json!(["first", "second", "third", "slow"]);
+        assert_eq!(shop.notes(name).await, notes, "{name}");
+    }
+}
