@@ -17,6 +17,7 @@ const table = [
   ["Monitor", "logs", "Logs", ["read"], () => import("../pages/logs/index.js")],
   ["logs", "invocation", "Invocation", ["read"], () => import("../pages/logs/invocation.js")],
   ["Monitor", "queues", "Queues", ["read"], () => import("../pages/queues/index.js")],
+  ["Monitor", "workflows", "Workflows", ["read"], () => import("../pages/workflows/index.js")],
   ["Data", "database", "Database", ["read"], () => import("../pages/database/index.js")],
   ["Data", "files", "Files", ["read"], () => import("../pages/files/index.js")],
   ["Data", "topics", "Topics", ["read", "publish"], () => import("../pages/topics/index.js")],

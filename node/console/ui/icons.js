@@ -10,6 +10,7 @@ const PATHS = {
   functions: "M5 4 1.5 8 5 12M11 4l3.5 4-3.5 4M9 3 7 13",
   logs: "M2.5 4h1M6 4h7.5M2.5 8h1M6 8h7.5M2.5 12h1M6 12h5",
   queues: "M2 9l2-6h8l2 6v4H2zM2 9h3.5l1 2h3l1-2H14",
+  workflows: "M2 2.5h5v4H2zM9 9.5h5v4H9zM4.5 6.5v5H9",
   database: "M3 4c0-2.7 10-2.7 10 0S3 6.7 3 4v8c0 2.7 10 2.7 10 0V4M3 8c0 2.7 10 2.7 10 0",
   files: "M3.5 2h6l3 3v9h-9zM9.5 2v3h3",
   topics:

@@ -23,8 +23,8 @@ import {
 /** @typedef {Schemas["AuditEvent"]} AuditEvent */
 
 /** The parts of actions before the dot. */
-const SUBJECTS = `auth backup cache console database dead_letters domain file function group key limits logs master_key
-  namespace node provider push restore results secret token topic trigger wallets`.split(/\s+/);
+const SUBJECTS = `auth backup cache console database dead_letters domain file function group invocation key limits logs
+  master_key namespace node provider push restore results run secret token topic trigger wallets`.split(/\s+/);
 const ACTIONS = { "": "All actions", ...Object.fromEntries(SUBJECTS.map((subject) => [subject, `${subject}.*`])) };
 const RESULTS = { "": "Any result", success: "Success", failure: "Failure" };
 const PERIODS = {

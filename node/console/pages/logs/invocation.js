@@ -61,6 +61,8 @@ async function remedies(view, one, last) {
       can("deploy") &&
       button(`Roll back to v${previous.version}`, () => rollBack(view, current, previous), { icon: "undo" }),
     letter && can("admin") && button("Retry event", retry, { icon: "retry", kind: "primary" }),
+    one.trigger_type === "workflow" &&
+      h("a.button", { href: link("workflows", { function: one.function }) }, "Open the runs"),
     current &&
       one.trigger_type === "http" &&
       can("invoke") &&

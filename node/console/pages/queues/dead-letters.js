@@ -77,6 +77,7 @@ export function deadLetters(view, name) {
         facts({
           Event: h("span.mono", event),
           Source: letter.topic ?? letter.kind,
+          Key: letter.key,
           Created: format.dateTime(letter.created_at),
           Failed: format.dateTime(letter.failed_at),
           Attempts: letter.attempts,
@@ -143,6 +144,7 @@ export function deadLetters(view, name) {
       },
       { title: "Error", class: "wide", cell: ({ error }) => text(cause(error), 160) },
       { title: "Source", class: "optional", cell: ({ topic, kind }) => text(topic ?? kind, 30) },
+      { title: "Key", class: "optional", cell: ({ key }) => key && text(key, 30) },
       { title: "Attempts", class: "number optional", cell: ({ attempts }) => attempts },
       can("admin") && {
         title: "Actions",

@@ -6,3 +6,4 @@ mod functions;
 mod operator;
 mod queues_and_security;
 mod session;
+mod workflows;

@@ -20,8 +20,11 @@ export default ({ error, padding }) => {
 /// Queues an invocation that fails, and returns its dead letter.
 async fn dead_letter(shop: &Tenant, error: &str, padding: usize) -> Value {
     let input = json!({"error": error, "padding": padding});
-    let queued = shop.json(Method::POST, "/v1/functions/mailer/invoke?async=1", &input);
-    let id = queued.await.expect(202).json()["invocation_id"].take();
+    let request = shop.request(Method::POST, "/v1/functions/mailer/invoke?async=1");
+    let request = request.header("orama-key", format!("customer-{padding}"));
+    let queued = request.json(&input).send().await.unwrap();
+    assert_eq!(queued.status(), 202);
+    let id = queued.json::<Value>().await.unwrap()["invocation_id"].take();
     let path = format!("/v1/functions/mailer/dead-letters/{}", id.as_str().unwrap());
     let began = Instant::now();
     loop {
@@ -72,6 +75,7 @@ async fn dead_letters_are_inspected_retried_and_discarded() {
     let url = format!("queues?function=mailer&event={id}");
     page.visit(&url).await;
     page.sees(r#""padding": 1048576"#).await;
+    page.sees("Key\ncustomer-1048576").await;
     page.check().await;
     page.press("Retry").await;
     page.sees(&format!("Retry event {id}?")).await;
