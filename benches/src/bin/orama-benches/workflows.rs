@@ -24,6 +24,8 @@ use crate::cluster::idle::cpu_seconds;
 const NAMESPACE: &str = "flows";
 const RUNS: &str = "/v1/functions/app/runs";
 const CLIENTS: usize = 64;
+/// The most invocations on the node without sleeping runs.
+const PLAIN_MAX: u64 = 50_000;
 /// Timers of each kind, and the time between two of them.
 const WAKES: usize = 250;
 const WAKE_INTERVAL: Duration = Duration::from_millis(20);
@@ -70,6 +72,17 @@ impl Side {
         }
         let has_ended = self.has_runs("failed").await;
         ensure!(!has_ended && self.has_runs("sleeping").await, "runs failed");
+        Ok(())
+    }
+
+    /// Fills the caches that any traffic fills, such as those of the Raft log and of the functions' logs.
+    async fn invoke_often(&self, count: u64) -> anyhow::Result<()> {
+        let input = r#"{"task": "write", "count": 2}"#;
+        let replies = stream::iter(0..count).map(|_| self.tenant.invoke("app", input));
+        let mut replies = replies.buffer_unordered(CLIENTS);
+        while let Some(reply) = replies.next().await {
+            ensure!(reply.status == 200, "{reply:?}");
+        }
         Ok(())
     }
 
@@ -172,6 +185,8 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     let (mut empty, mut full) = (Side::start(&module).await, Side::start(&module).await);
     empty.time("do").await?;
     full.time("do").await?;
+    let plain = sleeping.min(PLAIN_MAX);
+    empty.invoke_often(plain).await?;
     let began = Instant::now();
     full.fill(sleeping).await?;
     let rate = sleeping as f64 / began.elapsed().as_secs_f64();
@@ -179,9 +194,10 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     let mut text = format!(
         "## Workflows\n\n\
          Two single nodes have the same JavaScript function, with `reuse: true`. On one of them, {CLIENTS} clients \
-         start {sleeping} runs that sleep for a month, at {rate:.0} runs/s. That burst leaves memory in caches and in \
-         the allocator, so both nodes are measured again after a restart and one more run.\n\n\
-         | Idle node | Sleeping runs | Resident anonymous memory | CPU, of one core | Database on disk |\n\
+         start {sleeping} runs that sleep for a month, at {rate:.0} runs/s. The other one serves {plain} \
+         invocations that write two rows, since any traffic fills caches. A burst also leaves memory in the \
+         allocator, so both nodes are measured again after a restart and one more run.\n\n\
+         | Idle node | Sleeping runs | Resident anonymous memory | CPU, of one core | Files of the database |\n\
          |---|---|---|---|---|\n"
     );
     let sides = [(&empty, 0), (&full, sleeping)];
