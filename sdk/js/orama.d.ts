@@ -351,7 +351,7 @@ declare module "orama" {
       input?: unknown,
       options?: { id?: string },
     ): Promise<{ id: string; version: number; duplicate: boolean }>;
-    /** Sends a signal, which is kept until a step waits for it. Throws if the run has finished. */
+    /** Sends a signal, which is kept until a step waits for it. Throws if the run is completed or cancelled. */
     signal(id: string, name: string, payload?: unknown): Promise<WorkflowRun>;
     /** Returns a run with its steps. Throws with the code "NOT_FOUND" if there is none. */
     get(id: string): Promise<RunDetails>;

@@ -168,7 +168,13 @@ impl Events {
                 return Ok(state);
             }
         }
-        let state = self.called(namespace, id).await?;
+        let state = self.called(namespace, id).await.map_err(|mut error| {
+            if error.code == ErrorCode::NotFound {
+                error.message +=
+                    "; cancelling takes the invocation_id of the response, not the option id";
+            }
+            error
+        })?;
         match state.status.as_str() {
             "cancelled" => Ok(state),
             status => Err(ApiError::new(

@@ -148,11 +148,12 @@ pub async fn run(app: &mut App, command: WorkflowCommand) -> Result<(), CliError
         }
         WorkflowCommand::Retry { id, version } => {
             let (path, body) = (["runs", &id, "retry"], RetryRunRequest { version });
-            confirm(
-                app,
-                &client.json(Method::POST, &path, &body).await?,
-                "Retrying",
-            )
+            let response = client.json(Method::POST, &path, &body).await?;
+            if version.is_none() {
+                app.out
+                    .progress("The run stays on its version; --version N moves it to a fixed one");
+            }
+            confirm(app, &response, "Retrying")
         }
         WorkflowCommand::Delete { id } => {
             confirm(app, &client.delete(&["runs", &id]).await?, "Deleted")
@@ -266,8 +267,8 @@ fn show(app: &mut App, response: &Response) -> Result<(), CliError> {
         .into_iter()
         .map(|signal| signal.name)
         .collect();
-    let signals =
-        (!signals.is_empty()).then(|| format!("{} (not received yet)", signals.join(", ")));
+    let signals = (!signals.is_empty())
+        .then(|| format!("{} (kept until a step waits for them)", signals.join(", ")));
     let fields = [
         ("Run:", Some(run.id)),
         (

@@ -5,6 +5,7 @@ import { operations } from "./database.js";
 import { runUntil, settleAll } from "./loop.js";
 import { NonRetryableError, OramaError, duration, parsed } from "./platform.js";
 import { report } from "./report.js";
+import { Response } from "./response.js";
 import { finishStatements } from "./sql-queue.js";
 
 // biome-ignore lint/suspicious/noShadowRestrictedNames: a script may replace the global.
@@ -23,6 +24,12 @@ function logged(what, error) {
   host.log_error(`${what}: ${report(error)}`);
   const text = typeof error === "string" ? error : error?.message;
   return (text && typeof text === "string" ? text : report(error)).slice(0, MESSAGE_MAX).toWellFormed();
+}
+
+/** The host rejects unknown options, so a misspelled timeout is not ignored. */
+function checked(name, options = {}) {
+  if (typeof options === "object") return options;
+  throw new TypeError(`the options of step ${json(name)} must be an object`);
 }
 
 /** A step may fail long before it is awaited, which must not count as an unhandled rejection. */
@@ -74,9 +81,9 @@ export function runWorkflow(handler) {
 
   /** @param {import("orama").StepOptions} [given] */
   async function perform(name, code, given) {
-    if (typeof code !== "function") throw new TypeError("step.do needs a name and a function");
-    const options = { name, retries: given?.retries, backoff: duration(given?.backoff) };
-    const { state, output, attempt, key } = await begin({ op: "begin", ...options });
+    if (typeof code !== "function") throw new TypeError("write step.do(name, code) or step.do(name, options, code)");
+    const options = { ...checked(name, given), name, backoff: duration(given?.backoff) };
+    const { state, output, attempt, key } = await begin({ ...options, op: "begin" });
     if (state === "done") return output;
     let checkpoint;
     let hasReturned = false;
@@ -86,6 +93,8 @@ export function runWorkflow(handler) {
         { attempt, key },
       ]);
       hasReturned = true;
+      if (value instanceof Response)
+        throw new TypeError("a step cannot store a Response: check it, and return its body");
       checkpoint = send({ op: "end", name }, json(value));
     } catch (error) {
       // Another attempt would not help a result that cannot be serialized.
@@ -103,13 +112,17 @@ export function runWorkflow(handler) {
     const step = {
       id,
       do: (name, ...rest) => handled(perform(name, rest.pop(), rest[0])),
-      transaction: (name, ...statements) =>
-        resultOf({ op: "transaction", name }, `{"ops":[${operations(statements, "exec")}]}`),
+      transaction(name, ...statements) {
+        if (statements.some((one) => typeof one === "function"))
+          throw new TypeError("step.transaction takes statements made with `sql`, not a function");
+        return resultOf({ op: "transaction", name }, `{"ops":[${operations(statements, "exec")}]}`);
+      },
       sleep(name, time) {
         const when = time instanceof Date ? { at: time.toISOString() } : { delay: duration(time) ?? "" };
         return resultOf({ op: "sleep", name, ...when });
       },
-      waitFor: (name, { signal, timeout } = {}) => resultOf({ op: "wait", name, signal, timeout: duration(timeout) }),
+      waitFor: (name, options) =>
+        resultOf({ ...checked(name, options), op: "wait", name, timeout: duration(options?.timeout) }),
     };
     try {
       const output = json(await handler(input, step));
@@ -122,6 +135,8 @@ export function runWorkflow(handler) {
   run();
   // Steps that have begun may finish, so that their work is recorded. One that awaits a suspended step is stuck.
   runUntil(never(), (isStuck) => isAborted || ((running === 0 || isStuck) && (!!outcome || until < Infinity)));
+  if (until < Infinity && outcome?.startsWith('{"output"'))
+    host.log_error("the workflow returned while a step was waiting, which will not continue; is an `await` missing?");
   outcome ??= json({ suspend: until });
   settleAll();
   return SEPARATOR + outcome;

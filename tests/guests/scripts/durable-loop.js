@@ -5,7 +5,9 @@ const pause = () => new Promise((resolve) => setTimeout(resolve, 20));
 
 /** @type {import("orama").Handlers} */
 export default {
-  async workflow({ nested }, step) {
+  async workflow({ nested, mistake }, step) {
+    if (mistake === "timout") return step.waitFor("wait", { timout: "1s" });
+    if (mistake === "Response") return step.do("fetch", () => new Response("no", { status: 500 }));
     if (nested) return step.do("outer", () => pause().then(() => step.sleep("inner", 1)));
     const note = (/** @type {string} */ text) => sql`INSERT INTO notes (subject, note) VALUES (${step.id}, ${text})`;
     await step.do("unawaited", () => void ["first", "second"].map((text) => db.exec(note(text))));

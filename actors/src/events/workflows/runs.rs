@@ -97,9 +97,15 @@ impl Events {
         let (events, namespace) = (&self.0, &new.function.namespace);
         let (function, version) = (&new.function.name, new.function.version);
         new.id.map_or(Ok(()), check_id)?;
+        // As for any other handler of JSON.
+        let input: &[u8] = if new.input.is_empty() {
+            b"{}"
+        } else {
+            new.input
+        };
         let (id, input) = (
             new.id.unwrap_or(new.event.as_str()),
-            json_value("the input", new.input)?,
+            json_value("the input", input)?,
         );
         events.meta.require_everywhere(Release::WORKFLOWS)?;
         self.expect_events(namespace).await?;
@@ -207,7 +213,7 @@ impl Events {
     /// Sends a signal, which is kept until a step waits for it.
     ///
     /// # Errors
-    /// `NOT_FOUND`; `CONFLICT` for a finished run; `RATE_LIMITED` if too many signals wait.
+    /// `NOT_FOUND`; `CONFLICT` for a completed or cancelled run; `RATE_LIMITED` if too many signals wait.
     pub async fn signal_run(
         &self,
         namespace: &Namespace,
@@ -241,9 +247,10 @@ impl Events {
                 vec![text(id), now],
             ),
         ];
-        let unfinished = [RunStatus::Running, RunStatus::Sleeping];
+        // A failed run may be retried, and must not miss what happened meanwhile.
+        let receiving = [RunStatus::Running, RunStatus::Sleeping, RunStatus::Failed];
         match self
-            .change_run(namespace, id, &unfinished, ops)
+            .change_run(namespace, id, &receiving, ops)
             .await?
             .as_deref()
         {

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use orama_proto::invocation::{Fence, Trigger};
 use orama_proto::sql::{OpDone, SqlCode, SqlError, SqlOp, SqlOutcome, SqlValue};
-use orama_proto::{ContentId, Timestamp};
+use orama_proto::{ApiError, ContentId, Timestamp};
 use serde::Deserialize;
 
 use super::execution::{Execution, Interruption, StepResponse, fence_of, raw};
@@ -173,13 +173,16 @@ impl Stepper<'_> {
             Some(step) => return self.execution.replay(self.events, self.context, step).await,
             None => (0, None),
         };
+        let of_step =
+            |error: ApiError| Interruption::Rule(format!("step {name:?}: {}", error.message));
         match &request {
             Request::Wait {
                 signal, timeout, ..
             } => {
                 let timeout = timeout
                     .as_deref()
-                    .map_or(Ok(DELAY_MAX), |text| duration("timeout", text))?;
+                    .map_or(Ok(DELAY_MAX), |text| duration("timeout", text))
+                    .map_err(of_step)?;
                 self.wait(name, signal.as_deref().unwrap_or(name), due, timeout)
                     .await
             }
@@ -189,11 +192,13 @@ impl Stepper<'_> {
             // The next invocation has the whole timeout again.
             _ if self.execution.has_progressed && self.is_half_over() => Ok(suspended(self.now)),
             Request::Sleep { delay, at, .. } => {
-                let state =
-                    match due_time(delay.as_deref(), *at, self.now)?.filter(|_| due.is_none()) {
-                        Some(due) => State::Waiting(due, None),
-                        None => State::Done("null"),
-                    };
+                let state = match due_time(delay.as_deref(), *at, self.now)
+                    .map_err(of_step)?
+                    .filter(|_| due.is_none())
+                {
+                    Some(due) => State::Waiting(due, None),
+                    None => State::Done("null"),
+                };
                 self.record(name, kind, (1, self.now), state).await
             }
             Request::Begin {

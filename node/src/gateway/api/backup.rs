@@ -61,7 +61,9 @@ impl Api {
         let namespace = Namespace::parse(call.capture(0))?;
         let caller = SqlCaller {
             namespace: &namespace,
-            request_id: &call.request_id, fence: None };
+            request_id: &call.request_id,
+            fence: None,
+        };
         let export = self.platform.admin().backup_database(caller).await?;
         Ok(database_file(export, &namespace))
     }
@@ -137,7 +139,9 @@ impl Api {
         let rows: OwnRows = decode(&body)?;
         let caller = SqlCaller {
             namespace: &namespace,
-            request_id: &call.request_id, fence: None };
+            request_id: &call.request_id,
+            fence: None,
+        };
         self.platform.admin().restore_rows(caller, rows).await?;
         message("Rows restored")
     }

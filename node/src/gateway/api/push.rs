@@ -137,7 +137,9 @@ fn user(call: &Call) -> Result<(&Namespace, &str), ApiError> {
 fn asker<'a>(call: &'a Call, namespace: &'a Namespace) -> SqlCaller<'a> {
     SqlCaller {
         namespace,
-        request_id: &call.request_id, fence: None }
+        request_id: &call.request_id,
+        fence: None,
+    }
 }
 
 /// The error for the client when not all devices got the notification.

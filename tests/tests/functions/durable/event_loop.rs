@@ -28,6 +28,11 @@ async fn steps_work_in_each_mode_of_the_event_loop() {
         start(&nested, r#"{"nested":true}"#).await;
         shop.expect_failure(&nested, &["\"inner\"", "cannot be nested"])
             .await;
+        for mistake in ["timout", "Response"] {
+            let id = format!("{name}-{mistake}");
+            start(&id, &json!({"mistake": mistake}).to_string()).await;
+            shop.expect_failure(&id, &[mistake]).await;
+        }
         start(name, "{}").await;
         let output = shop.output(name).await;
         assert_eq!(output, json!([1, 2, null, "down"]), "{name}");

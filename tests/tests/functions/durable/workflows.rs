@@ -95,6 +95,9 @@ async fn a_failed_run_is_retried(shop: &Shop) {
     let failed = shop.get("/v1/runs?status=failed&function=jobs").await;
     assert_eq!(column(&failed["runs"], "id"), json!(["outage"]));
     assert_eq!(shop.notes("outage").await, json!(["before"]));
+    shop.signal("outage", "meanwhile", "").await;
+    let kept = shop.get("/v1/runs/outage").await;
+    assert_eq!(column(&kept["signals"], "name"), json!(["meanwhile"]));
     shop.exec("CREATE TABLE parcels (id)").await;
     shop.post("/v1/runs/outage/retry", "").await.expect(200);
     shop.reaches("outage", "completed").await;

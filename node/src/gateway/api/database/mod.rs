@@ -171,7 +171,9 @@ impl Api {
         let namespace = call.namespace()?;
         let caller = SqlCaller {
             namespace: &namespace,
-            request_id: &call.request_id, fence: None };
+            request_id: &call.request_id,
+            fence: None,
+        };
         let export = self.platform.sql().export(caller).await.map_err(refused)?;
         Ok(database_file(export, &namespace))
     }
@@ -224,7 +226,9 @@ impl Api {
         let namespace = call.namespace()?;
         let caller = SqlCaller {
             namespace: &namespace,
-            request_id: &call.request_id, fence: None };
+            request_id: &call.request_id,
+            fence: None,
+        };
         let deadline = within(SQL_READ_MAX_SECS);
         let answer = self
             .platform
@@ -241,7 +245,9 @@ impl Api {
         let namespace = call.namespace()?;
         let caller = SqlCaller {
             namespace: &namespace,
-            request_id: &call.request_id, fence: None };
+            request_id: &call.request_id,
+            fence: None,
+        };
         schema_audit::describe(&ops);
         // Most transactions have less.
         let deadline = within(SQL_INDEX_MAX_SECS);
