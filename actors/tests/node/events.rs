@@ -469,3 +469,53 @@ fn results_expire_without_further_invocations() {
         node.stop().await;
     });
 }
+
+#[test]
+fn finished_runs_and_ids_expire_and_only_used_versions_stay_pinned() {
+    on_a_system(async {
+        let (_dir, node) = started(&Settings::default()).await;
+        let (events, tenant) = (node.platform.events(), ns("tenant"));
+        // Each run fails at once, because the function is not a workflow.
+        for id in ["old", "recent", "current"] {
+            node.deploy("tenant", "echo", ECHO, FunctionSpec::default())
+                .await;
+            let invoke = node.invoke("tenant", "echo", Principal::Admin, b"");
+            let started = events.start_run(node.platform.invoker(), &invoke, Some(id));
+            started.await.unwrap();
+            while events
+                .run_details(&tenant, id)
+                .await
+                .unwrap()
+                .run
+                .error
+                .is_none()
+            {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+        }
+        let ids = "INSERT INTO _orama_invocation_ids VALUES ('echo', 'old', 'e', 7), ('echo', 'new', 'e', 9e15)";
+        assert_eq!(change_own(&node, ids).await, 2);
+        let expire = "UPDATE _orama_runs SET ended_at = 7 WHERE run <> 'recent'";
+        assert_eq!(change_own(&node, expire).await, 2);
+
+        let sweep = tokio::spawn(events.sweep_results(Duration::from_millis(20)));
+        let pinned = || -> Vec<u64> {
+            let pins = node.platform.cluster().meta().pinned_versions(&tenant);
+            pins.into_iter().map(|(_, version)| version).collect()
+        };
+        let deadline = Instant::now() + Duration::from_secs(60);
+        while pinned() != [2, 3] {
+            assert!(Instant::now() < deadline, "pinned: {:?}", pinned());
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        sweep.abort();
+        assert_eq!(
+            change_own(&node, "DELETE FROM _orama_invocation_ids").await,
+            1
+        );
+        assert!(events.run_details(&tenant, "old").await.is_err());
+        let recent = events.run_details(&tenant, "recent").await.unwrap();
+        assert_eq!(recent.input.to_string(), "{}");
+        node.stop().await;
+    });
+}

@@ -24,4 +24,5 @@ mod upgrade;
 mod usage;
 mod waiting;
 mod workers;
+mod workflows;
 mod zones;
