@@ -16,7 +16,7 @@ use super::group::Group;
 use super::log::GroupLog;
 use super::machine::blocking;
 use super::recover::Recovered;
-use super::types::Position;
+use super::types::{Position, VoteRecord};
 use super::wire::Append;
 
 /// How long a message may be under way: one that was sent before this node was started may say less
@@ -66,12 +66,12 @@ impl Group {
 
     /// Compares what a leader says of its log with what is committed here.
     pub(super) async fn compare(&self, append: &Append) -> Result<(), Declined> {
-        let term = append.vote.term();
+        let leader = (append.vote.term(), append.vote.node());
         // A leader that has committed an entry of its own term knows everything that was committed
         // before this node was started.
         if let (Some(ours), Some(theirs)) = (self.inner.history.committed, append.commit)
-            && ours.term <= term
-            && theirs.term == term
+            && (ours.term, ours.leader) <= leader
+            && (theirs.term, theirs.leader) == leader
             && theirs.index < ours.index
             && self.inner.heard.committed() < ours.index
         {
@@ -81,22 +81,24 @@ impl Group {
             });
         }
         let entries = append.entries.iter().map(|entry| entry.at);
-        self.compare_positions(term, append.prev.into_iter().chain(entries))
+        self.compare_positions(append.vote, append.prev.into_iter().chain(entries))
             .await
     }
 
-    /// Compares places in the log of this term's leader, in order, with what is applied here.
+    /// Compares places in the log of this vote's leader, in order, with what is applied here.
     pub(super) async fn compare_positions(
         &self,
-        term: u64,
+        vote: VoteRecord,
         theirs: impl Iterator<Item = Position>,
     ) -> Result<(), Declined> {
         let applied = {
             let metrics = self.inner.raft.metrics();
             metrics.borrow_watched().last_applied
         };
-        // A leader of an earlier term may have others: openraft tells it that it leads no more.
-        let Some(applied) = applied.map(Position::from).filter(|at| at.term <= term) else {
+        // An earlier leader may have others: openraft tells it that it leads no more. A term can have several
+        // leaders, of which the one with the higher id is the later.
+        let is_current = |at: &Position| (at.term, at.leader) <= (vote.term(), vote.node());
+        let Some(applied) = applied.map(Position::from).filter(is_current) else {
             return Ok(());
         };
         // Two logs with the same entry at a place are the same before it: the last one is enough.

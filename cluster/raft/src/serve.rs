@@ -135,8 +135,7 @@ impl Group {
             RaftRequest::Offer(vote, id) => match self.overruled(vote, id) {
                 Some(answer) => Ok(answer),
                 None => {
-                    self.compare_positions(vote.term(), id.at.into_iter())
-                        .await?;
+                    self.compare_positions(vote, id.at.into_iter()).await?;
                     self.receive(move |incoming| incoming.offer(id)).await
                 }
             },

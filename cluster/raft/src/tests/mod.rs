@@ -3,6 +3,7 @@
 
 // It takes the mesh's types from the imports below.
 mod disk_machines;
+mod divergence;
 #[path = "../../../mesh/src/fake_network.rs"]
 mod fake_network;
 mod faults;

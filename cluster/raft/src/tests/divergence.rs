@@ -1,0 +1,29 @@
+//! Which leaders' logs are compared with a replica's committed entries.
+
+use super::*;
+use crate::types::{Position, VoteRecord};
+
+#[tokio::test]
+async fn a_late_message_of_an_earlier_leader_of_the_same_term_is_no_divergence() {
+    let net = Arc::<FakeNetwork>::default();
+    let node = Node::start(&net, 2, Begin::Found, 1000).await;
+    let index = node.set("a", "b").await.unwrap().index;
+    until("openraft reports the entry", 30, || {
+        node.group.view().applied >= index
+    })
+    .await;
+    let term = node.group.view().term;
+    let compare = |leader| {
+        let theirs = Position {
+            term,
+            leader,
+            index,
+        };
+        let vote = VoteRecord::new(term, leader, true);
+        node.group.compare_positions(vote, [theirs].into_iter())
+    };
+    assert!(compare(1).await.is_ok());
+    assert!(node.group.divergence().is_none());
+    assert!(compare(3).await.is_err());
+    assert!(node.group.divergence().is_some());
+}
