@@ -22,9 +22,12 @@ pub(crate) const DEPLOY_TIMEOUT: Duration = Duration::from_secs(600);
 /// A client without proxies and without redirects, for plain HTTP.
 pub fn http_client() -> reqwest::Client {
     // reqwest is built without a crypto provider of its own and refuses to be made without one.
+    #[expect(deprecated, reason = "ring lacks post-quantum algorithms")]
     let _ = rustls::crypto::ring::default_provider().install_default();
     reqwest::Client::builder()
         .no_proxy()
+        // Reading the system's certificates would take longer than many tests.
+        .tls_certs_only([])
         .redirect(reqwest::redirect::Policy::none())
         .pool_max_idle_per_host(256)
         .timeout(Duration::from_secs(120))

@@ -311,6 +311,7 @@ fn build(
     mode: Mode,
 ) -> Result<Client, reqwest::Error> {
     // Fails only when a provider is installed already, which is as good.
+    #[expect(deprecated, reason = "ring lacks post-quantum algorithms")]
     let _ = rustls::crypto::ring::default_provider().install_default();
     let builder = || {
         let (judge, egress) = (Arc::clone(egress), Arc::clone(egress));

@@ -32,7 +32,6 @@ mod ticker;
 mod validate;
 mod warm_memory;
 mod wasi;
-mod written_regions;
 
 use std::collections::HashSet;
 use std::path::PathBuf;
@@ -236,7 +235,7 @@ impl Runtime {
             reuse::run(&self.inner.idle, module, start, call, left).await
         } else {
             self.inner.idle.make_room();
-            let warm_memory = self.inner.warm_memory.for_call(&module.calls);
+            let warm_memory = self.inner.warm_memory.for_call(&module.last_call);
             run::run(start, call, left, warm_memory).await
         };
         if run::is_refusal(&outcome) {

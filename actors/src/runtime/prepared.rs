@@ -13,7 +13,7 @@ use super::limiter::GUEST_BYTES;
 use super::script::Script;
 use super::snapshot::Resumed;
 use super::starts::Starts;
-use super::warm_memory::Calls;
+use super::warm_memory::LastCall;
 use crate::budget::RecentPeak;
 
 /// How a guest is run.
@@ -56,7 +56,7 @@ pub struct PreparedModule {
     pub(crate) resumed: Option<Box<Resumed>>,
     /// How the functions that run this module start.
     pub(crate) starts: Starts,
-    pub(crate) calls: Calls,
+    pub(crate) last_call: LastCall,
     /// The memory that its recent calls took.
     pub(crate) recent: Arc<RecentPeak>,
     /// Whether the module can read the HTTP request that starts it.
@@ -160,7 +160,7 @@ impl PreparedModule {
             headroom,
             resumed: compiled.facts.resumed.clone(),
             starts: Starts::default(),
-            calls: Calls::default(),
+            last_call: LastCall::default(),
             reads_request,
             is_reusable,
             recent: Arc::new(RecentPeak::new(initial.saturating_add(GUEST_BYTES))),

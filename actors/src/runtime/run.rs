@@ -34,7 +34,6 @@ pub(super) async fn run(
     }
     let limit = call.timeout();
     let mut running = Running {
-        module,
         store: store(module, call),
         left: Some(left),
         warm_memory,
@@ -66,7 +65,6 @@ pub(super) fn store(module: &PreparedModule, call: Call) -> Store<Guest> {
 
 /// A guest that has not ended.
 struct Running<'a> {
-    module: &'a PreparedModule,
     store: Store<Guest>,
     left: Option<&'a PartialOutcome>,
     warm_memory: Option<&'a WarmMemory>,
@@ -81,7 +79,7 @@ impl Drop for Running<'_> {
             *left.lock() = Some(finish(self.store.data_mut(), Ok(None)));
         }
         match self.warm_memory {
-            Some(warm) => warm.keep(&mut self.store, &self.module.calls),
+            Some(warm) => warm.keep(&mut self.store),
             None => warm_memory::give_back(&mut self.store),
         }
     }

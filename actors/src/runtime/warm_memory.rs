@@ -11,21 +11,14 @@ use std::time::Instant;
 
 use orama_proto::limits::{KIB, MIB};
 use rustix::mm::{Advice, madvise};
-use wasmtime::{
-    Caller, Engine, Func, PoolingAllocationConfig, PoolingAllocatorMetrics, Store, TypedFunc,
-};
+use wasmtime::{Caller, Engine, Func, PoolingAllocatorMetrics, Store, TypedFunc};
 
 use super::engine::{FIBER_STACK_BYTES, WASM_STACK_BYTES};
 use super::guest::Guest;
-use super::written_regions::PageMap;
 
 /// A call keeps its memory when the call before it began at most this many seconds earlier.
 const RECENT_SECONDS: u64 = 10;
-pub(super) const HOST_PAGE: usize = 4 * KIB;
-/// The written regions of a module's first calls are joined, and then those of one call in so many. It need not be
-/// more, since that lasts.
-const FIRST_CALLS: u64 = 8;
-const JOIN_EVERY: u64 = 61;
+const HOST_PAGE: usize = 4 * KIB;
 /// What a slot keeps at most, on a node with much memory and on one with little. Stock Go runs without page
 /// faults with 512 KiB, other guests with less.
 const SLOT_MAX_BYTES: usize = 4 * MIB;
@@ -70,21 +63,14 @@ impl WarmShares {
     }
 }
 
-/// How a module was called.
+/// When a module's last call began, in seconds of [`WarmMemory`]'s clock.
 #[derive(Default)]
-pub(crate) struct Calls {
-    /// When the last call began, in seconds of [`WarmMemory`]'s clock.
-    last: AtomicU64,
-    /// How many have kept their memory.
-    kept: AtomicU64,
-}
+pub(crate) struct LastCall(AtomicU64);
 
 /// The memory that the free slots of the pool keep.
 pub(super) struct WarmMemory {
     pool: Option<PoolingAllocatorMetrics>,
     shares: WarmShares,
-    /// Only on kernels on which the pool keeps the written pages.
-    page_map: Option<PageMap>,
     /// Instances that can keep their memory before the pool must be asked again, which takes a lock for each
     /// CPU.
     allowance: AtomicUsize,
@@ -96,32 +82,23 @@ impl WarmMemory {
         Self {
             pool: engine.pooling_allocator_metrics(),
             shares: WarmShares::new(slots, limit),
-            page_map: PageMap::open()
-                .ok()
-                .filter(|_| PoolingAllocationConfig::is_pagemap_scan_available()),
             allowance: AtomicUsize::new(0),
             began: Instant::now(),
         }
     }
 
     /// Notes a call of a module. `None` when calls are so rare that this one should keep nothing.
-    pub(super) fn for_call(&self, calls: &Calls) -> Option<&Self> {
+    pub(super) fn for_call(&self, last: &LastCall) -> Option<&Self> {
         // The clock begins so late that 0 is long ago.
         let now = self.began.elapsed().as_secs() + RECENT_SECONDS + 1;
-        let before = calls.last.swap(now, Ordering::Relaxed);
+        let before = last.0.swap(now, Ordering::Relaxed);
         (now.saturating_sub(before) <= RECENT_SECONDS).then_some(self)
     }
 
     /// Leaves the memory of a guest that has ended for the pool to keep, if there is room.
-    pub(super) fn keep(&self, store: &mut Store<Guest>, calls: &Calls) {
+    pub(super) fn keep(&self, store: &mut Store<Guest>) {
         if !self.has_room() {
-            return give_back(store);
-        }
-        let kept = calls.kept.fetch_add(1, Ordering::Relaxed);
-        if (kept < FIRST_CALLS || kept.is_multiple_of(JOIN_EVERY))
-            && let (Some(map), Some(memory)) = (&self.page_map, store.data().memory)
-        {
-            map.join_regions(memory.data_mut(store), self.shares.memory);
+            give_back(store);
         }
     }
 

@@ -49,6 +49,7 @@ pub(super) fn start<T: Entry>(
 
 fn client(target: &Target) -> Result<Client, Box<dyn Error>> {
     // Fails only when a provider is installed already.
+    #[expect(deprecated, reason = "ring lacks post-quantum algorithms")]
     let _ = rustls::crypto::ring::default_provider().install_default();
     let mut headers = target.headers.clone();
     let protobuf = HeaderValue::from_static("application/x-protobuf");

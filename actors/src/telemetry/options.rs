@@ -127,7 +127,7 @@ impl Variables<'_> {
         }
 
         let header = |name: &str, value: &str| {
-            let mut value = HeaderValue::from_str(value).ok()?;
+            let mut value = HeaderValue::from_bytes(value.as_bytes()).ok()?;
             value.set_sensitive(true);
             Some((HeaderName::from_bytes(name.as_bytes()).ok()?, value))
         };

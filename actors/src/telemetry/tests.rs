@@ -80,12 +80,13 @@ fn each_signal_gets_its_endpoint_or_a_warning() {
 #[test]
 fn the_variables_of_a_signal_override_the_general_ones() {
     let options = options(
-        "~ENDPOINT=http://c ~HEADERS=a=1 ~TRACES_HEADERS=Authorization=Basic%20eA==,b=2 ~TIMEOUT=5 \
+        "~ENDPOINT=http://c ~HEADERS=a=1 ~TRACES_HEADERS=Authorization=Basic%20eA==,b=zo%C3%AB ~TIMEOUT=5 \
          ~LOGS_TIMEOUT=7 ~LOGS_COMPRESSION=gzip OTEL_BLRP_SCHEDULE_DELAY=0 OTEL_SERVICE_NAME=edge \
          OTEL_RESOURCE_ATTRIBUTES=service.name=other,team=a%2Cb",
     );
     let (traces, logs) = (options.traces.unwrap(), options.logs.unwrap());
     assert_eq!(traces.headers["authorization"], "Basic eA==");
+    assert_eq!(traces.headers["b"], "zoë");
     assert_eq!((traces.headers.len(), logs.headers.len()), (2, 1));
     let rest = [traces, logs].map(|t| (t.gzip, t.timeout.as_millis(), t.delay.as_millis()));
     assert_eq!(rest, [(false, 5, 5_000), (true, 7, 10)]);

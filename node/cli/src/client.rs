@@ -75,6 +75,7 @@ impl Client {
     /// Connects only with the first call.
     pub fn new(base: Url, token: Option<Token>) -> Result<Self, CliError> {
         // This fails only if a provider is installed already, which is fine.
+        #[expect(deprecated, reason = "ring lacks post-quantum algorithms")]
         let _ = rustls::crypto::ring::default_provider().install_default();
         let mut builder = reqwest::Client::builder()
             // A TLS proxy may offer HTTP/2, which cannot upgrade a request to a WebSocket.

@@ -118,6 +118,7 @@ async fn read(statefulset: &str) -> anyhow::Result<StatefulSet> {
         namespace.trim()
     );
     // This fails only if a provider is installed already, which is fine.
+    #[expect(deprecated, reason = "ring lacks post-quantum algorithms")]
     let _ = rustls::crypto::ring::default_provider().install_default();
     let client = reqwest::Client::builder()
         .no_proxy()

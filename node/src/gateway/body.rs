@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use actix_web::HttpRequest;
 use actix_web::error::PayloadError;
-use actix_web::http::Method;
 use actix_web::http::header::{CONTENT_LENGTH, HeaderMap, HeaderValue, TRANSFER_ENCODING, UPGRADE};
+use actix_web::http::{ConnectionType, Method};
 use bytes::{Bytes, BytesMut};
 use futures::{Stream, StreamExt};
 use orama_actors::invoke::{Bodies, Share};
@@ -29,7 +29,7 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
 const DRAIN_SILENCE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Whether the data after a request's head is no body and has no end. This is the case when a WebSocket is to
-/// be opened, and for CONNECT.
+/// be opened, and for CONNECT. It must agree with actix-http's decoder, which frames the request.
 pub(crate) fn is_endless(request: &HttpRequest) -> bool {
     let websocket = |value: &HeaderValue| {
         let text = value.as_bytes().trim_ascii();
@@ -37,7 +37,9 @@ pub(crate) fn is_endless(request: &HttpRequest) -> bool {
     };
     let headers = request.headers();
     request.method() == Method::CONNECT
-        || headers.get(UPGRADE).is_some_and(websocket) && !headers.contains_key(TRANSFER_ENCODING)
+        || request.head().connection_type() == ConnectionType::Upgrade
+            && headers.get_all(UPGRADE).any(websocket)
+            && expected(headers, 1) == 0
 }
 
 /// Whether a body arrives too slowly.

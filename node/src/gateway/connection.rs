@@ -1,7 +1,6 @@
-//! Wraps a client's connection to add what the HTTP library lacks: two timeouts, since the library limits only the
-//! first head of a connection, and waits for ever for a client that does not read its response; and the end of a
-//! WebSocket, after which the library would wait for the client, and the client waits for the server (RFC 6455,
-//! section 7.1.1).
+//! Wraps a client's connection to add what actix-http lacks: a timeout for a client that does not read its response,
+//! and the end of a WebSocket, after which the library would wait for the client, and the client waits for the server
+//! (RFC 6455, section 7.1.1).
 
 use std::cell::Cell;
 use std::io;
@@ -18,18 +17,13 @@ use tokio::time::{Instant, Sleep, sleep};
 
 use super::traffic::Traffic;
 
-/// A further request head must arrive within this time, or up to twice as long.
-const LATER_HEAD_TIMEOUT: Duration = Duration::from_secs(10);
-/// The same for a client that does not read its response.
+/// A client that reads nothing of its response is disconnected after this time, or up to twice as long.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The socket, with what is known of the requests on it.
 pub(super) struct Connection<S = TcpStream> {
     socket: S,
     requests: Rc<Requests>,
-    /// The number of requests when bytes came that belong to none of them.
-    next_head: Option<u64>,
-    head: StallTimer,
     /// How many bytes the client has read.
     taken: u64,
     answer: StallTimer,
@@ -38,7 +32,6 @@ pub(super) struct Connection<S = TcpStream> {
 /// Counts the requests of a connection whose heads have been parsed.
 #[derive(Default)]
 struct Requests {
-    begun: Cell<u64>,
     under_way: Cell<u64>,
     /// Set when a WebSocket on this connection gets its last frame.
     farewell: Cell<Option<CloseHandshake>>,
@@ -62,17 +55,15 @@ pub(super) struct ActiveRequest(Option<Rc<Requests>>);
 
 impl<S> Connection<S> {
     pub(super) fn new(socket: S) -> Self {
-        Self::with_limits(socket, LATER_HEAD_TIMEOUT, WRITE_TIMEOUT)
+        Self::with_timeout(socket, WRITE_TIMEOUT)
     }
 
-    fn with_limits(socket: S, head: Duration, untaken: Duration) -> Self {
+    fn with_timeout(socket: S, write_timeout: Duration) -> Self {
         Self {
             socket,
             requests: Rc::default(),
-            next_head: None,
-            head: StallTimer::new(head),
             taken: 0,
-            answer: StallTimer::new(untaken),
+            answer: StallTimer::new(write_timeout),
         }
     }
 
@@ -91,7 +82,6 @@ impl ActiveRequest {
             if requests.under_way.get() == 0 {
                 requests.traffic.request_begins();
             }
-            requests.begun.set(requests.begun.get() + 1);
             requests.under_way.set(requests.under_way.get() + 1);
         }
         Self(requests)
@@ -149,24 +139,12 @@ impl<S: AsyncRead + Unpin> AsyncRead for Connection<S> {
                 ..farewell
             }));
         }
-        let begun = this.requests.begun.get();
         if read.is_ready() {
-            let came = buffer.filled().len() - before;
+            let received = buffer.filled().len() - before;
             let in_request = this.requests.under_way.get() > 0;
-            this.requests.traffic.received(came, in_request);
-            // The library itself waits for the first head.
-            if came > 0 && begun > 0 && !in_request {
-                this.next_head = Some(begun);
-            }
-            return read;
+            this.requests.traffic.received(received, in_request);
         }
-        // Each poll comes by here, usually with a head that is whole and only not
-        // looked at yet: then a request has begun by the time the timer fires.
-        if this.next_head == Some(begun) && this.head.is_over(cx, begun) {
-            // Nothing read is the end: the library closes the connection in good order.
-            return Poll::Ready(Ok(()));
-        }
-        Poll::Pending
+        read
     }
 }
 
@@ -257,7 +235,6 @@ mod tests {
     use super::*;
 
     fn begin(requests: &Rc<Requests>) -> ActiveRequest {
-        requests.begun.set(requests.begun.get() + 1);
         requests.under_way.set(requests.under_way.get() + 1);
         ActiveRequest(Some(Rc::clone(requests)))
     }
@@ -271,39 +248,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_a_later_head_that_stands_still_ends_a_connection() {
-        let (mut client, socket) = duplex(64);
-        let mut connection = Connection::with_limits(socket, TIMEOUT, TIMEOUT);
-        let requests = Rc::clone(&connection.requests);
-        // The first head is the library's business.
-        client.write_all(b"G").await.unwrap();
-        assert_eq!(connection.read_u8().await.unwrap(), b'G');
-        assert!(goes_on(&mut connection).await);
-        // A response may take long, and so may the pause until the next request.
-        let request = begin(&requests);
-        assert!(goes_on(&mut connection).await);
-        drop(request);
-        assert!(goes_on(&mut connection).await);
-        // Each of these is followed by its request.
-        for _ in 0..3 {
-            client.write_all(b"G").await.unwrap();
-            assert_eq!(connection.read_u8().await.unwrap(), b'G');
-            let request = begin(&requests);
-            assert!(goes_on(&mut connection).await);
-            drop(request);
-        }
-        client.write_all(b"G").await.unwrap();
-        assert_eq!(connection.read_u8().await.unwrap(), b'G');
-        assert_eq!(connection.read(&mut [0]).await.unwrap(), 0);
-    }
-
-    #[tokio::test]
     async fn a_websocket_ends_with_the_second_close_frame() {
         let from_client = [0x88, 0x82, 1, 2, 3, 4, 5, 6];
         let from_server = [0x81, 1, b'x', 0x88, 2, 3, 0xe8];
         for client_first in [true, false] {
             let (mut client, socket) = duplex(64);
-            let mut connection = Connection::with_limits(socket, TIMEOUT, TIMEOUT);
+            let mut connection = Connection::with_timeout(socket, TIMEOUT);
             let request = begin(&connection.requests);
             let read = &mut [0; 64];
             if client_first {
@@ -324,7 +274,7 @@ mod tests {
     #[tokio::test]
     async fn an_answer_that_nobody_takes_ends_a_connection() {
         let (mut client, socket) = duplex(64);
-        let mut connection = Connection::with_limits(socket, TIMEOUT, TIMEOUT);
+        let mut connection = Connection::with_timeout(socket, TIMEOUT);
         let writer = async { connection.write_all(&[7; 64 * 10]).await };
         // A part of it is taken, which is not enough.
         let reader = async { client.read_exact(&mut [0; 64 * 3]).await.map(|_| ()) };

@@ -24,7 +24,7 @@ use super::pipeline::{Backend, Pipeline};
 use super::sockets::Sockets;
 use super::{Gateway, GatewayError, GatewayOptions, Reload};
 
-/// The timeout for the first request head of a connection.
+/// The timeout for the head of a request.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long an idle connection is kept.
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(75);
@@ -110,8 +110,10 @@ where
             let asked = TcpKeepalive::new()
                 .with_time(KEEPALIVE_IDLE_TIME)
                 .with_interval(KEEPALIVE_PROBE_INTERVAL);
-            if let Err(error) = SockRef::from(&socket).set_tcp_keepalive(&asked) {
-                tracing::debug!(%error, "a connection has no timeout tracking");
+            let options = SockRef::from(&socket).set_tcp_keepalive(&asked);
+            // Nagle's algorithm would delay the small writes of streaming responses and WebSockets.
+            if let Err(error) = options.and_then(|()| socket.set_nodelay(true)) {
+                tracing::debug!(%error, "cannot set the TCP options of a connection");
             }
             Ok((Connection::new(socket), peer))
         })

@@ -153,7 +153,7 @@ async fn a_connection_is_kept_over_answers_and_errors() {
 }
 
 #[actix_web::test]
-async fn half_a_later_head_ends_its_connection() {
+async fn an_incomplete_head_on_a_reused_connection_gets_408() {
     let node = node();
     let mut stream = connect(&node.gateway).await;
     actix_web::rt::spawn(node.gateway.server);
@@ -162,9 +162,28 @@ async fn half_a_later_head_ends_its_connection() {
     answer(&mut stream).await;
     stream.write_all(&request.as_bytes()[..20]).await.unwrap();
     // The whole test has less time than an idle connection.
-    let mut buffer = [0; 64];
-    let end = tokio::time::timeout(Duration::from_secs(60), stream.read(&mut buffer)).await;
-    assert_eq!(end.unwrap().unwrap(), 0);
+    let mut text = String::new();
+    let end = tokio::time::timeout(Duration::from_secs(60), stream.read_to_string(&mut text));
+    end.await.unwrap().unwrap();
+    assert!(text.starts_with("HTTP/1.1 408 "), "{text}");
+}
+
+#[actix_web::test]
+async fn an_upgrade_header_does_not_change_where_a_body_ends() {
+    let node = node();
+    let mut stream = connect(&node.gateway).await;
+    actix_web::rt::spawn(node.gateway.server);
+    // A proxy that honours the length has never seen this as a request.
+    let body = "GET /v1/functions HTTP/1.1\r\nHost: x\r\n\r\n";
+    let request = format!(
+        "POST /v1/functions/f/invoke HTTP/1.1\r\nHost: x\r\nUpgrade: websocket\r\nContent-Length: {}\r\n\r\n{body}",
+        body.len()
+    );
+    for _ in 0..2 {
+        stream.write_all(request.as_bytes()).await.unwrap();
+        let text = answer(&mut stream).await;
+        assert!(text.starts_with("HTTP/1.1 200 "), "{text}");
+    }
 }
 
 #[actix_web::test]

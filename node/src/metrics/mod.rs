@@ -77,8 +77,7 @@ pub fn start(
     })
     .workers(1)
     .max_connections(CONNECTIONS_MAX)
-    // The server times the first head of a connection only. So there is no second one, and
-    // an incomplete request head holds no slot.
+    // An idle client holds none of the few connections.
     .keep_alive(KeepAlive::Disabled)
     .shutdown_timeout(1)
     .disable_signals()

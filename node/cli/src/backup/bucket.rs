@@ -90,6 +90,7 @@ impl Bucket {
     /// When the AWS settings are invalid.
     pub fn open(given: &str) -> Result<Self, CliError> {
         // This fails only when a provider is installed already.
+        #[expect(deprecated, reason = "ring lacks post-quantum algorithms")]
         let _ = rustls::crypto::ring::default_provider().install_default();
         let (bucket, prefix) = given.split_once('/').unwrap_or((given, ""));
         let failed =

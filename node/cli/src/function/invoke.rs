@@ -55,7 +55,8 @@ pub async fn run(app: &mut App, args: InvokeArgs) -> Result<(), CliError> {
         ("orama-key", args.key),
     ] {
         if let Some(value) = value {
-            request = request.header(header, value);
+            // As bytes, because a string must be ASCII.
+            request = request.header(header, value.as_bytes());
         }
     }
     let request = request.header(CONTENT_TYPE, "application/json");

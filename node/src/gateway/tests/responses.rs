@@ -125,7 +125,11 @@ async fn nobody_waits_for_the_end_of_a_stream() {
         (TestRequest::default().method(Method::CONNECT), 404),
     ] {
         let endless = Payload::from(Box::pin(pending()) as BoxedPayloadStream);
-        let answer = front.handle(request.to_http_request(), endless);
+        let mut request = request.to_srv_request();
+        // The decoder sets this from `Connection: Upgrade`.
+        let head = request.head_mut();
+        head.set_connection_type(actix_web::http::ConnectionType::Upgrade);
+        let answer = front.handle(request.into_parts().0, endless);
         let answer = answer.now_or_never().expect("an answer without waiting");
         assert_eq!(answer.status(), status);
     }

@@ -106,7 +106,9 @@ fn tls_config(dir: &Path) -> ServerConfig {
     }
     let certificate = CertificateDer::from_pem_file(dir.join("s3.pem")).unwrap();
     let key = PrivateKeyDer::from_pem_file(dir.join("s3.key")).unwrap();
-    ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+    #[expect(deprecated, reason = "ring lacks post-quantum algorithms")]
+    let provider = rustls::crypto::ring::default_provider();
+    ServerConfig::builder_with_provider(Arc::new(provider))
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()
