@@ -22,6 +22,10 @@ const READS_INTEGER_ARGUMENT: &str = "if( p->op==TK_VARIABLE && pParse!=0 ){";
 const FTS5_BEGINS: &str = "#define FTS5_MAX_TOKEN_SIZE 32768";
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
+    // Clippy links nothing.
+    if cfg!(clippy) {
+        return Ok(());
+    }
     // Told by libsqlite3-sys, because this crate depends on it directly.
     let dir = std::env::var("DEP_SQLITE3_INCLUDE").map_err(|_| {
         "libsqlite3-sys does not say where SQLite's source is: is LIBSQLITE3_SYS_USE_PKG_CONFIG set?"

@@ -40,6 +40,10 @@ fn main() -> Result<()> {
     let out = PathBuf::from(env::var("OUT_DIR")?);
     fs::write(out.join("runtime.rs"), runtime_list()?)?;
     let engine = out.join("engine.wasm");
+    // Clippy runs no script.
+    if cfg!(clippy) {
+        return Ok(fs::write(engine, [])?);
+    }
     let quickjs = match can_compile(&out).and_then(|()| quickjs_sources()) {
         Ok(quickjs) => quickjs,
         Err(why) if env::var("ORAMA_BUILD_JS_ENGINE").is_ok_and(|is| is == "required") => {
