@@ -1,7 +1,5 @@
 //! Nodes to be measured: local processes of the binary under test.
 
-use std::time::Duration;
-
 use orama_tests::cluster::{Cluster, Convergence, Options};
 
 /// So many nodes with these arguments that log little, settled.
@@ -16,6 +14,6 @@ pub async fn settled(count: usize, args: &[&str]) -> Cluster {
         members: count,
         voters: count,
     };
-    cluster.converged(wanted, Duration::from_secs(120)).await;
+    cluster.converged(wanted).await;
     cluster
 }

@@ -13,10 +13,9 @@ use tokio::net::TcpStream;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::{WebSocketStream, client_async};
 
+use crate::PATIENCE;
 use crate::http_client;
 
-/// Nothing takes longer to happen.
-pub(crate) const LIMIT: Duration = Duration::from_secs(120);
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(40);
 const FLAGS: &[&str] = &[
     "--headless",
@@ -68,7 +67,7 @@ impl Browser {
         };
         let began = Instant::now();
         while browser.address.is_empty() {
-            assert!(began.elapsed() < LIMIT, "Chromium does not start");
+            assert!(began.elapsed() < PATIENCE, "Chromium does not start");
             tokio::time::sleep(POLL_INTERVAL).await;
             if let Some((port, _)) = std::fs::read_to_string(&file)
                 .unwrap_or_default()
@@ -126,7 +125,7 @@ impl Tab {
         let sent = self.socket.send(Message::text(command.to_string())).await;
         sent.expect("the browser takes a command");
         loop {
-            let frame = tokio::time::timeout(LIMIT, self.socket.next()).await;
+            let frame = tokio::time::timeout(PATIENCE, self.socket.next()).await;
             let frame = frame.expect("an answer in time").expect("an open socket");
             let answer = serde_json::from_slice(&frame.expect("a frame").into_data());
             let mut answer: Value = answer.unwrap_or_default();
@@ -187,7 +186,7 @@ impl Tab {
             if found == wanted {
                 return;
             }
-            if began.elapsed() > LIMIT {
+            if began.elapsed() > PATIENCE {
                 let page = self.value("document.body.innerText").await;
                 panic!("{expression} is {found} and not {wanted}; the page says {page}");
             }

@@ -7,8 +7,8 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::client::{DEPLOY_TIMEOUT, Tenant};
-use crate::guests;
 use crate::node::{COMPILER_VARIABLE, orama_binary, shared_compiler};
+use crate::{guests, size};
 
 /// Runs `orama` with an isolated `ORAMA_HOME`.
 pub struct Orama {
@@ -65,7 +65,13 @@ impl Orama {
     pub fn with_rust(self) -> Self {
         let home = std::env::home_dir().expect("a home");
         let places = [("RUSTUP_HOME", ".rustup"), ("CARGO_HOME", ".cargo")];
-        places.into_iter().fold(self, |orama, (name, place)| {
+        let mut orama = self;
+        if size(true, false) {
+            // Optimising a function takes longer than its test.
+            orama = orama.env("CARGO_PROFILE_RELEASE_LTO", "off");
+            orama = orama.env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0");
+        }
+        places.into_iter().fold(orama, |orama, (name, place)| {
             let place = std::env::var_os(name).map_or_else(|| home.join(place), Into::into);
             orama.env(name, place.to_string_lossy())
         })

@@ -10,6 +10,7 @@ use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
 use prost::Message;
 
+use crate::PATIENCE;
 use crate::{Asked, Upstream};
 
 /// A span. Ids are hexadecimal, and the parent of a root is empty.
@@ -60,7 +61,7 @@ impl Collector {
 
     /// Decodes requests until the condition holds.
     pub async fn until(&mut self, holds: impl Fn(&Self) -> bool) {
-        let deadline = Instant::now() + Duration::from_secs(60);
+        let deadline = Instant::now() + PATIENCE;
         loop {
             for request in self.server.take() {
                 self.decode(request);

@@ -6,7 +6,8 @@ use std::time::Instant;
 
 use serde_json::{Value, json};
 
-use crate::browser::{Browser, LIMIT, POLL_INTERVAL, Tab};
+use crate::PATIENCE;
+use crate::browser::{Browser, POLL_INTERVAL, Tab};
 use crate::{Node, NodeBuilder};
 
 const AXE: &str = "../.build/npm/node_modules/axe-core/axe.min.js";
@@ -164,7 +165,7 @@ impl Console {
             {
                 return std::fs::read(folder.path().join(name)).expect("the download");
             }
-            assert!(began.elapsed() < LIMIT, "{label} downloads nothing");
+            assert!(began.elapsed() < PATIENCE, "{label} downloads nothing");
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }

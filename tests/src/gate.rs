@@ -9,10 +9,8 @@ use std::time::{Duration, Instant};
 use reqwest::Method;
 use serde_json::json;
 
+use crate::PATIENCE;
 use crate::{Deploy, Tenant, guests};
-
-/// How long guests may take to arrive.
-const LIMIT: Duration = Duration::from_secs(100);
 
 /// A function that waits at the gate and then answers `1`.
 ///
@@ -48,7 +46,7 @@ pub fn function(name: &str, work: &str) -> Deploy {
 pub async fn await_guests(tenant: &Tenant, count: i64) {
     let began = Instant::now();
     while waiting(tenant).await < count {
-        assert!(began.elapsed() < LIMIT, "fewer than {count} at the gate");
+        assert!(began.elapsed() < PATIENCE, "fewer than {count} at the gate");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }

@@ -9,8 +9,6 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Once;
 
-pub use crate::slow_guest::slow_to_compile;
-
 use crate::node::target_dir;
 
 const GO_FLAGS: &[&str] = &["build", "-trimpath", "-ldflags=-s -w"];
@@ -38,7 +36,7 @@ fn repository() -> PathBuf {
         .to_owned()
 }
 
-/// The Go toolchain: `$ORAMA_GO`, the one in PATH, or the repository's own.
+/// The Go toolchain: `$ORAMA_GO`, the repository's own, or the one in PATH, which may be too old if there are both.
 pub fn go_toolchain() -> PathBuf {
     if let Some(given) = std::env::var_os("ORAMA_GO") {
         let given = PathBuf::from(given);
@@ -54,8 +52,9 @@ pub fn go_toolchain() -> PathBuf {
             .map(|dir| dir.join("go"))
             .find(|go| go.is_file())
     });
-    in_path
-        .or_else(|| Some(repository().join(".build/go/bin/go")).filter(|go| go.is_file()))
+    Some(repository().join(".build/go/bin/go"))
+        .filter(|go| go.is_file())
+        .or(in_path)
         .unwrap_or_else(|| {
             panic!("no Go toolchain; run scripts/install-go.sh, or set ORAMA_GO to the go command")
         })

@@ -30,7 +30,6 @@ mod node;
 pub mod raw;
 mod rng;
 pub mod s3;
-mod slow_guest;
 mod socket;
 pub mod sql;
 mod subscriber;
@@ -40,12 +39,26 @@ pub use check::{await_record, await_records, expect_failure, expect_success};
 pub use cli::Orama;
 pub use client::{Deploy, Reply, Tenant, http_client};
 pub use node::{
-    Gateway, Node, NodeBuilder, Refusal, master_key, older_release, orama_binary, target_dir,
+    COMPILER_VARIABLE, Gateway, HeldCompiler, Node, NodeBuilder, Refusal, master_key,
+    older_release, orama_binary, shared_compiler, target_dir,
 };
 pub use rng::Rng;
 pub use socket::Socket;
 pub use subscriber::{Heard, Subscriber};
 pub use upstream::{Asked, Upstream};
+
+/// How long a test waits for a condition, such as an election or a compilation. It only ends a test that would hang, so
+/// it is far longer than a busy machine needs, and shorter than the five minutes of a node's periodic sweeps.
+pub const PATIENCE: std::time::Duration = std::time::Duration::from_secs(240);
+
+/// A size of a test: `quick` in `./check`, and `full` with `ORAMA_TEST_FULL=1` (`./check --full`) or in a release
+/// build (the benchmarks).
+pub fn size<T>(quick: T, full: T) -> T {
+    match setting("ORAMA_TEST_FULL", 0) == 1 || !cfg!(debug_assertions) {
+        true => full,
+        false => quick,
+    }
+}
 
 /// Seed of a randomised test: `ORAMA_TEST_SEED`, else drawn and printed, so
 /// that a failure can be played again.

@@ -3,6 +3,7 @@
 
 mod binary;
 mod builder;
+mod held_compiler;
 mod observe;
 mod process;
 mod requests;
@@ -19,8 +20,9 @@ use tempfile::TempDir;
 
 pub use binary::{older_release, orama_binary, target_dir};
 pub use builder::{NodeBuilder, Refusal, master_key};
+pub use held_compiler::HeldCompiler;
 pub use requests::Gateway;
-pub(crate) use shared_compiler::{COMPILER_VARIABLE, shared_compiler};
+pub use shared_compiler::{COMPILER_VARIABLE, shared_compiler};
 
 /// The administrator's token of every test node; also a marker to search for.
 const ADMIN_TOKEN: &str = "admin-token-of-the-tests-8c1f";

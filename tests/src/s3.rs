@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
+use crate::PATIENCE;
 use crate::{Orama, http_client};
 
 /// The bucket that exists from the start.
@@ -14,7 +15,6 @@ const ACCESS_KEY: &str = "access-key-of-the-tests";
 const SECRET_KEY: &str = "secret-key-of-the-tests";
 /// Ports that the service listens on: four for HTTP, and one for gRPC beside each.
 const PORTS: usize = 8;
-const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A running service. It ends with this value.
 pub struct S3 {
@@ -118,10 +118,7 @@ impl S3 {
             {
                 return Some(s3);
             }
-            assert!(
-                began.elapsed() < START_TIMEOUT,
-                "the S3 service does not start"
-            );
+            assert!(began.elapsed() < PATIENCE, "the S3 service does not start");
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
     }

@@ -1,7 +1,5 @@
 //! A client's WebSocket to a function, or to anything else.
 
-use std::time::Duration;
-
 use futures::{SinkExt, StreamExt};
 use serde_json::Value;
 use tokio::net::TcpStream;
@@ -10,10 +8,8 @@ use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tokio_tungstenite::tungstenite::{Error, Message};
 use tokio_tungstenite::{WebSocketStream, client_async};
 
+use crate::PATIENCE;
 use crate::Tenant;
-
-/// Nothing takes longer to arrive.
-const LIMIT: Duration = Duration::from_secs(60);
 
 /// An open socket.
 pub struct Socket(WebSocketStream<TcpStream>);
@@ -49,7 +45,7 @@ impl Socket {
                 .headers_mut()
                 .insert("sec-websocket-protocol", protocols);
         }
-        let opened = timeout(LIMIT, client_async(asked, stream)).await;
+        let opened = timeout(PATIENCE, client_async(asked, stream)).await;
         match opened.expect("an answer in time") {
             Ok((socket, answer)) => {
                 let chosen = answer.headers().get("sec-websocket-protocol");
@@ -81,7 +77,7 @@ impl Socket {
 
     /// Waits for the next frame with its kind.
     pub async fn next_message(&mut self) -> Message {
-        let next = timeout(LIMIT, self.0.next()).await;
+        let next = timeout(PATIENCE, self.0.next()).await;
         let message = next.expect("something comes in time");
         message.expect("an open socket").expect("a whole frame")
     }
@@ -89,7 +85,7 @@ impl Socket {
     /// Waits for the next frame; the code with which the node closes the socket is none.
     pub async fn next(&mut self) -> Result<String, Option<u16>> {
         loop {
-            let next = timeout(LIMIT, self.0.next()).await;
+            let next = timeout(PATIENCE, self.0.next()).await;
             match next.expect("something comes in time") {
                 Some(Ok(Message::Text(text))) => return Ok(text.to_string()),
                 Some(Ok(Message::Close(reason))) => {
@@ -117,6 +113,6 @@ impl Socket {
     /// Closes the socket and waits until the node has done so, too.
     pub async fn close(mut self) {
         self.0.close(None).await.expect("the socket closes");
-        while let Ok(Some(Ok(_))) = timeout(LIMIT, self.0.next()).await {}
+        while let Ok(Some(Ok(_))) = timeout(PATIENCE, self.0.next()).await {}
     }
 }

@@ -1,7 +1,5 @@
 //! A client's WebSocket on `/v1/pubsub/ws`.
 
-use std::time::Duration;
-
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use futures::{SinkExt, StreamExt};
@@ -11,10 +9,8 @@ use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::{WebSocketStream, client_async};
 
+use crate::PATIENCE;
 use crate::Tenant;
-
-/// Nothing takes longer to arrive.
-const LIMIT: Duration = Duration::from_secs(60);
 
 /// Hears a topic, and can publish to it.
 pub struct Subscriber(WebSocketStream<TcpStream>);
@@ -47,7 +43,7 @@ impl Subscriber {
         let stream = TcpStream::connect(at).await.expect("the gateway listens");
         stream.set_nodelay(true).expect("an option of the socket");
         let asked = client_async(format!("ws://{at}/v1/pubsub/ws?{query}"), stream);
-        match timeout(LIMIT, asked).await.expect("an answer in time") {
+        match timeout(PATIENCE, asked).await.expect("an answer in time") {
             Ok((socket, _)) => Ok(Self(socket)),
             Err(tokio_tungstenite::tungstenite::Error::Http(answer)) => {
                 Err(answer.status().as_u16())
@@ -74,7 +70,7 @@ impl Subscriber {
     /// Waits for what comes next.
     pub async fn next(&mut self) -> Heard {
         loop {
-            let next = timeout(LIMIT, self.0.next()).await;
+            let next = timeout(PATIENCE, self.0.next()).await;
             let next = next.expect("something comes in time");
             match next.expect("the socket is open").expect("a whole frame") {
                 Message::Text(frame) => return heard(&frame),

@@ -96,13 +96,16 @@ pub enum Compiler {
     Child(PathBuf),
 }
 
+/// In a debug build, tests can name a wrapper of the compiler that shares machine code between their nodes.
+pub(super) fn test_wrapper() -> Option<PathBuf> {
+    let wrapper = std::env::var_os("TEST_ORAMA_COMPILER")?;
+    (cfg!(debug_assertions) && !wrapper.is_empty()).then(|| wrapper.into())
+}
+
 impl Compiler {
-    /// This binary, even if its file was replaced since it was started. In a debug build, tests can name a wrapper
-    /// that shares machine code between their nodes.
+    /// This binary, even if its file was replaced since it was started.
     pub fn current_binary() -> Self {
-        let wrapper = std::env::var_os("TEST_ORAMA_COMPILER");
-        let wrapper = wrapper.filter(|path| cfg!(debug_assertions) && !path.is_empty());
-        Self::Child(wrapper.unwrap_or_else(|| "/proc/self/exe".into()).into())
+        Self::Child(test_wrapper().unwrap_or_else(|| "/proc/self/exe".into()))
     }
 
     /// Runs a program to the end of its start-up, and returns the functions that are running then.

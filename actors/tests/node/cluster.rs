@@ -14,7 +14,7 @@ use crate::support::*;
 
 /// Waits for a condition.
 async fn until(what: &str, holds: impl Fn() -> bool) {
-    let waited = tokio::time::timeout(Duration::from_secs(30), async {
+    let waited = tokio::time::timeout(Duration::from_secs(240), async {
         while !holds() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }

@@ -124,7 +124,7 @@ async fn runs(
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    let waited = tokio::time::timeout(Duration::from_secs(30), waiting).await;
+    let waited = tokio::time::timeout(Duration::from_secs(240), waiting).await;
     waited.unwrap()
 }
 

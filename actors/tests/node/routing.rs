@@ -24,7 +24,7 @@ const SLOW: &str = r#"(module
     (drop (call $write (i32.const 1) (i32.const 0) (i32.const 1) (i32.const 8)))))"#;
 
 async fn until(what: &str, holds: impl AsyncFn() -> bool) {
-    let waited = tokio::time::timeout(Duration::from_secs(30), async {
+    let waited = tokio::time::timeout(Duration::from_secs(240), async {
         while !holds().await {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }

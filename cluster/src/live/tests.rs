@@ -39,7 +39,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 /// Changes of a counter that must have been answered, at least one more.
 const ANSWERED: i64 = 10;
 /// A cluster that is left alone answers again within so long.
-const HEAL_TIMEOUT: Duration = Duration::from_secs(30);
+const HEAL_TIMEOUT: Duration = Duration::from_secs(240);
 
 struct Node {
     local: Arc<Local>,

@@ -64,6 +64,7 @@ impl Chaos {
             small_disks: small.into_iter().collect(),
             ..Options::default()
         }
+        .several_data_groups()
     }
 
     /// Every kind once, in an order drawn by the seed.

@@ -109,11 +109,11 @@ impl Invocations {
         self.outcomes.lock().clone()
     }
     /// Ends the load once `more` further invocations have succeeded; answers all outcomes.
-    pub async fn finish(mut self, more: u64, limit: Duration) -> Outcomes {
+    pub async fn finish(mut self, more: u64) -> Outcomes {
         let (began, wanted) = (Instant::now(), self.outcomes().done + more);
         while self.outcomes().done < wanted {
             assert!(
-                began.elapsed() < limit,
+                began.elapsed() < crate::PATIENCE,
                 "the load stands still: {:?}",
                 self.outcomes()
             );

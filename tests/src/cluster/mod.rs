@@ -26,7 +26,7 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
-use crate::node::{COMPILER_VARIABLE, Node, master_key};
+use crate::node::{Node, master_key};
 use network::Links;
 
 /// The secret of every test cluster; also a marker to search for.
@@ -60,7 +60,7 @@ impl Default for Options {
             args: Vec::new(),
             env: Vec::new(),
             allowed: Vec::new(),
-            ready_within: Duration::from_secs(60),
+            ready_within: crate::PATIENCE,
             program: None,
             small_disks: Vec::new(),
             wrappers: Vec::new(),
@@ -69,9 +69,9 @@ impl Default for Options {
 }
 
 impl Options {
-    /// Each node compiles every module itself, and shares no machine code with other test nodes.
-    pub fn own_compilers(mut self) -> Self {
-        self.env.push((COMPILER_VARIABLE.into(), String::new()));
+    /// The cluster has the default of four data groups, also where tests get only one.
+    pub fn several_data_groups(mut self) -> Self {
+        self.env.push(("ORAMA_DATA_GROUPS".into(), "4".into()));
         self
     }
 }
@@ -126,7 +126,7 @@ impl Cluster {
             members: 3,
             voters: 3,
         };
-        cluster.converged(wanted, Duration::from_secs(30)).await;
+        cluster.converged(wanted).await;
         cluster
     }
     /// As [`Self::start`], and none is awaited.

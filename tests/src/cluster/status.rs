@@ -9,6 +9,7 @@ use reqwest::Method;
 use serde_json::json;
 
 use super::Cluster;
+use crate::PATIENCE;
 use crate::client::{Reply, send, try_send};
 
 /// What a converged cluster looks like.
@@ -59,7 +60,7 @@ impl Cluster {
         let began = Instant::now();
         while self.leader(ask, group).await != Some(node) {
             assert!(
-                began.elapsed() < Duration::from_secs(20),
+                began.elapsed() < PATIENCE,
                 "{} does not come to lead group {group}",
                 self.name(node)
             );
@@ -78,7 +79,16 @@ impl Cluster {
     pub async fn wait_until(
         &self,
         ask: usize,
+        wanted: impl Fn(&ClusterStatus) -> Option<String>,
+    ) -> ClusterStatus {
+        self.wait_at_most(PATIENCE, ask, wanted).await
+    }
+
+    /// As [`Self::wait_until`], for a state that a timer of the node would also bring about, but later.
+    pub async fn wait_at_most(
+        &self,
         limit: Duration,
+        ask: usize,
         wanted: impl Fn(&ClusterStatus) -> Option<String>,
     ) -> ClusterStatus {
         let began = Instant::now();
@@ -104,21 +114,17 @@ impl Cluster {
     /// Waits until every running node sees all members, every group has one
     /// leader and the wanted voters, and has applied of every group what its log had when it was first
     /// asked: clients may go on meanwhile.
-    pub async fn converged(&self, wanted: Convergence, limit: Duration) {
-        let began = Instant::now();
+    pub async fn converged(&self, wanted: Convergence) {
         for i in self.running() {
-            let left = limit.saturating_sub(began.elapsed());
             let logs = Mutex::new(BTreeMap::new());
-            self.wait_until(i, left.max(Duration::from_millis(1)), |status| {
-                missing(status, wanted, &mut logs.lock())
-            })
-            .await;
+            self.wait_until(i, |status| missing(status, wanted, &mut logs.lock()))
+                .await;
         }
-        self.agree(limit.saturating_sub(began.elapsed())).await;
+        self.agree().await;
     }
 
     /// Waits until all running nodes name the same leaders and terms.
-    async fn agree(&self, limit: Duration) {
+    async fn agree(&self) {
         let began = Instant::now();
         loop {
             let mut views = Vec::new();
@@ -138,7 +144,7 @@ impl Cluster {
                 return;
             }
             assert!(
-                began.elapsed() < limit.max(Duration::from_secs(1)),
+                began.elapsed() < PATIENCE,
                 "the nodes do not agree on the leaders: {views:#?}"
             );
             tokio::time::sleep(Duration::from_millis(50)).await;

@@ -10,9 +10,7 @@ use parking_lot::Mutex;
 
 use super::{ADMIN_TOKEN, COMPILER_VARIABLE, Node, orama_binary};
 use crate::client::http_client;
-
-/// How long a node may take until it is ready, unless a test asks for less.
-const READY_WITHIN: Duration = Duration::from_secs(30);
+use crate::{PATIENCE, size};
 
 /// A new master key with this id, in the form `ORAMA_MASTER_KEY` takes.
 pub fn master_key(id: &str) -> String {
@@ -47,9 +45,11 @@ impl Default for NodeBuilder {
                 ("ORAMA_LOG_FORMAT".into(), Some("json".into())),
                 // No balancer has to notice that a test's node stops.
                 ("ORAMA_DRAIN_DELAY".into(), Some("0s".into())),
+                // Each group costs heartbeats and an election.
+                ("ORAMA_DATA_GROUPS".into(), size(Some("1".into()), None)),
             ],
             args: Vec::new(),
-            ready_within: READY_WITHIN,
+            ready_within: PATIENCE,
             allowed: Vec::new(),
             wrapper: Vec::new(),
             host: "127.0.0.1".into(),
@@ -81,6 +81,10 @@ impl NodeBuilder {
     /// Compiles every module itself, and shares no machine code with other test nodes.
     pub fn own_compiler(self) -> Self {
         self.without_env(COMPILER_VARIABLE)
+    }
+    /// Has the default number of data groups, also where tests get only one.
+    pub fn several_data_groups(self) -> Self {
+        self.without_env("ORAMA_DATA_GROUPS")
     }
     /// Takes an environment variable away.
     pub fn without_env(mut self, name: &str) -> Self {

@@ -80,7 +80,7 @@ impl Cluster {
                 }
             }
             assert!(
-                began.elapsed() < Duration::from_secs(20),
+                began.elapsed() < crate::PATIENCE,
                 "no group has a database of {namespace}"
             );
             tokio::time::sleep(Duration::from_millis(100)).await;
@@ -104,7 +104,6 @@ impl Cluster {
         namespace: &str,
         count: usize,
         fences: bool,
-        limit: Duration,
     ) -> Vec<Replica> {
         let began = Instant::now();
         let group = self.group_of(ask, namespace).await;
@@ -130,8 +129,8 @@ impl Cluster {
                 return all;
             }
             assert!(
-                began.elapsed() < limit,
-                "the replicas of {namespace} are not equal after {limit:?}: {all:#?}"
+                began.elapsed() < crate::PATIENCE,
+                "the replicas of {namespace} are not equal in time: {all:#?}"
             );
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
@@ -242,7 +241,7 @@ pub async fn caught_up(database: &Database) {
             return;
         }
         assert!(
-            began.elapsed() < Duration::from_secs(30),
+            began.elapsed() < crate::PATIENCE,
             "no linearizable read of {}: {answer:?}",
             database.namespace()
         );

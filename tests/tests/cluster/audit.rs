@@ -5,17 +5,16 @@ use std::time::{Duration, Instant};
 use orama_proto::audit::AuditPage;
 use orama_proto::error::ErrorCode;
 use orama_tests::cluster::{Cluster, Convergence, Options};
-use orama_tests::{Tenant, older_release, orama_binary};
+use orama_tests::{PATIENCE, Tenant, older_release, orama_binary};
 use reqwest::Method;
 use serde_json::json;
 
-const LIMIT: Duration = Duration::from_secs(90);
 const LOGGED: &str = "an audit record cannot be stored now";
 
 async fn until(what: &str, condition: impl AsyncFn() -> bool) {
     let began = Instant::now();
     while !condition().await {
-        assert!(began.elapsed() < LIMIT, "{what}");
+        assert!(began.elapsed() < PATIENCE, "{what}");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }
@@ -42,7 +41,7 @@ async fn changes_keep_their_records_while_the_database_is_down() {
         members: 5,
         voters: 5,
     };
-    cluster.converged(whole, LIMIT).await;
+    cluster.converged(whole).await;
     let shop = cluster.node(0).tenant("shop").await;
     shop.set_secret("BEFORE", "1").await;
     let elsewhere = cluster.node(1).tenant_of(&shop);

@@ -144,7 +144,7 @@ async fn everything_comes_back_after_a_fire() {
     let home = tempfile::tempdir().unwrap();
     let backup = home.path().join("backup");
     let dir = backup.to_str().unwrap();
-    let cluster = Cluster::start(3, Options::default()).await;
+    let cluster = Cluster::start(3, Options::default().several_data_groups()).await;
     let node = cluster.node(0);
 
     let shop = node.tenant("shop").await;
@@ -201,7 +201,7 @@ async fn everything_comes_back_after_a_fire() {
     let expected = shown(&shop, &picture).await;
     drop(cluster);
 
-    let node = Node::start().await;
+    let node = Node::builder().several_data_groups().start().await;
     let orama = operator(&node);
     let restored = orama.json(&["restore", dir]).await;
     assert_eq!(restored["restored"], json!(["post", "shop"]));
@@ -309,7 +309,7 @@ async fn a_flipped_bit_is_found_and_named() {
     drop(node);
 
     // A cluster may have another size than the one of the backup. Every node accepts the old API key.
-    let cluster = Cluster::start(3, Options::default()).await;
+    let cluster = Cluster::start(3, Options::default().several_data_groups()).await;
     let orama = operator(cluster.node(1));
     orama.ok(&["restore", dir]).await;
     for i in 0..cluster.len() {

@@ -5,19 +5,17 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use orama_proto::api::{ClusterStatus, LogsResponse};
 use orama_tests::cluster::{Cluster, Convergence, Options};
-use orama_tests::{Deploy, Tenant, guests};
+use orama_tests::{Deploy, PATIENCE, Tenant, guests};
 use reqwest::Method;
 use serde_json::json;
 
-const SETTLED: Duration = Duration::from_secs(30);
-
 async fn three() -> Cluster {
-    let cluster = Cluster::start(3, Options::default()).await;
+    let cluster = Cluster::start(3, Options::default().several_data_groups()).await;
     let wanted = Convergence {
         members: 3,
         voters: 3,
     };
-    cluster.converged(wanted, SETTLED).await;
+    cluster.converged(wanted).await;
     cluster
 }
 
@@ -34,7 +32,7 @@ async fn three_nodes_form_one_cluster_and_show_it() {
     let mut views: Vec<ClusterStatus> = Vec::new();
     for i in 0..3 {
         let mut status = cluster.status(i).await;
-        let until = Instant::now() + SETTLED;
+        let until = Instant::now() + PATIENCE;
         // Nodes tell each other a few times a second how busy they are.
         while status.nodes.iter().any(|n| n.load.is_none()) && Instant::now() < until {
             tokio::time::sleep(Duration::from_millis(20)).await;
@@ -187,7 +185,7 @@ async fn logs_and_stats_are_gathered_and_say_who_is_silent() {
             assert!(has_leaders, "{warnings:?}");
             break;
         }
-        assert!(began.elapsed() < Duration::from_secs(60), "{warnings:?}");
+        assert!(began.elapsed() < PATIENCE, "{warnings:?}");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     let logs: LogsResponse = tenants[0].logs("echo").await;

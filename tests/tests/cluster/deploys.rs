@@ -1,13 +1,13 @@
 //! Deploys that nobody waits for: every node prepares a version before it answers.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use orama_proto::api::DeployResponse;
 use orama_proto::function::FunctionInfo;
 use orama_tests::cluster::{Cluster, Convergence, Options};
-use orama_tests::{Deploy, Reply, Tenant, guests, orama_binary};
+use orama_tests::{Deploy, HeldCompiler, PATIENCE, Reply, Tenant, guests, orama_binary};
 use reqwest::Method;
 use serde_json::json;
 
@@ -15,13 +15,17 @@ const NODES: usize = 3;
 /// The header that names the node that ran a function.
 const RAN_ON: &str = "x-orama-node";
 
-async fn three() -> (Cluster, Vec<Tenant>) {
-    let cluster = Cluster::start(NODES, Options::default().own_compilers()).await;
+async fn three(compiler: &HeldCompiler) -> (Cluster, Vec<Tenant>) {
+    let options = Options {
+        env: vec![compiler.variable()],
+        ..Options::default()
+    };
+    let cluster = Cluster::start(NODES, options).await;
     let wanted = Convergence {
         members: NODES,
         voters: NODES,
     };
-    cluster.converged(wanted, Duration::from_secs(30)).await;
+    cluster.converged(wanted).await;
     let tenant = cluster.node(0).tenant("deploys").await;
     let tenants = (0..NODES).map(|i| cluster.node(i).tenant_of(&tenant));
     let tenants = tenants.collect();
@@ -36,14 +40,19 @@ struct Seen {
 }
 
 /// Calls the function about 20 times a second until told to stop, whether earlier calls have ended or not.
-async fn call_steadily(tenant: Tenant, stop: Arc<AtomicBool>) -> Vec<Seen> {
+async fn call_steadily(
+    tenant: Tenant,
+    stop: Arc<AtomicBool>,
+    ended: Arc<AtomicUsize>,
+) -> Vec<Seen> {
     let mut calls = Vec::new();
     while !stop.load(Ordering::Relaxed) {
-        let tenant = tenant.clone();
+        let (tenant, ended) = (tenant.clone(), Arc::clone(&ended));
         calls.push(tokio::spawn(async move {
             let began = Instant::now();
             let answer = tenant.invoke("greeting", "").await;
             let took = began.elapsed();
+            ended.fetch_add(1, Ordering::Relaxed);
             Seen {
                 began,
                 took,
@@ -61,10 +70,19 @@ async fn retried<F: Future<Output = Reply>>(request: impl Fn() -> F) -> Reply {
     let began = Instant::now();
     loop {
         let reply = request().await;
-        if reply.status != 503 || began.elapsed() > Duration::from_secs(60) {
+        if reply.status != 503 || began.elapsed() > PATIENCE {
             return reply;
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+}
+
+/// Waits until this many more calls have ended.
+async fn await_calls(ended: &AtomicUsize, count: usize) {
+    let (began, wanted) = (Instant::now(), ended.load(Ordering::Relaxed) + count);
+    while ended.load(Ordering::Relaxed) < wanted {
+        assert!(began.elapsed() < PATIENCE, "the callers get no responses");
+        tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }
 
@@ -77,18 +95,20 @@ fn everywhere(reply: &Reply, replaces: Option<u64>) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn callers_of_all_nodes_get_each_version_at_once() {
-    let (cluster, tenants) = three().await;
+    let compiler = HeldCompiler::default();
+    let (cluster, tenants) = three(&compiler).await;
     let version = |number: u64| {
-        let module = guests::slow_to_compile(&number.to_string());
-        // On a busy machine it may seem to start slowly, and its snapshot takes much longer than its compilation.
+        let module = guests::constant(&number.to_string());
+        // On a busy machine it may seem to start slowly, and get a snapshot.
         Deploy::new("greeting", &module).metadata("snapshot", json!(false))
     };
     everywhere(&tenants[0].try_deploy(version(1)).await.expect(201), None);
     // What answers from which moment on.
     let mut answered = vec![(Instant::now(), "1".to_owned())];
     let stop = Arc::new(AtomicBool::new(false));
+    let ended = Arc::new(AtomicUsize::new(0));
     let callers = tenants.iter().map(|tenant| {
-        let callers = call_steadily(tenant.clone(), Arc::clone(&stop));
+        let callers = call_steadily(tenant.clone(), Arc::clone(&stop), Arc::clone(&ended));
         tokio::spawn(callers)
     });
     let callers: Vec<_> = callers.collect();
@@ -97,9 +117,21 @@ async fn callers_of_all_nodes_get_each_version_at_once() {
         Ok(count) => count.parse().unwrap(),
         Err(_) => 2,
     };
+    compiler.hold();
     for number in 2..2 + deploys {
         let through = usize::try_from(number).unwrap() % NODES;
-        let reply = retried(|| tenants[through].try_deploy(version(number))).await;
+        // Calls are served during the compilation of each node.
+        let compile = async {
+            loop {
+                let compilation = compiler.next().await;
+                await_calls(&ended, 2 * NODES).await;
+                compilation.release();
+            }
+        };
+        let reply = tokio::select! {
+            reply = retried(|| tenants[through].try_deploy(version(number))) => reply,
+            never = compile => never,
+        };
         everywhere(&reply.expect(201), Some(number - 1));
         answered.push((Instant::now(), number.to_string()));
     }
@@ -108,7 +140,7 @@ async fn callers_of_all_nodes_get_each_version_at_once() {
     let back = retried(|| tenants[1].json(Method::POST, path, &body)).await;
     everywhere(&back.expect(200), Some(1 + deploys));
     answered.push((Instant::now(), "1".to_owned()));
-    tokio::time::sleep(Duration::from_millis(300)).await;
+    await_calls(&ended, 6 * NODES).await;
     stop.store(true, Ordering::Relaxed);
 
     let (mut calls, mut longest) = (0, Duration::ZERO);
@@ -151,8 +183,9 @@ async fn callers_of_all_nodes_get_each_version_at_once() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_without_the_module_sends_calls_to_one_that_has_it() {
-    let (mut cluster, tenants) = three().await;
-    let old = guests::slow_to_compile("1");
+    let compiler = HeldCompiler::default();
+    let (mut cluster, tenants) = three(&compiler).await;
+    let old = guests::constant("1");
     tenants[0].deploy(Deploy::new("f", &old)).await;
     // The newest version is loaded by a node that starts; older ones are only stored.
     let new = guests::constant("2");
@@ -160,19 +193,27 @@ async fn a_node_without_the_module_sends_calls_to_one_that_has_it() {
     cluster.stop(2).await;
     std::fs::remove_dir_all(cluster.node(2).data_dir().join("compiled")).unwrap();
     cluster.start_node(2).await;
-    let began = Instant::now();
-    let mut elsewhere = 0;
-    loop {
+    compiler.hold();
+    let runs_on = async || {
         let reply = tenants[2].invoke("f@1", "").await.expect(200);
         assert_eq!(reply.text(), "1");
-        if reply.header(RAN_ON) == "n3" {
-            break;
+        reply.header(RAN_ON).to_owned()
+    };
+    assert_ne!(runs_on().await, "n3", "the call runs where the module is");
+    let compile = async {
+        loop {
+            compiler.next().await.release();
         }
-        elsewhere += 1;
-        assert!(began.elapsed() < Duration::from_secs(60), "never loaded");
-        tokio::time::sleep(Duration::from_millis(20)).await;
+    };
+    let loaded = async {
+        while runs_on().await != "n3" {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::select! {
+        loaded = tokio::time::timeout(PATIENCE, loaded) => loaded.expect("never loaded"),
+        never = compile => never,
     }
-    assert!(elsewhere > 0, "the first calls run where the module is");
 }
 
 async fn starts_from_a_snapshot(tenant: &Tenant) -> bool {
@@ -182,7 +223,8 @@ async fn starts_from_a_snapshot(tenant: &Tenant) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_node_has_the_snapshot_before_the_first_call() {
-    let (mut cluster, tenants) = three().await;
+    let compiler = HeldCompiler::default();
+    let (mut cluster, tenants) = three(&compiler).await;
     for digit in [1, 2] {
         let deploy = || Deploy::new("f", &guests::slow_to_start(digit));
         retried(|| tenants[0].try_deploy(deploy()))
@@ -198,7 +240,7 @@ async fn every_node_has_the_snapshot_before_the_first_call() {
     cluster.start_node(2).await;
     let began = Instant::now();
     while !starts_from_a_snapshot(&tenants[2]).await {
-        assert!(began.elapsed() < Duration::from_secs(60), "never made");
+        assert!(began.elapsed() < PATIENCE, "never made");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     // That node has neither module nor snapshot of the first version.

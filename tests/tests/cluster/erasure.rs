@@ -11,15 +11,13 @@ use base64::engine::general_purpose::STANDARD;
 use orama_proto::api::ClusterStatus;
 use orama_proto::{ContentId, asset_archive};
 use orama_tests::cluster::{Cluster, Options};
-use orama_tests::{Deploy, Tenant, guests};
+use orama_tests::{Deploy, PATIENCE, Tenant, guests};
 use reqwest::Method;
 use serde_json::json;
 use tokio::net::TcpListener;
 
 const DELETED: &str = "marker_of_the_deleted_tenant";
 const NEIGHBOUR: &str = "marker_of_the_neighbour";
-/// Only ends a test that fails. The deadline is much shorter.
-const LIMIT: Duration = Duration::from_secs(60);
 
 /// Which kinds of data each store of a member has. They must be found before the deletion, so the test fails if a store
 /// begins to compress or encode them, which would hide them from the search.
@@ -119,7 +117,7 @@ fn spellings() -> Vec<String> {
 async fn until(missing: impl Fn() -> Option<String>) {
     let began = Instant::now();
     while let Some(missing) = missing() {
-        assert!(began.elapsed() < LIMIT, "{missing}");
+        assert!(began.elapsed() < PATIENCE, "{missing}");
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
 }
@@ -180,7 +178,7 @@ async fn a_deleted_tenant_is_in_no_file_of_any_node() {
         ],
         ..Options::default()
     };
-    let mut cluster = Cluster::start(3, options).await;
+    let mut cluster = Cluster::start(3, options.several_data_groups()).await;
     let worker = cluster.add_worker().await;
     let (neighbour, file) = tenant_with(&cluster, "blog", NEIGHBOUR).await;
     let (shop, _) = tenant_with(&cluster, "shop", DELETED).await;
@@ -203,7 +201,9 @@ async fn a_deleted_tenant_is_in_no_file_of_any_node() {
     let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let input = json!({ "url": format!("http://{}", server.local_addr().unwrap()) });
     let late = tokio::spawn(async move { shop.invoke("spread", input.to_string()).await });
-    let request = tokio::time::timeout(LIMIT, server.accept()).await.unwrap();
+    let request = tokio::time::timeout(PATIENCE, server.accept())
+        .await
+        .unwrap();
     let delete = "/v1/admin/namespaces/shop";
     let deleted = cluster.node(0).admin(Method::DELETE, delete, None).await;
     deleted.expect(200);
@@ -221,7 +221,7 @@ async fn a_deleted_tenant_is_in_no_file_of_any_node() {
         let late = nodes.find(|node| !node.erasure_overdue.is_empty());
         late.map(|node| format!("{} is overdue", node.name))
     };
-    cluster.wait_until(0, LIMIT, none_is_overdue).await;
+    cluster.wait_until(0, none_is_overdue).await;
     assert_intact(&cluster, &neighbour, &file).await;
 
     cluster.kill_all();

@@ -18,7 +18,7 @@ use orama_tests::cluster::{
 };
 use orama_tests::history::versions::{self, Change, Versioned};
 use orama_tests::history::{self, Outcome, Recorder};
-use orama_tests::{Deploy, Rng, Tenant, guests, seed, setting};
+use orama_tests::{Deploy, Rng, Tenant, guests, seed, setting, size};
 use parking_lot::Mutex;
 use reqwest::Method;
 use tokio::sync::watch;
@@ -28,11 +28,8 @@ const THREE: Convergence = Convergence {
     members: 3,
     voters: 3,
 };
-/// After the last fault, until everything is as it should be.
-const HEALED_WITHIN: Duration = Duration::from_secs(60);
 /// Clients of registers, and how long each waits between two operations.
 const CLIENTS: usize = 6;
-const PAUSE: Duration = Duration::from_millis(25);
 /// Functions that are deployed again and again.
 const FUNCTIONS: usize = 2;
 /// Deploys and reads of functions' details, recorded.
@@ -167,7 +164,7 @@ async fn chaos(net: Net, length: Duration) {
     let mut rng = Rng::new(seed);
     let chaos = Chaos::new(net, NODES);
     let mut cluster = Cluster::start(NODES, chaos.options()).await;
-    cluster.converged(THREE, HEALED_WITHIN).await;
+    cluster.converged(THREE).await;
     let groups = cluster.data_groups(0).await;
     let tenant = cluster.node(0).tenant("chaos").await;
     tenant.deploy(Deploy::new("echo", &guests::echo())).await;
@@ -178,11 +175,13 @@ async fn chaos(net: Net, length: Duration) {
     let gateways = (0..NODES).map(|i| cluster.node(i).gateway()).collect();
     let registers = Registers::new(gateways, &groups, 3);
     let deploys = Deploys::default();
+    // Between two operations of a client.
+    let pause = Duration::from_millis(size(75, 25));
     let (stop, stopped) = watch::channel(false);
     let mut clients = tokio::task::JoinSet::new();
     for i in 0..CLIENTS {
         let (name, rng) = (format!("c{i}"), rng.fork());
-        clients.spawn(registers.clone().client(name, rng, PAUSE, stopped.clone()));
+        clients.spawn(registers.clone().client(name, rng, pause, stopped.clone()));
     }
     for i in 0..2 {
         let (tenants, clock) = (tenants.clone(), registers.recorder().clone());
@@ -205,7 +204,7 @@ async fn chaos(net: Net, length: Duration) {
             assert!(!invoker.is_finished(), "a client failed: see above");
         }
         decks += 1;
-        cluster.converged(THREE, HEALED_WITHIN).await;
+        cluster.converged(THREE).await;
         println!(
             "{decks} rounds of faults, {} register operations, {:?}",
             registers.recorder().len(),
@@ -219,7 +218,7 @@ async fn chaos(net: Net, length: Duration) {
         done.expect("a client");
     }
     let (done, failed) = invoker.await.expect("the invoking client");
-    cluster.converged(THREE, HEALED_WITHIN).await;
+    cluster.converged(THREE).await;
     final_reads(&registers, &[0, 1, 2]).await;
 
     let events = registers.recorder().events();
@@ -260,24 +259,24 @@ async fn cuts_are_felt(net: Net) {
         ..Options::default()
     };
     let mut cluster = Cluster::start(NODES, options).await;
-    cluster.converged(THREE, HEALED_WITHIN).await;
+    cluster.converged(THREE).await;
     cluster.isolate(2);
     for (ask, silent) in [(0, vec!["n3"]), (2, vec!["n1", "n2"])] {
         let felt = |status: &orama_proto::api::ClusterStatus| {
             (status.silent != silent).then(|| format!("silent: {:?}", status.silent))
         };
-        cluster.wait_until(ask, HEALED_WITHIN, felt).await;
+        cluster.wait_until(ask, felt).await;
     }
     cluster.heal();
-    cluster.converged(THREE, HEALED_WITHIN).await;
+    cluster.converged(THREE).await;
     // One way is enough to be silent: no answer comes back.
     cluster.cut_one_way(1, 0);
     let felt = |status: &orama_proto::api::ClusterStatus| {
         (status.silent != ["n2"]).then(|| format!("silent: {:?}", status.silent))
     };
-    cluster.wait_until(0, HEALED_WITHIN, felt).await;
+    cluster.wait_until(0, felt).await;
     cluster.heal();
-    cluster.converged(THREE, HEALED_WITHIN).await;
+    cluster.converged(THREE).await;
 }
 
 #[test]

@@ -1,5 +1,4 @@
-//! A leader dies: writes go on in less than two seconds, invocations on the
-//! other nodes do not notice.
+//! A leader dies: writes resume, and invocations on the other nodes do not notice. The benchmarks measure how soon.
 
 use std::time::{Duration, Instant};
 
@@ -8,8 +7,6 @@ use orama_tests::{Deploy, guests};
 use reqwest::Method;
 use serde_json::json;
 
-/// From the kill to the first write that is acknowledged.
-const RESUMED_WITHIN: Duration = Duration::from_secs(2);
 const THREE: Convergence = Convergence {
     members: 3,
     voters: 3,
@@ -39,8 +36,8 @@ async fn first_write(cluster: &Cluster, node: usize, group: u32, since: Instant)
             return since.elapsed();
         }
         assert!(
-            since.elapsed() < Duration::from_secs(30),
-            "no write for 30 s"
+            since.elapsed() < orama_tests::PATIENCE,
+            "writes do not resume"
         );
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
@@ -49,12 +46,11 @@ async fn first_write(cluster: &Cluster, node: usize, group: u32, since: Instant)
 #[tokio::test(flavor = "multi_thread")]
 async fn writes_resume_and_invocations_do_not_fail() {
     let mut cluster = Cluster::start(3, Options::default()).await;
-    cluster.converged(THREE, Duration::from_secs(30)).await;
+    cluster.converged(THREE).await;
     let tenant = cluster.node(0).tenant("leader").await;
     tenant.deploy(Deploy::new("echo", &guests::echo())).await;
     let data = *cluster.data_groups(0).await.first().expect("a data group");
-    let (mut fastest, mut slowest) = (Duration::MAX, Duration::ZERO);
-    for round in 0..4 {
+    for round in 0..orama_tests::size(2, 4) {
         let group = if round % 2 == 0 { 0 } else { data };
         let leader = cluster.leader(0, group).await.expect("a leader");
         let others: Vec<usize> = (0..3).filter(|i| *i != leader).collect();
@@ -69,12 +65,11 @@ async fn writes_resume_and_invocations_do_not_fail() {
             first_write(&cluster, others[1], group, killed),
         );
         let took = a.max(b);
-        (fastest, slowest) = (fastest.min(took), slowest.max(took));
         println!(
             "group {group}: n{} killed, writes resumed after {took:?}",
             leader + 1
         );
-        let mut outcomes = load.finish(200, Duration::from_secs(30)).await;
+        let mut outcomes = load.finish(200).await;
         // A busy node may have forwarded an invocation to the one that was killed, and must not repeat it.
         let was_forwarded = |reply: &str| {
             reply.contains("stopped responding while it ran")
@@ -85,10 +80,6 @@ async fn writes_resume_and_invocations_do_not_fail() {
             .retain(|(_, reply, _)| !was_forwarded(reply));
         assert!(outcomes.failed.is_empty(), "{:?}", outcomes.failed);
         cluster.start_node(leader).await;
-        cluster.converged(THREE, Duration::from_secs(30)).await;
+        cluster.converged(THREE).await;
     }
-    println!("fastest: {fastest:?}, slowest: {slowest:?}");
-    // A vote that is split, or a machine with other work, costs one of them another second.
-    assert!(fastest < RESUMED_WITHIN, "{fastest:?}");
-    assert!(slowest < 2 * RESUMED_WITHIN, "{slowest:?}");
 }

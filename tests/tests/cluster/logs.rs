@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use orama_proto::ErrorCode;
 use orama_tests::cluster::{Cluster, Options};
-use orama_tests::{Deploy, Orama, Tenant, guests, orama_binary};
+use orama_tests::{Deploy, Orama, PATIENCE, Tenant, guests, orama_binary};
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -27,7 +27,7 @@ async fn shop(cluster: &Cluster) -> Vec<Tenant> {
 
 /// Waits until so many records match.
 async fn until(tenant: &Tenant, query: &str, count: usize) -> Vec<Value> {
-    let deadline = Instant::now() + Duration::from_secs(60);
+    let deadline = Instant::now() + PATIENCE;
     loop {
         let page = tenant.get(&format!("/v1/logs?{query}")).await;
         let page = page.expect(200).json();
@@ -177,7 +177,7 @@ async fn older_nodes_pass_ids_on_and_searches_wait_for_them() {
         for node in 0..3 {
             let through = cluster.node(node).tenant_of(&tenants[0]);
             for function in ["order", "mailer"] {
-                let deadline = Instant::now() + Duration::from_secs(60);
+                let deadline = Instant::now() + PATIENCE;
                 while through.logs(function).await.count < customers {
                     assert!(Instant::now() < deadline, "{function} through {node}");
                     tokio::time::sleep(Duration::from_millis(50)).await;

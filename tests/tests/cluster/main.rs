@@ -14,6 +14,7 @@ mod opentelemetry;
 mod rate_limits;
 mod readiness;
 mod recovery;
+mod releases;
 mod resize;
 mod returning;
 mod router;

@@ -6,11 +6,10 @@ use std::time::{Duration, Instant};
 
 use orama_tests::cluster::{Cluster, Options};
 use orama_tests::collector::{Collector, Span};
-use orama_tests::{Deploy, Tenant, Upstream, guests, http_client, orama_binary};
+use orama_tests::{Deploy, PATIENCE, Tenant, Upstream, guests, http_client, orama_binary};
 use reqwest::Method;
 use serde_json::{Value, json};
 
-const LIMIT: Duration = Duration::from_secs(60);
 const INVOKE: &str = "POST /v1/functions/{function}/invoke";
 
 /// A module that publishes on `orders`. Each round has a module of its own.
@@ -76,7 +75,7 @@ async fn forwarded_order() -> Vec<Span> {
     let through = cluster.node(worker).tenant_of(&tenant);
 
     // A worker hands the first call of a module to a member, once it has heard that the member has room.
-    let (deadline, mut round) = (Instant::now() + LIMIT, 0);
+    let (deadline, mut round) = (Instant::now() + PATIENCE, 0);
     let reply = loop {
         tenant.deploy(order(round)).await;
         let reply = through.invoke("order", "").await.expect(200);
@@ -150,7 +149,7 @@ async fn a_trace_continues_through_an_older_member() {
     let through = cluster.node(new).tenant_of(&tenant);
     let reply = through.invoke("order", "").await.expect(200);
     let trace = trace_of(&mut collector, reply.request_id()).await;
-    let deadline = Instant::now() + LIMIT;
+    let deadline = Instant::now() + PATIENCE;
     let fetched = loop {
         if let Some(fetched) = upstream.take().pop() {
             break fetched;
@@ -199,7 +198,7 @@ async fn jaeger_shows_the_request_as_one_trace() {
         .spawn()
         .unwrap();
 
-    let (client, deadline) = (http_client(), Instant::now() + LIMIT);
+    let (client, deadline) = (http_client(), Instant::now() + PATIENCE);
     let mut pause = async || {
         assert!(jaeger.try_wait().unwrap().is_none() && Instant::now() < deadline);
         tokio::time::sleep(Duration::from_millis(100)).await;

@@ -1,7 +1,5 @@
 //! The rate limit of a function holds for the whole cluster.
 
-use std::time::Duration;
-
 use orama_proto::ErrorCode;
 use orama_tests::cluster::{Cluster, Convergence, Options};
 use orama_tests::{Deploy, Node, guests, http_client, orama_binary};
@@ -55,7 +53,7 @@ async fn nodes_share_counters_and_count_alone_while_the_owner_hangs() {
         members: 3,
         voters: 3,
     };
-    cluster.converged(wanted, Duration::from_secs(30)).await;
+    cluster.converged(wanted).await;
     cluster.add_worker().await;
     let shop = cluster.node(0).tenant("shop").await;
     shop.deploy(two_a_day()).await;

@@ -4,7 +4,7 @@
 
 use orama_tests::cluster::{Cluster, Options};
 use orama_tests::sql::Database;
-use orama_tests::{Deploy, Node, guests};
+use orama_tests::{Deploy, Node, guests, size};
 use reqwest::Method;
 use serde_json::json;
 
@@ -36,24 +36,24 @@ async fn serves_at_once(node: &Node, name: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn new_nodes_for_themselves_write_at_once() {
-    for round in 0..10 {
-        let node = Node::start().await;
+    for round in 0..size(3, 10) {
+        let node = Node::builder().several_data_groups().start().await;
         serves_at_once(&node, &format!("alone-{round}")).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn new_clusters_of_one_write_at_once() {
-    for round in 0..10 {
-        let cluster = Cluster::founder(Options::default()).await;
+    for round in 0..size(3, 10) {
+        let cluster = Cluster::founder(Options::default().several_data_groups()).await;
         serves_at_once(cluster.node(0), &format!("founder-{round}")).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn new_clusters_of_three_write_at_once_through_every_node() {
-    for round in 0..6 {
-        let mut cluster = Cluster::begin_all(3, Options::default());
+    for round in 0..size(2, 6) {
+        let mut cluster = Cluster::begin_all(3, Options::default().several_data_groups());
         // Each is the first one in turn: those that are awaited later have had more time.
         for place in 0..3 {
             let i = (round + place) % 3;
@@ -65,7 +65,7 @@ async fn new_clusters_of_three_write_at_once_through_every_node() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_joins_or_comes_back_writes_at_once() {
-    let mut cluster = Cluster::start(3, Options::default()).await;
+    let mut cluster = Cluster::start(3, Options::default().several_data_groups()).await;
     let joined = cluster.add().await;
     serves_at_once(cluster.node(joined), "joined").await;
     for i in [0, 1] {

@@ -5,12 +5,11 @@ use std::time::Duration;
 
 use orama_tests::cluster::{Cluster, Convergence, Options};
 use orama_tests::sql::Database;
-use orama_tests::{Deploy, Orama, Tenant, guests};
+use orama_tests::{Deploy, Orama, Tenant, guests, size};
 use reqwest::Method;
 use reqwest::multipart::{Form, Part};
 use serde_json::json;
 
-const SETTLED: Duration = Duration::from_secs(90);
 const THREE: Convergence = Convergence {
     members: 3,
     voters: 3,
@@ -55,8 +54,8 @@ async fn recover(cluster: &Cluster, args: &[&str]) -> orama_tests::cli::Said {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_last_of_three_goes_on_alone_and_new_nodes_join_it() {
-    let mut cluster = Cluster::start(3, Options::default()).await;
-    cluster.converged(THREE, SETTLED).await;
+    let mut cluster = Cluster::start(3, Options::default().several_data_groups()).await;
+    cluster.converged(THREE).await;
     let mut tenants = Vec::new();
     // Enough for all data groups.
     for number in 0..8 {
@@ -75,7 +74,7 @@ async fn the_last_of_three_goes_on_alone_and_new_nodes_join_it() {
         tenants.push(tenant);
     }
     let file = upload(&tenants[0]).await;
-    cluster.converged(THREE, SETTLED).await;
+    cluster.converged(THREE).await;
     let old = cluster.status(LEFT).await.cluster_id;
 
     let running = recover(&cluster, &[]).await.expect_code(1);
@@ -117,7 +116,7 @@ async fn the_last_of_three_goes_on_alone_and_new_nodes_join_it() {
     cluster.wipe(0);
     cluster.start_node(0).await;
     cluster.start_node(1).await;
-    cluster.converged(THREE, SETTLED).await;
+    cluster.converged(THREE).await;
     for i in 0..3 {
         answers(&cluster, i, &tenants, &file).await;
     }
@@ -152,20 +151,20 @@ fn put_back(cluster: &Cluster, i: usize, from: &Path) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_with_newer_metadata_does_not_follow_two_old_copies() {
-    let mut cluster = Cluster::start(3, Options::default()).await;
-    cluster.converged(THREE, SETTLED).await;
+    let mut cluster = Cluster::start(3, Options::default().several_data_groups()).await;
+    cluster.converged(THREE).await;
     let old = tempfile::tempdir().unwrap();
     for i in 0..2 {
         cluster.stop(i).await;
         save(&cluster, i, old.path());
         cluster.start_node(i).await;
-        cluster.converged(THREE, SETTLED).await;
+        cluster.converged(THREE).await;
     }
     // More than the other two will have when they have gone on from their copies.
     for number in 0..20 {
         cluster.node(0).tenant(&format!("newer{number}")).await;
     }
-    cluster.converged(THREE, SETTLED).await;
+    cluster.converged(THREE).await;
     cluster.kill_all();
     put_back(&cluster, 0, old.path());
     put_back(&cluster, 1, old.path());
@@ -192,8 +191,8 @@ async fn a_node_with_newer_metadata_does_not_follow_two_old_copies() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_old_copy_is_refused_while_the_others_have_gone_on() {
-    let mut cluster = Cluster::start(3, Options::default()).await;
-    cluster.converged(THREE, SETTLED).await;
+    let mut cluster = Cluster::start(3, Options::default().several_data_groups()).await;
+    cluster.converged(THREE).await;
     cluster.stop(LEFT).await;
     let old = tempfile::tempdir().unwrap();
     save(&cluster, LEFT, old.path());
@@ -201,7 +200,7 @@ async fn an_old_copy_is_refused_while_the_others_have_gone_on() {
     for number in 0..5 {
         cluster.node(0).tenant(&format!("newer{number}")).await;
     }
-    cluster.converged(THREE, SETTLED).await;
+    cluster.converged(THREE).await;
     cluster.kill(LEFT);
     // No leader remembers what the node had acknowledged.
     for i in 0..2 {
@@ -217,20 +216,20 @@ async fn an_old_copy_is_refused_while_the_others_have_gone_on() {
     // What it says to do helps.
     cluster.wipe(LEFT);
     cluster.start_node(LEFT).await;
-    cluster.converged(THREE, SETTLED).await;
+    cluster.converged(THREE).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn copies_made_one_after_another_are_no_cluster() {
-    let mut cluster = Cluster::start(3, Options::default()).await;
-    cluster.converged(THREE, SETTLED).await;
+    let mut cluster = Cluster::start(3, Options::default().several_data_groups()).await;
+    cluster.converged(THREE).await;
     let old = tempfile::tempdir().unwrap();
     for i in 0..3 {
         cluster.stop(i).await;
         save(&cluster, i, old.path());
         cluster.start_node(i).await;
         cluster.node(i).tenant(&format!("after{i}")).await;
-        cluster.converged(THREE, SETTLED).await;
+        cluster.converged(THREE).await;
     }
     // Whoever stops in good order says so, and nobody logs a broken link.
     let log = cluster.node(2).log();
@@ -273,20 +272,19 @@ async fn copies_made_one_after_another_are_no_cluster() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn whatever_directories_are_lost_the_documented_steps_bring_all_back() {
-    let mut cluster = Cluster::start(3, Options::default()).await;
-    cluster.converged(THREE, SETTLED).await;
+    let mut cluster = Cluster::start(3, Options::default().several_data_groups()).await;
+    cluster.converged(THREE).await;
     let tenant = cluster.node(0).tenant("combined").await;
     let create = "CREATE TABLE t AS SELECT 7 AS n";
     Database::of(&tenant).exec(create, vec![]).await.done();
-    cluster.converged(THREE, SETTLED).await;
+    cluster.converged(THREE).await;
     cluster.kill_all();
     let all = tempfile::tempdir().unwrap();
     for i in 0..3 {
         save(&cluster, i, all.path());
     }
-    let one = [[0].as_slice(), &[1], &[2]];
-    let two = [[0, 1].as_slice(), &[0, 2], &[1, 2]];
-    for lost in one.into_iter().chain(two) {
+    let cases: [&[usize]; 6] = [&[0], &[0, 1], &[1], &[0, 2], &[2], &[1, 2]];
+    for lost in cases.into_iter().take(size(2, 6)) {
         for i in 0..3 {
             put_back(&cluster, i, all.path());
         }
@@ -317,12 +315,12 @@ async fn whatever_directories_are_lost_the_documented_steps_bring_all_back() {
 
 /// Four nodes, so that each lacks one of the four groups, and tenants in all of them.
 async fn four_with_tenants() -> (Cluster, Vec<Tenant>) {
-    let cluster = Cluster::start(4, Options::default()).await;
+    let cluster = Cluster::start(4, Options::default().several_data_groups()).await;
     let wanted = Convergence {
         members: 4,
         voters: 3,
     };
-    cluster.converged(wanted, SETTLED).await;
+    cluster.converged(wanted).await;
     let mut tenants = Vec::new();
     for number in 0..8 {
         let tenant = cluster.node(0).tenant(&format!("part{number}")).await;

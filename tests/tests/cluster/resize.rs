@@ -7,11 +7,9 @@ use orama_tests::cluster::{Cluster, Convergence, Invocations, Options};
 use orama_tests::{Deploy, guests};
 use serde_json::json;
 
-const SETTLED: Duration = Duration::from_secs(60);
-
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_come_and_go_and_no_invocation_fails() {
-    let mut cluster = Cluster::founder(Options::default()).await;
+    let mut cluster = Cluster::founder(Options::default().several_data_groups()).await;
     let tenant = cluster.node(0).tenant("resize").await;
     tenant.deploy(Deploy::new("echo", &guests::echo())).await;
     let load = Invocations::start("echo", 4, Duration::from_millis(4));
@@ -26,7 +24,7 @@ async fn nodes_come_and_go_and_no_invocation_fails() {
             members: size,
             voters,
         };
-        cluster.converged(wanted, SETTLED).await;
+        cluster.converged(wanted).await;
         assert!(load.outcomes().failed.is_empty(), "{:?}", load.outcomes());
         println!("{size} nodes, {} invocations", load.outcomes().done);
     }
@@ -40,7 +38,7 @@ async fn nodes_come_and_go_and_no_invocation_fails() {
             .await
             .expect(200);
         cluster
-            .wait_until(through, SETTLED, |status| {
+            .wait_until(through, |status| {
                 let there = status.nodes.iter().any(|n| n.name == name);
                 there.then(|| format!("{name} is still a member"))
             })
@@ -53,10 +51,10 @@ async fn nodes_come_and_go_and_no_invocation_fails() {
             // An odd number.
             voters: 3,
         };
-        cluster.converged(wanted, SETTLED).await;
+        cluster.converged(wanted).await;
         println!("{left} nodes, {} invocations", load.outcomes().done);
     }
-    let outcomes = load.finish(300, SETTLED).await;
+    let outcomes = load.finish(300).await;
     assert!(outcomes.failed.is_empty(), "{:?}", outcomes.failed);
     println!(
         "{} invocations, {} cut by a stop",

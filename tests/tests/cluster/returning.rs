@@ -1,12 +1,9 @@
 //! Nodes that come back: at another address, and under their old name with
 //! nothing on their disk.
 
-use std::time::Duration;
-
 use orama_tests::cluster::{Cluster, Convergence, Options};
 use orama_tests::{Deploy, guests};
 
-const SETTLED: Duration = Duration::from_secs(60);
 const THREE: Convergence = Convergence {
     members: 3,
     voters: 3,
@@ -14,7 +11,7 @@ const THREE: Convergence = Convergence {
 
 async fn three_with_a_function() -> (Cluster, orama_tests::Tenant) {
     let cluster = Cluster::start(3, Options::default()).await;
-    cluster.converged(THREE, SETTLED).await;
+    cluster.converged(THREE).await;
     let tenant = cluster.node(0).tenant("return").await;
     tenant.deploy(Deploy::new("echo", &guests::echo())).await;
     (cluster, tenant)
@@ -42,11 +39,11 @@ async fn a_node_returns_at_another_address() {
             id,
             "identity is a key, not an address"
         );
-        cluster.converged(THREE, SETTLED).await;
+        cluster.converged(THREE).await;
         let (other, address) = ((i + 1) % 3, cluster.mesh_multiaddr(i));
         let name = cluster.name(i);
         cluster
-            .wait_until(other, SETTLED, |status| {
+            .wait_until(other, |status| {
                 let node = status.nodes.iter().find(|n| n.name == name)?;
                 let told = node.addresses.contains(&address);
                 (!told).then(|| format!("{name} is known at {:?}", node.addresses))
@@ -60,7 +57,7 @@ async fn a_node_returns_at_another_address() {
 async fn all_nodes_return_at_other_addresses_at_once() {
     let (mut cluster, tenant) = three_with_a_function().await;
     cluster.restart_all_elsewhere().await;
-    cluster.converged(THREE, SETTLED).await;
+    cluster.converged(THREE).await;
     for i in 0..3 {
         serves(&cluster, i, &tenant).await;
     }
@@ -73,7 +70,7 @@ async fn a_node_returns_under_its_old_name_with_an_empty_disk() {
     cluster.kill(2);
     cluster.wipe(2);
     cluster.start_node(2).await;
-    cluster.converged(THREE, SETTLED).await;
+    cluster.converged(THREE).await;
     let new = cluster.id_of(2).await;
     assert_ne!(old, new, "its key was on the disk");
     for i in 0..3 {

@@ -6,13 +6,12 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use orama_proto::error::ErrorCode;
 use orama_tests::cluster::{Cluster, Options};
-use orama_tests::{Deploy, Node, Reply, Tenant, gate, guests, orama_binary};
+use orama_tests::{Deploy, Node, PATIENCE, Reply, Tenant, gate, guests, orama_binary};
 use reqwest::Method;
 use serde_json::json;
 
 /// The header that names the node that ran an invocation.
 const RAN_ON: &str = "x-orama-node";
-const LIMIT: Duration = Duration::from_secs(100);
 
 /// A function that computes for about 20 ms.
 fn work() -> Deploy {
@@ -46,14 +45,14 @@ async fn until_response(tenant: &Tenant, function: &str, wanted: impl Fn(&Reply)
         if replies.iter().any(&wanted) {
             return;
         }
-        assert!(began.elapsed() < LIMIT, "not among {replies:?}");
+        assert!(began.elapsed() < PATIENCE, "not among {replies:?}");
     }
 }
 
 async fn until_metric(node: &Node, name: &str, at_least: f64) {
     let began = Instant::now();
     while node.metric(name).await < at_least {
-        assert!(began.elapsed() < LIMIT, "{name} stays below {at_least}");
+        assert!(began.elapsed() < PATIENCE, "{name} stays below {at_least}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
@@ -114,7 +113,7 @@ async fn a_backlog_of_events_reaches_a_new_worker() {
     tenant.deploy(triggered(work(), "work")).await;
     let (member, began, mut published) = (cluster.node(0), Instant::now(), 0.0);
     while cluster.node(1).metric("orama_invocations_total").await == 0.0 {
-        assert!(began.elapsed() < LIMIT, "the member keeps all events");
+        assert!(began.elapsed() < PATIENCE, "the member keeps all events");
         publish(&tenant, "work", 50).await;
         published += 50.0;
         until_metric(member, r#"orama_events_total{result="done"}"#, published).await;
@@ -141,7 +140,7 @@ async fn concurrency_limits_the_events_of_one_function_in_the_whole_cluster() {
         publish(&tenant, "other", 1).await;
         let began = Instant::now();
         while tenant.logs("other").await.invocations.len() < round {
-            assert!(began.elapsed() < LIMIT, "it waits behind the backlog");
+            assert!(began.elapsed() < PATIENCE, "it waits behind the backlog");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         assert_eq!(gate::waiting(&tenant).await, 3);
@@ -259,7 +258,7 @@ async fn nodes_of_the_release_before_forward_to_new_ones_and_back() {
             let tenant = cluster.node(entry).tenant_of(&shop);
             let (mut ran_on, began) = (BTreeSet::new(), Instant::now());
             while ran_on.len() < 3 {
-                assert!(began.elapsed() < LIMIT, "n{} used {ran_on:?}", entry + 1);
+                assert!(began.elapsed() < PATIENCE, "n{} used {ran_on:?}", entry + 1);
                 for reply in burst(&tenant, "work", 6).await {
                     ran_on.insert(reply.expect(200).header(RAN_ON).to_owned());
                 }

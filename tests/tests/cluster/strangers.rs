@@ -46,7 +46,7 @@ fn with_length(text: &str) -> Vec<u8> {
 async fn garbage_on_the_mesh_port_does_nothing() {
     let mut rng = Rng::new(seed());
     let cluster = Cluster::start(3, Options::default()).await;
-    cluster.converged(THREE, Duration::from_secs(30)).await;
+    cluster.converged(THREE).await;
     let tenant = cluster.node(0).tenant("strangers").await;
     tenant.deploy(Deploy::new("echo", &guests::echo())).await;
     let (node, to) = (cluster.node(0), cluster.mesh_socket(0));
@@ -99,7 +99,7 @@ async fn garbage_on_the_mesh_port_does_nothing() {
     }
     let grown = node.resident_bytes().saturating_sub(resident);
     assert!(grown < 64 << 20, "{grown} bytes for nothing");
-    cluster.converged(THREE, Duration::from_secs(30)).await;
+    cluster.converged(THREE).await;
     assert_eq!(tenant.invoke("echo", "[1]").await.output(), b"[1]");
 }
 
@@ -130,7 +130,7 @@ async fn kept_out(cluster: &Cluster, secret: &str, extra: &[&str]) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wrong_secret_is_cut_off_and_logged() {
     let cluster = Cluster::start(3, Options::default()).await;
-    cluster.converged(THREE, Duration::from_secs(30)).await;
+    cluster.converged(THREE).await;
     let before = refused(cluster.node(0)).await;
     kept_out(&cluster, "another-secret-of-enough-length", &[]).await;
     assert!(refused(cluster.node(0)).await > before, "a counter rose");
@@ -145,14 +145,14 @@ async fn a_wrong_secret_is_cut_off_and_logged() {
             "a secret in the log"
         );
     }
-    cluster.converged(THREE, Duration::from_secs(10)).await;
+    cluster.converged(THREE).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_of_another_cluster_stays_outside() {
     // The same secret, but a cluster of its own: formed first, then shown to ours.
     let home = Cluster::start(3, Options::default()).await;
-    home.converged(THREE, Duration::from_secs(30)).await;
+    home.converged(THREE).await;
     let mut foreign = Cluster::founder(Options::default()).await;
     foreign.stop(0).await;
     let address = home.mesh_multiaddr(0);

@@ -3,12 +3,11 @@
 use std::time::{Duration, Instant};
 
 use orama_tests::cluster::{Cluster, Options};
-use orama_tests::{Deploy, Upstream, guests};
+use orama_tests::{Deploy, PATIENCE, Upstream, guests};
 use reqwest::Method;
 use serde_json::json;
 
 const HEADER: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
-const LIMIT: Duration = Duration::from_secs(60);
 
 /// A module that fetches a URL with these headers, and publishes on a topic unless that is empty.
 fn fetcher(url: &str, headers: &str, topic: &str) -> Vec<u8> {
@@ -32,7 +31,7 @@ fn fetcher(url: &str, headers: &str, topic: &str) -> Vec<u8> {
 
 /// The `traceparent` of each of the next requests.
 async fn next(upstream: &Upstream, count: usize) -> Vec<String> {
-    let (deadline, mut asked) = (Instant::now() + LIMIT, Vec::new());
+    let (deadline, mut asked) = (Instant::now() + PATIENCE, Vec::new());
     while asked.len() < count {
         assert!(Instant::now() < deadline, "{asked:?}");
         tokio::time::sleep(Duration::from_millis(20)).await;
@@ -65,7 +64,7 @@ async fn it_goes_to_another_node_through_events_and_out_with_requests() {
     tenant.json(Method::POST, path, &source).await.expect(201);
 
     // A worker hands the first call of a module to a member, once it has heard that the member has room.
-    let (deadline, member) = (Instant::now() + LIMIT, cluster.name(0));
+    let (deadline, member) = (Instant::now() + PATIENCE, cluster.name(0));
     for round in 0.. {
         let order = fetcher(&format!("{}/{round}", upstream.url), "", "orders");
         tenant.deploy(Deploy::new("order", &order)).await;

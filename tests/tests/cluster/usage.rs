@@ -6,13 +6,12 @@ use orama_proto::Timestamp;
 use orama_proto::api::usage::{Month, UsageReport};
 use orama_proto::error::ErrorCode;
 use orama_tests::cluster::{Cluster, Convergence, Options};
-use orama_tests::{Deploy, Orama, Tenant, guests, orama_binary};
+use orama_tests::{Deploy, Orama, PATIENCE, Tenant, guests, orama_binary};
 
 const WHOLE: Convergence = Convergence {
     members: 3,
     voters: 3,
 };
-const SETTLED: Duration = Duration::from_secs(60);
 const BACKUP_KEY: &str = "BwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwc=";
 
 /// Invokes the function through each running node, and returns the number of invocations.
@@ -45,7 +44,7 @@ async fn invocations(tenant: &Tenant, first: Month) -> u64 {
                 month.0 += 1;
             }
             None => {
-                assert!(began.elapsed() < SETTLED, "{reply:?}");
+                assert!(began.elapsed() < PATIENCE, "{reply:?}");
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
         }
@@ -56,8 +55,8 @@ async fn invocations(tenant: &Tenant, first: Month) -> u64 {
 #[tokio::test(flavor = "multi_thread")]
 async fn totals_equal_the_invocations_across_a_rolling_restart_and_a_departed_worker() {
     let first = Month::of(Timestamp::now());
-    let mut cluster = Cluster::start(3, Options::default()).await;
-    cluster.converged(WHOLE, SETTLED).await;
+    let mut cluster = Cluster::start(3, Options::default().several_data_groups()).await;
+    cluster.converged(WHOLE).await;
     let worker = cluster.add_worker().await;
     let shop = cluster.node(0).tenant("shop").await;
     shop.deploy(Deploy::new("one", &guests::constant("1")))
@@ -73,7 +72,7 @@ async fn totals_equal_the_invocations_across_a_rolling_restart_and_a_departed_wo
         cluster.stop(node).await;
         sent += invoke_everywhere(&cluster, &shop).await;
         cluster.start_node(node).await;
-        cluster.converged(WHOLE, SETTLED).await;
+        cluster.converged(WHOLE).await;
     }
     let shop = cluster.node(0).tenant_of(&shop);
     assert_eq!(invocations(&shop, first).await, sent);
@@ -92,7 +91,7 @@ async fn upgraded_nodes_keep_their_counts_until_the_last_member_is_upgraded() {
     shop.deploy(Deploy::new("one", &guests::constant("1")))
         .await;
     for node in 0..3 {
-        cluster.converged(WHOLE, SETTLED).await;
+        cluster.converged(WHOLE).await;
         cluster.stop(node).await;
         let binary = |builder: orama_tests::NodeBuilder| builder.binary(orama_binary());
         cluster.node_mut(node).reconfigure(binary);
@@ -124,7 +123,7 @@ async fn upgraded_nodes_keep_their_counts_until_the_last_member_is_upgraded() {
         older.map(|node| format!("{} is not upgraded", node.name))
     };
     for node in 0..3 {
-        cluster.wait_until(node, SETTLED, everyone_knows).await;
+        cluster.wait_until(node, everyone_knows).await;
     }
     let shop = cluster.node(0).tenant_of(&shop);
     assert_eq!(invocations(&shop, first).await, 3);

@@ -13,21 +13,20 @@ const WHOLE: Convergence = Convergence {
     voters: 3,
 };
 
-/// Waits until a member knows so many workers.
-async fn until_workers(cluster: &Cluster, count: usize, limit: Duration) {
-    let wanted = |status: &orama_proto::api::ClusterStatus| {
+/// What a member's status lacks until it has so many workers.
+fn knows_workers(count: usize) -> impl Fn(&orama_proto::api::ClusterStatus) -> Option<String> {
+    move |status| {
         let known = status.workers.len();
         (known != count).then(|| format!("{known} workers are known, and not {count}"))
-    };
-    cluster.wait_until(0, limit, wanted).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_reaches_everything_and_leaves_nothing_but_its_records() {
     let mut cluster = Cluster::start(3, Options::default()).await;
-    cluster.converged(WHOLE, Duration::from_secs(30)).await;
+    cluster.converged(WHOLE).await;
     let worker = cluster.add_worker().await;
-    until_workers(&cluster, 1, Duration::from_secs(5)).await;
+    cluster.wait_until(0, knows_workers(1)).await;
     let tenant = cluster.node(0).tenant("shop").await;
     let through = cluster.node(worker).tenant_of(&tenant);
 
@@ -81,17 +80,19 @@ async fn a_worker_reaches_everything_and_leaves_nothing_but_its_records() {
     );
     let record = await_record(&tenant, "database", &reply.request_id()).await;
     assert_eq!(record.status, InvocationStatus::Success);
-    until_workers(&cluster, 0, Duration::from_secs(45)).await;
-    cluster.converged(WHOLE, Duration::from_secs(10)).await;
+    cluster.wait_until(0, knows_workers(0)).await;
+    cluster.converged(WHOLE).await;
     let status = cluster.status(0).await;
     assert!(status.silent.is_empty() && status.groups[0].learners.is_empty());
 
     // The same machine comes back as another worker, and one that stops is forgotten at once.
     cluster.start_node(worker).await;
-    until_workers(&cluster, 1, Duration::from_secs(5)).await;
+    cluster.wait_until(0, knows_workers(1)).await;
     assert_eq!(through.invoke("two", "").await.output(), b"2");
     cluster.stop(worker).await;
-    until_workers(&cluster, 0, Duration::from_secs(5)).await;
+    cluster
+        .wait_at_most(Duration::from_secs(5), 0, knows_workers(0))
+        .await;
 }
 
 /// All start together, as a chart starts them.
@@ -102,6 +103,6 @@ async fn a_worker_waits_for_the_cluster_and_does_not_help_to_form_it() {
     for node in (0..3).chain(workers) {
         cluster.await_ready(node).await;
     }
-    until_workers(&cluster, 2, Duration::from_secs(5)).await;
-    cluster.converged(WHOLE, Duration::from_secs(30)).await;
+    cluster.wait_until(0, knows_workers(2)).await;
+    cluster.converged(WHOLE).await;
 }

@@ -6,11 +6,10 @@ use futures::future::join_all;
 use orama_proto::ErrorCode;
 use orama_tests::cluster::{Cluster, Options};
 use orama_tests::sql::{Database, first_column};
-use orama_tests::{Deploy, Tenant, guests, orama_binary};
+use orama_tests::{Deploy, PATIENCE, Tenant, guests, orama_binary, size};
 use reqwest::Method;
 use serde_json::{Value, json};
 
-const PATIENCE: Duration = Duration::from_secs(180);
 const KEYS: u64 = 5;
 /// Invocations of each key for each kill.
 const PER_KEY: u64 = 6;
@@ -163,8 +162,8 @@ async fn survives_kills(runs: u64, kills: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_hundred_runs_and_the_order_of_keys_survive_killed_leaders() {
-    survives_kills(100, 4).await;
+async fn runs_and_the_order_of_keys_survive_killed_leaders() {
+    survives_kills(size(40, 100), size(2, 4)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,13 +1,10 @@
 //! Replicas and voters are spread over zones, so that a cluster goes on without any one of them.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use orama_proto::api::ClusterStatus;
 use orama_tests::Orama;
 use orama_tests::cluster::{Cluster, Options};
-
-const LIMIT: Duration = Duration::from_secs(120);
 
 /// The first group whose voters are not in three zones.
 fn crowded(status: &ClusterStatus) -> Option<String> {
@@ -29,14 +26,14 @@ async fn a_cluster_goes_on_without_the_zone_that_has_half_of_its_nodes() {
         env: vec![("ORAMA_ZONE".into(), "north".into())],
         ..Options::default()
     };
-    let mut cluster = Cluster::founder(options).await;
+    let mut cluster = Cluster::founder(options.several_data_groups()).await;
     for zone in ["north", "south", "west"] {
         let node = cluster.add_later();
         let in_zone = cluster.node_mut(node);
         in_zone.reconfigure(|builder| builder.env("ORAMA_ZONE", zone));
         cluster.start_node(node).await;
     }
-    cluster.wait_until(2, LIMIT, crowded).await;
+    cluster.wait_until(2, crowded).await;
     let orama = Orama::new()
         .env("ORAMA_API_URL", cluster.node(2).url())
         .env("ORAMA_ADMIN_TOKEN", cluster.node(2).admin_token());
@@ -54,7 +51,7 @@ async fn a_cluster_goes_on_without_the_zone_that_has_half_of_its_nodes() {
         let all_led = status.groups.iter().all(|group| is_led(&group.leader));
         (there.len() > 2 || !all_led).then(|| "a group has no leader that is left".to_owned())
     };
-    cluster.wait_until(2, LIMIT, leaderless).await;
+    cluster.wait_until(2, leaderless).await;
     let checked = orama.json(&["cluster", "check", "--through", &left]).await;
     assert_eq!(checked["checked"].as_array().map(Vec::len), Some(2));
 

@@ -15,7 +15,7 @@ use orama_tests::sql::bank::Bank;
 use orama_tests::sql::lists::{self, Lists};
 use orama_tests::sql::rows::{self, Rows};
 use orama_tests::sql::{Database, replicas};
-use orama_tests::{Rng, Tenant, seed, setting};
+use orama_tests::{Rng, Tenant, seed, setting, size};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -24,10 +24,6 @@ const THREE: Convergence = Convergence {
     members: 3,
     voters: 3,
 };
-/// After the last fault, until everything is as it should be.
-const HEALED_WITHIN: Duration = Duration::from_secs(60);
-/// How long a client waits between two operations.
-const PAUSE: Duration = Duration::from_millis(25);
 /// Their names put them into three different data groups.
 const NAMESPACES: [&str; 3] = ["fault-a", "fault-c", "fault-d"];
 /// Changes of the metadata between two snapshots, a twentieth of a data group's: several in a run.
@@ -65,25 +61,27 @@ async fn chaos(net: Net, length: Duration) {
     let every = ("ORAMA_SNAPSHOT_EVERY".into(), SNAPSHOT_EVERY.into());
     options.env.push(every);
     let mut cluster = Cluster::start(NODES, options).await;
-    cluster.converged(THREE, HEALED_WITHIN).await;
+    cluster.converged(THREE).await;
 
     let recorder = Recorder::default();
     let mut all = Vec::new();
     for namespace in NAMESPACES {
         all.push(users(&cluster, namespace, &recorder).await);
     }
+    // Between two operations of a client.
+    let pause = Duration::from_millis(size(75, 25));
     let (stop, stopped) = watch::channel(false);
     let mut clients = JoinSet::new();
     for (at, users) in all.iter().enumerate() {
         for i in 0..2 {
             let name = format!("r{at}{i}");
             let rows = users.rows.clone();
-            clients.spawn(rows.client(name, rng.fork(), PAUSE, stopped.clone()));
+            clients.spawn(rows.client(name, rng.fork(), pause, stopped.clone()));
             let name = format!("l{at}{i}");
             let lists = users.lists.clone();
-            clients.spawn(lists.client(name, rng.fork(), PAUSE * 2, stopped.clone()));
+            clients.spawn(lists.client(name, rng.fork(), pause * 2, stopped.clone()));
             let bank = users.bank.clone();
-            clients.spawn(bank.client(rng.fork(), PAUSE * 2, stopped.clone()));
+            clients.spawn(bank.client(rng.fork(), pause * 2, stopped.clone()));
         }
     }
 
@@ -100,7 +98,7 @@ async fn chaos(net: Net, length: Duration) {
             }
         }
         decks += 1;
-        cluster.converged(THREE, HEALED_WITHIN).await;
+        cluster.converged(THREE).await;
         println!(
             "{decks} rounds of faults, {} operations on rows, {:?}",
             recorder.len(),
@@ -112,7 +110,7 @@ async fn chaos(net: Net, length: Duration) {
     while let Some(done) = clients.join_next().await {
         done.expect("a client");
     }
-    cluster.converged(THREE, HEALED_WITHIN).await;
+    cluster.converged(THREE).await;
 
     for users in &all {
         users.rows.final_reads().await;
@@ -122,7 +120,7 @@ async fn chaos(net: Net, length: Duration) {
             replicas::caught_up(&Database::of(&cluster.node(i).tenant_of(&users.tenant))).await;
         }
         let namespace = &users.tenant.namespace;
-        let equal = cluster.replicas_equal(0, namespace, NODES, false, HEALED_WITHIN);
+        let equal = cluster.replicas_equal(0, namespace, NODES, false);
         let found = equal.await;
         cluster.dumps_equal(&[0, 1, 2], &users.tenant).await;
         println!(

@@ -1,11 +1,11 @@
 //! The database as functions use it: every call from Go and from C, values,
 //! failures, own writes at every level, and long runs of single writes.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use orama_proto::invocation::{InvocationRecord, LogLevel};
 use orama_tests::cluster::{Cluster, Convergence, Options};
-use orama_tests::{Deploy, Node, Tenant, expect_success, guests, setting};
+use orama_tests::{Deploy, Node, Tenant, expect_success, guests, setting, size};
 use serde_json::{Value, json};
 
 async fn tenant(node: &Node, namespace: &str) -> Tenant {
@@ -309,7 +309,7 @@ async fn rows_over_the_cap_are_cut_and_said_to_be() {
 async fn one_invocation_makes_thousands_of_writes() {
     let node = Node::start().await;
     let tenant = tenant(&node, "long").await;
-    let writes = setting("ORAMA_TEST_WRITES", 2_000);
+    let writes = setting("ORAMA_TEST_WRITES", size(1_100, 2_000));
     calls(
         &tenant,
         json!([exec(
@@ -350,7 +350,7 @@ async fn a_function_sees_its_own_writes_at_every_level_on_every_node() {
         members: 3,
         voters: 3,
     };
-    cluster.converged(all, Duration::from_secs(60)).await;
+    cluster.converged(all).await;
     let first = tenant(cluster.node(0), "own").await;
     calls(
         &first,

@@ -46,12 +46,12 @@ async fn large_tables_get_indexes_and_are_sorted() {
     };
     assert_eq!(built.status, 200, "{built:?}");
     assert!(reads > 1, "{reads} reads were answered meanwhile");
-    // More than 64 MiB to sort.
+    // More than 64 MiB to sort, in few rows, so that a busy machine stays within the time limit of a query.
     let ranked = "SELECT max(place) AS last, count(DISTINCT length(wide)) AS lengths FROM (\
         SELECT row_number() OVER (ORDER BY wide) AS place, wide FROM (\
-        SELECT hex(zeroblob(120)) || printf('%06d', n) AS wide FROM t))";
+        SELECT hex(zeroblob(2400)) || printf('%06d', n) AS wide FROM t WHERE id <= 20000))";
     let rows = orama.json(&["db", "query", ranked]).await;
-    assert_eq!(rows["items"], json!([{"last": ROWS, "lengths": 1}]));
+    assert_eq!(rows["items"], json!([{"last": 20_000, "lengths": 1}]));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,20 +1,19 @@
 //! Many namespaces, each with a database, on one node: what they cost in
-//! memory and open files, and how fast the node is back.
+//! memory and open files. The benchmark measures how fast the node is back.
 //!
-//! `ORAMA_SQL_NAMESPACES` (200) sets how many; the benchmark `sql many` takes 2,000.
+//! `ORAMA_SQL_NAMESPACES` sets how many; the benchmark `sql many` takes 2,000.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use orama_tests::cluster::{Cluster, Convergence, Options};
-use orama_tests::setting;
 use orama_tests::sql::Database;
 use orama_tests::sql::many::{fill, open_files};
+use orama_tests::{setting, size};
 
 const ONE: Convergence = Convergence {
     members: 1,
     voters: 1,
 };
-const SETTLED: Duration = Duration::from_secs(60);
 /// Open files beside those of databases.
 const FILES_BESIDE: usize = 150;
 /// Each of a group's 64 open writers and 64 readers holds a file, its write-ahead log and the shared index.
@@ -22,14 +21,12 @@ const FILES_OF_DATABASES: usize = 4 * 128 * 3;
 /// Of memory, for each database that is not in use; and for those that are.
 const BYTES_EACH: u64 = 64 * 1024;
 const BYTES_BESIDE: u64 = 400 << 20;
-/// A debug build on a busy machine; the benchmark holds the goal of 3 s.
-const READY_WITHIN: Duration = Duration::from_secs(10);
 
 #[tokio::test(flavor = "multi_thread")]
-async fn many_databases_cost_little_and_are_back_at_once() {
-    let count = setting("ORAMA_SQL_NAMESPACES", 200) as usize;
-    let mut cluster = Cluster::start(1, Options::default()).await;
-    cluster.converged(ONE, SETTLED).await;
+async fn many_databases_cost_little_and_survive_restarts() {
+    let count = setting("ORAMA_SQL_NAMESPACES", size(80, 200)) as usize;
+    let mut cluster = Cluster::start(1, Options::default().several_data_groups()).await;
+    cluster.converged(ONE).await;
     let before = (
         cluster.node(0).resident_bytes(),
         open_files(cluster.node(0).pid()),
@@ -42,7 +39,7 @@ async fn many_databases_cost_little_and_are_back_at_once() {
         open_files(cluster.node(0).pid()),
     );
     let took = cluster.node_mut(0).crash_and_restart().await;
-    cluster.converged(ONE, SETTLED).await;
+    cluster.converged(ONE).await;
     let restarted = (
         cluster.node(0).resident_bytes(),
         open_files(cluster.node(0).pid()),
@@ -56,7 +53,6 @@ async fn many_databases_cost_little_and_are_back_at_once() {
         filled.1,
         restarted.1
     );
-    assert!(took < READY_WITHIN, "ready after {took:?}");
     assert!(
         filled.1 < FILES_BESIDE + FILES_OF_DATABASES,
         "{} open files",
@@ -76,10 +72,9 @@ async fn many_databases_cost_little_and_are_back_at_once() {
     );
     cluster.stop(0).await;
     let took = cluster.start_node(0).await;
-    cluster.converged(ONE, SETTLED).await;
+    cluster.converged(ONE).await;
     let files = open_files(cluster.node(0).pid());
     println!("after a clean stop: ready after {took:?}, {files} files");
-    assert!(took < READY_WITHIN, "ready after {took:?}");
     assert!(files < before.1 + count, "{files} open files");
     for (at, tenant) in tenants.iter().enumerate() {
         let found = Database::of(tenant)

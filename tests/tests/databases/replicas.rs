@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use orama_tests::cluster::{Cluster, Convergence, Options};
 use orama_tests::sql::workload::{NOTHING_LEFT, SCHEMA, Tally, Workload};
 use orama_tests::sql::{Answer, Database, replicas};
-use orama_tests::{Rng, Tenant, seed, setting};
+use orama_tests::{PATIENCE, Rng, Tenant, seed, setting};
 use tokio::task::JoinSet;
 
 const NODES: usize = 3;
@@ -24,7 +24,6 @@ const ONE: Convergence = Convergence {
     members: 1,
     voters: 1,
 };
-const SETTLED: Duration = Duration::from_secs(60);
 const CLIENTS: usize = 6;
 /// Two databases, so that what one does cannot leak into the other.
 const NAMESPACES: [&str; 2] = ["replica-one", "replica-two"];
@@ -82,7 +81,7 @@ impl Load {
         let began = Instant::now();
         while self.made() < count {
             assert!(
-                began.elapsed() < Duration::from_secs(120),
+                began.elapsed() < PATIENCE,
                 "the load stands still at {}",
                 self.made()
             );
@@ -129,8 +128,8 @@ async fn the_same_statements_leave_the_same_bytes() {
         env: vec![("ORAMA_SNAPSHOT_EVERY".into(), "4".into())],
         ..Options::default()
     };
-    let mut cluster = Cluster::start(NODES, options).await;
-    cluster.converged(THREE, SETTLED).await;
+    let mut cluster = Cluster::start(NODES, options.several_data_groups()).await;
+    cluster.converged(THREE).await;
     let (mut tenants, mut tally) = (Vec::new(), Tally::default());
     for namespace in NAMESPACES {
         let tenant = cluster.node(0).tenant(namespace).await;
@@ -172,7 +171,7 @@ async fn the_same_statements_leave_the_same_bytes() {
     cluster.kill(wiped);
     cluster.wipe(wiped);
     cluster.start_node(wiped).await;
-    cluster.converged(THREE, SETTLED).await;
+    cluster.converged(THREE).await;
     // All at once.
     load.reaches(statements * 8 / 10).await;
     let built = sum(&cluster, "orama_raft_snapshots_total").await;
@@ -184,7 +183,7 @@ async fn the_same_statements_leave_the_same_bytes() {
         cluster.await_ready(i).await;
     }
     tally.add(load.finish().await);
-    cluster.converged(THREE, SETTLED).await;
+    cluster.converged(THREE).await;
 
     let (done, failed) = tally.sums();
     println!(
@@ -202,7 +201,7 @@ async fn the_same_statements_leave_the_same_bytes() {
             replicas::caught_up(&database).await;
         }
         let equal = cluster
-            .replicas_equal(0, &tenant.namespace, NODES, false, SETTLED)
+            .replicas_equal(0, &tenant.namespace, NODES, false)
             .await;
         let dump = cluster.dumps_equal(&[0, 1, 2], tenant).await;
         println!(
@@ -234,7 +233,7 @@ async fn a_replica_by_snapshot_is_like_one_by_statements() {
         ..Options::default()
     };
     let mut cluster = Cluster::start(NODES, options).await;
-    cluster.converged(THREE, SETTLED).await;
+    cluster.converged(THREE).await;
     let tenant = cluster.node(0).tenant("by-snapshot").await;
     let database = Database::of(&tenant);
     for sql in SCHEMA {
@@ -247,7 +246,7 @@ async fn a_replica_by_snapshot_is_like_one_by_statements() {
     cluster.kill(2);
     cluster.wipe(2);
     cluster.start_node(2).await;
-    cluster.converged(THREE, SETTLED).await;
+    cluster.converged(THREE).await;
     replicas::caught_up(&Database::of(&cluster.node(2).tenant_of(&tenant))).await;
     let received = cluster
         .node(2)
@@ -255,7 +254,7 @@ async fn a_replica_by_snapshot_is_like_one_by_statements() {
         .await;
     assert!(received > 0.0, "it got no snapshot");
     cluster
-        .replicas_equal(0, &tenant.namespace, NODES, false, SETTLED)
+        .replicas_equal(0, &tenant.namespace, NODES, false)
         .await;
     cluster.dumps_equal(&[0, 1, 2], &tenant).await;
 
@@ -266,7 +265,7 @@ async fn a_replica_by_snapshot_is_like_one_by_statements() {
         replicas::caught_up(&Database::of(&cluster.node(i).tenant_of(&tenant))).await;
     }
     cluster
-        .replicas_equal(0, &tenant.namespace, NODES, false, SETTLED)
+        .replicas_equal(0, &tenant.namespace, NODES, false)
         .await;
     cluster.dumps_equal(&[0, 1, 2], &tenant).await;
 }
@@ -277,7 +276,7 @@ async fn an_export_is_the_database() {
     let mut rng = Rng::new(seed());
     let cluster = Cluster::start(1, Options::default()).await;
     // Each data group elects for itself.
-    cluster.converged(ONE, SETTLED).await;
+    cluster.converged(ONE).await;
     let tenant = cluster.node(0).tenant("exported").await;
     let database = Database::of(&tenant);
     for sql in SCHEMA {

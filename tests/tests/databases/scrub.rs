@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use orama_proto::{ErrorCode, Timestamp};
 use orama_tests::cluster::{Cluster, Options};
-use orama_tests::{Orama, Tenant, older_release, orama_binary};
+use orama_tests::{Orama, PATIENCE, Tenant, older_release, orama_binary};
 use reqwest::Method;
 use serde_json::json;
 
@@ -33,7 +33,7 @@ async fn erased(dir: &Path) {
         if files.is_empty() {
             return;
         }
-        assert!(began.elapsed() < Duration::from_secs(90), "{files}");
+        assert!(began.elapsed() < PATIENCE, "{files}");
         tokio::time::sleep(Duration::from_millis(300)).await;
     }
 }

@@ -1,13 +1,10 @@
 //! Full-text search on three nodes, with the statements of its guide: replication, export, import and backup.
 
-use std::time::Duration;
-
 use orama_tests::cluster::{Cluster, Convergence, Options};
 use orama_tests::{Orama, Tenant};
 use serde_json::{Value, json};
 
 const GUIDE: &str = include_str!("../../../docs/guides/search.md");
-const SETTLED: Duration = Duration::from_secs(60);
 const ROWS: &str = "
     INSERT INTO articles VALUES (1, 'Raft', 'Replicas follow a log'), (2, 'Backups', 'Nothing'), (3, 'Old', 'replica');
     UPDATE articles SET body = 'A replica is no backup, even a replica of a replica' WHERE id = 2;
@@ -54,7 +51,7 @@ async fn an_index_is_replicated_exported_imported_and_restored() {
         members: 3,
         voters: 3,
     };
-    cluster.converged(three, SETTLED).await;
+    cluster.converged(three).await;
     let node = cluster.node(0);
     let blog = node.tenant("blog").await;
     let orama = Orama::of(&blog);
@@ -76,7 +73,7 @@ async fn an_index_is_replicated_exported_imported_and_restored() {
         malformed.stderr.contains("malformed MATCH"),
         "{malformed:?}"
     );
-    cluster.replicas_equal(0, "blog", 3, false, SETTLED).await;
+    cluster.replicas_equal(0, "blog", 3, false).await;
 
     for (namespace, name) in [("from-sql", "out.sql"), ("from-file", "out.db")] {
         orama.ok(&["db", "export", name]).await;

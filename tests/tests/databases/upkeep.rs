@@ -4,12 +4,9 @@ use std::time::{Duration, Instant};
 
 use orama_tests::cluster::{Cluster, Convergence, Options};
 use orama_tests::sql::Database;
-use orama_tests::{Node, Orama};
+use orama_tests::{Node, Orama, PATIENCE};
 use reqwest::Method;
 use serde_json::{Value, json};
-
-/// How long space may take to come back.
-const PATIENCE: Duration = Duration::from_secs(90);
 
 /// The entry of a namespace in a list.
 fn of<'a>(list: &'a Value, name: &str) -> &'a Value {
@@ -71,7 +68,7 @@ async fn replicas_are_equal_after_space_came_back() {
         members: 3,
         voters: 3,
     };
-    cluster.converged(three, PATIENCE).await;
+    cluster.converged(three).await;
     let tenant = cluster.node(0).tenant("wide").await;
     let database = Database::of(&tenant);
     for sql in [
@@ -87,7 +84,7 @@ async fn replicas_are_equal_after_space_came_back() {
     }
     let began = Instant::now();
     loop {
-        let equal = cluster.replicas_equal(0, "wide", 3, false, PATIENCE);
+        let equal = cluster.replicas_equal(0, "wide", 3, false);
         if equal.await.iter().all(|replica| replica.bytes < 8 << 20) {
             break;
         }
@@ -96,7 +93,7 @@ async fn replicas_are_equal_after_space_came_back() {
     }
     let more = "INSERT INTO kept SELECT random() FROM kept";
     database.exec(more, vec![]).await.done();
-    cluster.replicas_equal(0, "wide", 3, false, PATIENCE).await;
+    cluster.replicas_equal(0, "wide", 3, false).await;
     cluster.dumps_equal(&[0, 1, 2], &tenant).await;
 }
 

@@ -119,6 +119,8 @@ fn stand_in_for_tinygo(bin: &Path) -> PathBuf {
 export GOOS=wasip1 GOARCH=wasm CGO_ENABLED=0
 [ "$1" = version ] && exec echo "tinygo version 0.40.0"
 [ "$1" = build ] && echo build >> {}
+# With this flag, the standard library is in the cache already.
+[ "$1" = build ] && shift && set -- build -trimpath "$@"
 # Go has none of these flags.
 for word in "$@"; do
     shift
@@ -292,6 +294,9 @@ async fn builds_of_one_project_take_turns() {
 async fn a_home_that_may_not_be_written_is_none() {
     let orama = Orama::new();
     let dir = project(&orama, "homeless", "go").await;
+    // Without imports, because Go starts with an empty cache.
+    let code = "package main\n\nfunc main() { println(\"Hello\") }\n";
+    fs::write(dir.join("function.go"), code).unwrap();
     for expected in ["Built ", "up to date"] {
         // Nobody, root included, can make a directory there.
         let mut command = orama.command(&dir, &["function", "build"]);

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use orama_tests::sql::Database;
-use orama_tests::{Deploy, Node, Reply, Tenant, guests};
+use orama_tests::{Deploy, Node, PATIENCE, Reply, Tenant, guests};
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -28,7 +28,7 @@ fn jobs() -> Deploy {
 
 /// Reads a value until it is accepted.
 async fn until(read: impl AsyncFn() -> Value, accept: impl Fn(&Value) -> bool) -> Value {
-    let deadline = Instant::now() + Duration::from_secs(100);
+    let deadline = Instant::now() + PATIENCE;
     loop {
         let value = read().await;
         if accept(&value) {

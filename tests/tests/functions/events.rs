@@ -7,12 +7,10 @@ use base64::engine::general_purpose::STANDARD;
 use orama_proto::ErrorCode;
 use orama_tests::cluster::{Cluster, Convergence, Options};
 use orama_tests::sql::Database;
-use orama_tests::{Deploy, NodeBuilder, Orama, Rng, Tenant, guests, seed, setting};
+use orama_tests::{Deploy, NodeBuilder, Orama, PATIENCE, Rng, Tenant, guests, seed, setting, size};
 use reqwest::Method;
 use serde_json::{Value, json};
 
-/// Messages of the run under faults; the long form has 10,000.
-const MESSAGES: u64 = 2_000;
 const BATCH: u64 = 50;
 
 fn message(topic: &str, data: &[u8]) -> Value {
@@ -30,9 +28,9 @@ async fn trigger(tenant: &Tenant, function: &str, source: Value) -> Value {
 
 #[tokio::test]
 async fn acknowledged_messages_reach_their_function_while_nodes_are_killed() {
-    let messages = setting("ORAMA_EVENTS", MESSAGES);
+    let messages = setting("ORAMA_EVENTS", size(800, 2_000));
     let mut rng = Rng::new(seed());
-    let mut cluster = Cluster::start(3, Options::default()).await;
+    let mut cluster = Cluster::start(3, Options::default().several_data_groups()).await;
     let tenant = cluster.node(0).tenant("events").await;
     let tenants: Vec<Tenant> = (0..3).map(|i| cluster.node(i).tenant_of(&tenant)).collect();
     let table = "CREATE TABLE seen (n INTEGER, event TEXT, depth INTEGER)";
@@ -43,11 +41,11 @@ async fn acknowledged_messages_reach_their_function_while_nodes_are_killed() {
     trigger(&tenant, "note", json!({"topic": "job:*"})).await;
 
     let mut acknowledged = Vec::new();
-    let mut next = 0;
+    let (mut next, kills) = (0, size(4, 8));
     let mut down: Option<usize> = None;
     while next < messages {
         // One node is gone at most times, another one each time.
-        if next % (messages / 8) < BATCH {
+        if next % (messages / kills) < BATCH {
             if let Some(i) = down.take() {
                 cluster.start_node(i).await;
             }
@@ -75,12 +73,12 @@ async fn acknowledged_messages_reach_their_function_while_nodes_are_killed() {
         members: 3,
         voters: 3,
     };
-    cluster.converged(three, Duration::from_secs(60)).await;
+    cluster.converged(three).await;
 
     let database = Database::of(&tenants[0]);
     let wanted = json!(acknowledged).to_string();
     let missing = "SELECT count(*) FROM json_each(?) WHERE value NOT IN (SELECT n FROM seen)";
-    let deadline = Instant::now() + Duration::from_secs(90);
+    let deadline = Instant::now() + PATIENCE;
     loop {
         match database.value(missing, vec![json!(wanted)]).await {
             left if left == 0 => break,

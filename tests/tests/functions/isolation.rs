@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use orama_proto::invocation::LogLevel;
-use orama_tests::{Deploy, Node, Rng, Tenant, guests, raise_open_files, seed, setting};
+use orama_tests::{Deploy, Node, Rng, Tenant, guests, raise_open_files, seed, setting, size};
 use serde_json::json;
 
 /// Kept under the 500 records that one logs query answers.
@@ -27,7 +27,10 @@ struct Caller {
 async fn two_namespaces_never_meet() {
     raise_open_files();
     let mut rng = Rng::new(seed());
-    let calls = setting("ORAMA_ISOLATION_CALLS", CALLS_PER_FUNCTION as u64) as usize;
+    let calls = setting(
+        "ORAMA_ISOLATION_CALLS",
+        size(100, CALLS_PER_FUNCTION as u64),
+    ) as usize;
     let node = Node::start().await;
     let mut callers = Vec::new();
     for namespace in ["left", "right"] {

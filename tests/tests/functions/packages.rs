@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use orama_proto::ErrorCode;
 use orama_tests::sql::Database;
-use orama_tests::{Node, Orama, Reply, Socket, Tenant, await_record, guests};
+use orama_tests::{Node, Orama, PATIENCE, Reply, Socket, Tenant, await_record, guests};
 use serde_json::{Value, json};
 
 use crate::streaming_server::{StreamingServer, TOKENS};
@@ -30,7 +30,7 @@ fn the_go_package_passes_its_tests() {
     let package = Path::new(env!("CARGO_MANIFEST_DIR")).join("../sdk/go/fn");
     go(&package, &[], &["vet", "./..."]);
     let wasm = [("GOOS", "wasip1"), ("GOARCH", "wasm")];
-    go(&package, &wasm, &["vet", "./..."]);
+    go(&package, &wasm, &["vet", "-trimpath", "./..."]);
     let said = go(&package, &[], &["test", "-count=1", "./..."]);
     assert!(said.starts_with("ok"), "{said}");
     let gofmt = guests::go_toolchain().with_file_name("gofmt");
@@ -247,7 +247,7 @@ async fn functions_publish_and_call_each_other() {
 
 async fn await_value(tenant: &Tenant, sql: &str, wanted: &str) {
     let database = Database::of(tenant);
-    let deadline = Instant::now() + Duration::from_secs(20);
+    let deadline = Instant::now() + PATIENCE;
     loop {
         let value = database.value(sql, Vec::new()).await;
         if value == wanted {
@@ -259,7 +259,7 @@ async fn await_value(tenant: &Tenant, sql: &str, wanted: &str) {
 }
 
 async fn finished_run(tenant: &Tenant, id: &str) -> Value {
-    let deadline = Instant::now() + Duration::from_secs(60);
+    let deadline = Instant::now() + PATIENCE;
     loop {
         let reply = tenant.get(&format!("/v1/runs/{id}")).await;
         let details = reply.expect(200).json();

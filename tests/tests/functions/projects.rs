@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use orama_tests::{Node, Orama, Tenant, guests};
+use orama_tests::{Node, Orama, PATIENCE, Tenant, guests};
 use reqwest::Method;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -319,7 +319,7 @@ impl Running {
         let mut said = Vec::new();
         while !String::from_utf8_lossy(&said).contains(words) {
             let mut buffer = [0; 1024];
-            let read = tokio::time::timeout(Duration::from_secs(60), stderr.read(&mut buffer));
+            let read = tokio::time::timeout(PATIENCE, stderr.read(&mut buffer));
             let read = read.await.unwrap_or(Ok(0)).unwrap();
             assert!(
                 read > 0,

@@ -81,8 +81,8 @@ async fn the_default_client_works(tenant: &Tenant) {
         "cancelled": true, "timeout": true, "cut": true, "https": true,
     });
     assert_eq!(reply.json(), expected);
-    let function = tenant.get("/v1/functions/page").await.json();
-    assert_eq!(function["start"]["snapshot"], true, "{function}");
+    let start = crate::snapshots::settled(tenant, "page").await;
+    assert!(start.snapshot, "{start:?}");
 }
 
 async fn deploy(orama: &Orama, name: &str, language: &str, file: &str, yaml: &str) {

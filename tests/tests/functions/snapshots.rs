@@ -15,8 +15,9 @@ async fn start(tenant: &Tenant, name: &str) -> StartInfo {
 
 /// How a function starts that was not called yet. Only on a machine so busy that the deploy gave up waiting for the
 /// snapshot does this wait.
-async fn settled(tenant: &Tenant, name: &str) -> StartInfo {
-    for _ in 0..2400 {
+pub async fn settled(tenant: &Tenant, name: &str) -> StartInfo {
+    let began = Instant::now();
+    while began.elapsed() < orama_tests::PATIENCE {
         let start = start(tenant, name).await;
         if start.reason.as_deref() != Some("a snapshot is being made") {
             return start;
@@ -86,7 +87,7 @@ async fn a_snapshot_does_what_its_program_does() {
     let tenant = node.tenant_of(&tenant);
     let began = Instant::now();
     while !start(&tenant, "ops").await.snapshot {
-        assert!(began.elapsed() < Duration::from_secs(30), "it is made anew");
+        assert!(began.elapsed() < orama_tests::PATIENCE, "it is made anew");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     tenant.invoke("ops", empty).await.expect(200);

@@ -5,12 +5,10 @@ use std::time::{Duration, Instant};
 use orama_proto::ErrorCode;
 use orama_proto::api::LogsResponse;
 use orama_tests::cluster::{Cluster, Convergence, Options};
-use orama_tests::{Deploy, Node, Socket, Tenant, guests};
+use orama_tests::{Deploy, Node, PATIENCE, Socket, Tenant, guests};
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio_tungstenite::tungstenite::Message;
-
-const SETTLED: Duration = Duration::from_secs(60);
 
 fn room() -> Deploy {
     let deploy = Deploy::new("room", &guests::c("room"));
@@ -106,7 +104,7 @@ async fn a_persistent_function_keeps_its_memory_and_closes_as_it_says() {
             let logs: LogsResponse = tenant.get(path).await.expect(200).parse();
             logs.logs.iter().filter(|line| line.message == why).count()
         };
-        let until = Instant::now() + SETTLED;
+        let until = Instant::now() + PATIENCE;
         while told().await != times && Instant::now() < until {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
@@ -141,7 +139,7 @@ async fn clients_are_answered_in_their_protocol_and_kind_and_hear_the_end_at_onc
         let logs = tenant.get("/v1/functions/room/logs").await;
         logs.text().to_owned()
     };
-    let until = Instant::now() + SETTLED;
+    let until = Instant::now() + PATIENCE;
     while !logs().await.contains(r#"\"protocol\":\"chat.v2\""#) {
         assert!(Instant::now() < until, "the function knows no protocol");
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -278,7 +276,7 @@ async fn clients_of_all_nodes_reach_each_other_and_see_who_leaves() {
         members: 3,
         voters: 3,
     };
-    cluster.converged(wanted, SETTLED).await;
+    cluster.converged(wanted).await;
     let tenant = cluster.node(0).tenant("shop").await;
     tenant.deploy(room()).await;
     let on = |node: usize| cluster.node(node).tenant_of(&tenant);
@@ -365,7 +363,7 @@ async fn a_rolling_restart_tells_every_client_and_those_who_listen() {
         members: 3,
         voters: 3,
     };
-    cluster.converged(wanted, SETTLED).await;
+    cluster.converged(wanted).await;
     let tenant = cluster.node(0).tenant("shop").await;
     tenant.deploy(room()).await;
     tenant
@@ -394,7 +392,7 @@ async fn a_rolling_restart_tells_every_client_and_those_who_listen() {
         assert_eq!(client.ask("list typing").await, "{\"entries\":[]}");
         cluster.begin(node);
         cluster.await_ready(node).await;
-        cluster.converged(wanted, SETTLED).await;
+        cluster.converged(wanted).await;
         // No leadership transfer has repeated an event.
         assert_eq!(client.ask("set typing bob 60000 hi").await, "1");
         assert_eq!(listener.json().await["key"], "bob");

@@ -6,7 +6,9 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use orama_tests::cluster::{Cluster, Convergence, Options};
 use orama_tests::sql::Database;
-use orama_tests::{Deploy, Node, NodeBuilder, Orama, Tenant, guests, orama_binary, setting};
+use orama_tests::{
+    Deploy, Node, NodeBuilder, Orama, PATIENCE, Tenant, guests, orama_binary, setting, size,
+};
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -61,7 +63,7 @@ async fn until(what: &str, limit: Duration, mut is_so: impl AsyncFnMut() -> bool
 
 #[tokio::test]
 async fn events_of_a_disabled_function_wait_also_while_a_node_dies() {
-    let mut cluster = Cluster::start(3, Options::default()).await;
+    let mut cluster = Cluster::start(3, Options::default().several_data_groups()).await;
     let tenant = cluster.node(0).tenant("shop").await;
     make_table(&tenant).await;
     deploy(&tenant, "mailer", "orders:*", 0).await;
@@ -83,7 +85,7 @@ async fn events_of_a_disabled_function_wait_also_while_a_node_dies() {
             let sent = through.json(Method::POST, "/v1/pubsub/publish", &body);
             sent.await.status == 200
         };
-        until("a leader is missing", Duration::from_secs(30), more).await;
+        until("a leader is missing", PATIENCE, more).await;
         publish(&through, "orders:new", first..first + 200).await;
         cluster.start_node(node).await;
     }
@@ -91,7 +93,7 @@ async fn events_of_a_disabled_function_wait_also_while_a_node_dies() {
         members: 3,
         voters: 3,
     };
-    cluster.converged(three, Duration::from_secs(60)).await;
+    cluster.converged(three).await;
 
     // Others do not wait behind them.
     publish(&tenant, "other", 1_000..1_010).await;
@@ -103,7 +105,7 @@ async fn events_of_a_disabled_function_wait_also_while_a_node_dies() {
     assert!(again["waiting"].as_u64().unwrap() >= 600, "{again}");
     let enabled = orama.ok(&["function", "enable", "mailer"]).await;
     assert!(enabled.contains("events were queued"), "{enabled}");
-    until("events were lost", Duration::from_secs(60), async || {
+    until("events were lost", PATIENCE, async || {
         seen(&tenant).await == 610
     })
     .await;
@@ -111,7 +113,7 @@ async fn events_of_a_disabled_function_wait_also_while_a_node_dies() {
 
 #[tokio::test]
 async fn an_outage_costs_no_event_and_holds_up_no_other() {
-    let events = setting("ORAMA_OUTAGE_EVENTS", 3_000);
+    let events = setting("ORAMA_OUTAGE_EVENTS", size(1_000, 3_000));
     let node = NodeBuilder::default().start().await;
     let tenant = node.tenant("shop").await;
     // The service that the function needs is the table `seen`, which is missing.
@@ -144,7 +146,7 @@ async fn an_outage_costs_no_event_and_holds_up_no_other() {
 
     make_table(&tenant).await;
     let began = Instant::now();
-    let limit = Duration::from_secs(90 + events / 100);
+    let limit = PATIENCE + Duration::from_secs(events / 100);
     until("events were lost", limit, async || {
         seen(&tenant).await == events
     })
@@ -314,7 +316,7 @@ async fn events_wait_once_all_older_nodes_are_upgraded() {
         // Events go their way between nodes of two releases.
         publish(&through, "orders", next..next + 100).await;
         next += 100;
-        until("events were lost", Duration::from_secs(60), async || {
+        until("events were lost", PATIENCE, async || {
             seen(&through).await == next
         })
         .await;
@@ -335,7 +337,7 @@ async fn events_wait_once_all_older_nodes_are_upgraded() {
     assert_eq!(seen(&tenant).await, next);
     let enable = "/v1/functions/mailer/enable";
     tenant.call(Method::POST, enable, "").await.expect(200);
-    until("events were lost", Duration::from_secs(60), async || {
+    until("events were lost", PATIENCE, async || {
         seen(&tenant).await == next + 100
     })
     .await;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use orama_proto::audit::{AuditEvent, AuditPage};
 use orama_proto::error::ErrorCode;
-use orama_tests::{Deploy, Node, Orama, Tenant, Upstream, guests};
+use orama_tests::{Deploy, Node, Orama, PATIENCE, Tenant, Upstream, guests};
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
@@ -170,7 +170,7 @@ async fn each_route_records_its_actor_and_resource_and_nothing_secret() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    let recorded = tokio::time::timeout(Duration::from_secs(60), recorded);
+    let recorded = tokio::time::timeout(PATIENCE, recorded);
     recorded.await.unwrap();
 
     let all = operator.get("/v1/audit?limit=200").await.expect(200);
@@ -252,7 +252,7 @@ async fn readers_see_their_own_records_as_plain_text_and_floods_are_sampled() {
     let mut follower = orama.command(orama.home(), &arguments).spawn().unwrap();
     let mut lines = BufReader::new(follower.stdout.take().unwrap()).lines();
     for (expected, next) in [("FIRST", "SECOND"), ("SECOND", "THIRD")] {
-        let line = tokio::time::timeout(Duration::from_secs(60), lines.next_line());
+        let line = tokio::time::timeout(PATIENCE, lines.next_line());
         let line = line.await.unwrap().unwrap().unwrap();
         let record: AuditEvent = serde_json::from_str(&line).unwrap();
         assert_eq!(record.resource, expected);

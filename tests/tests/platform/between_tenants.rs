@@ -1,11 +1,9 @@
 //! What keeps tenants, their users and strangers apart, with the real binary.
 
-use std::time::Duration;
-
 use futures::{SinkExt, StreamExt};
 use orama_proto::error::ErrorCode;
 use orama_tests::cluster::{Cluster, Options};
-use orama_tests::{Asked, Deploy, Node, Tenant, Upstream, guests, orama_binary};
+use orama_tests::{Asked, Deploy, Node, PATIENCE, Tenant, Upstream, guests, orama_binary};
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -44,7 +42,7 @@ async fn closed_after(node: &Node, path: &str, frames: &[u8], more: usize) -> Op
         (frame[0] == 0x88).then(|| u16::from_be_bytes([frame[2], frame[3]]))
     };
     let both = async { tokio::join!(closed, sending).0 };
-    let code = tokio::time::timeout(Duration::from_secs(60), both).await;
+    let code = tokio::time::timeout(PATIENCE, both).await;
     code.expect("the node closes the socket")
 }
 

@@ -6,14 +6,11 @@ use std::time::Duration;
 
 use orama_proto::ErrorCode;
 use orama_tests::cluster::{Cluster, Convergence, Options};
-use orama_tests::{Node, Orama, Rng, Tenant, seed, setting};
+use orama_tests::{Node, Orama, Rng, Tenant, seed, setting, size};
 use reqwest::Method;
 use serde_json::{Value, json};
 
-/// Increments of the run under faults; the long form has 100,000.
-const INCREMENTS: u64 = 5_000;
 const CLIENTS: u64 = 64;
-const SETTLED: Duration = Duration::from_secs(60);
 
 async fn ask(tenant: &Tenant, what: &str, body: Value) -> orama_tests::Reply {
     let path = format!("/v1/cache/{what}");
@@ -37,13 +34,13 @@ async fn increment(tenant: &Tenant) -> Option<bool> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_counter_is_exact_while_one_node_dies_and_another_joins() {
-    let total = setting("ORAMA_CACHE", INCREMENTS);
-    let mut cluster = Cluster::start(3, Options::default()).await;
+    let total = setting("ORAMA_CACHE", size(2_000, 5_000));
+    let mut cluster = Cluster::start(3, Options::default().several_data_groups()).await;
     let three = Convergence {
         members: 3,
         voters: 3,
     };
-    cluster.converged(three, SETTLED).await;
+    cluster.converged(three).await;
     let tenant = cluster.node(0).tenant("counting").await;
     let through: Arc<Vec<Tenant>> =
         Arc::new((0..3).map(|i| cluster.node(i).tenant_of(&tenant)).collect());

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use orama_tests::browser::Browser;
-use orama_tests::{Orama, guests, http_client};
+use orama_tests::{Orama, PATIENCE, guests, http_client};
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::ChildStdout;
@@ -41,7 +41,7 @@ impl Dev {
     async fn until(&mut self, text: &str) -> String {
         let mut said = String::new();
         while !said.contains(text) {
-            let line = tokio::time::timeout(Duration::from_secs(120), self.lines.next_line()).await;
+            let line = tokio::time::timeout(PATIENCE, self.lines.next_line()).await;
             let line = line
                 .unwrap_or_else(|_| panic!("no {text:?}: {said}"))
                 .unwrap();

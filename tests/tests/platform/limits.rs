@@ -8,7 +8,7 @@ use orama_proto::error::ErrorCode::{
     Conflict, Forbidden, NotFound, RateLimited, StorageQuotaExceeded, ValidationFailed,
 };
 use orama_tests::{
-    Deploy, Heard, Node, Orama, Reply, Socket, Subscriber, Tenant, gate, guests, raw,
+    Deploy, Heard, Node, Orama, PATIENCE, Reply, Socket, Subscriber, Tenant, gate, guests, raw,
 };
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -45,7 +45,7 @@ fn row<'a>(table: &'a str, limit: &str) -> Vec<&'a str> {
 async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     let began = Instant::now();
     while !holds().await {
-        assert!(began.elapsed() < Duration::from_secs(60), "{what}");
+        assert!(began.elapsed() < PATIENCE, "{what}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }

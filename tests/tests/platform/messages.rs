@@ -6,7 +6,9 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use orama_tests::cluster::{Cluster, Convergence, Options};
-use orama_tests::{Heard, Node, Orama, Subscriber, Tenant, orama_binary, raise_open_files};
+use orama_tests::{
+    Heard, Node, Orama, PATIENCE, Subscriber, Tenant, orama_binary, raise_open_files,
+};
 use reqwest::Method;
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt, BufReader};
@@ -171,7 +173,7 @@ async fn a_member_of_an_older_release_is_left_alone() {
         members: 3,
         voters: 3,
     };
-    cluster.converged(wanted, Duration::from_secs(60)).await;
+    cluster.converged(wanted).await;
     let tenant = cluster.node(0).tenant("shop").await;
     let ended = || cluster.node(old).metric("orama_mesh_links_ended_total");
     let before = ended().await;
@@ -252,7 +254,7 @@ async fn the_command_line_prints_messages_until_it_is_interrupted() {
     let mut child = command.spawn().unwrap();
     let mut out = BufReader::new(child.stdout.take().unwrap()).lines();
     let mut progress = BufReader::new(child.stderr.take().unwrap()).lines();
-    let limit = Duration::from_secs(60);
+    let limit = PATIENCE;
     let subscribed = timeout(limit, progress.next_line()).await.unwrap().unwrap();
     let expected = "Subscribed to \"t\". Press Ctrl-C to stop.";
     assert_eq!(subscribed.as_deref(), Some(expected));

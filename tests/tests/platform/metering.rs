@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use orama_tests::sql::Database;
-use orama_tests::{Deploy, Node, Socket, Subscriber, guests};
+use orama_tests::{Deploy, Node, PATIENCE, Socket, Subscriber, guests};
 use reqwest::Method;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -41,7 +41,7 @@ async fn series(node: &Node, name: &str) -> f64 {
 }
 
 async fn until(what: &str, mut is_true: impl AsyncFnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(60);
+    let deadline = Instant::now() + PATIENCE;
     while !is_true().await {
         assert!(Instant::now() < deadline, "{what}");
         tokio::time::sleep(Duration::from_millis(20)).await;

@@ -9,7 +9,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use orama_proto::Timestamp;
 use orama_proto::error::ErrorCode::{ServiceUnavailable, Unauthorized, ValidationFailed};
 use orama_tests::cluster::{Cluster, Options};
-use orama_tests::{Deploy, Node, Orama, Reply, Socket, Tenant, Upstream, guests};
+use orama_tests::{Deploy, Node, Orama, PATIENCE, Reply, Socket, Tenant, Upstream, guests};
 use reqwest::Method;
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
@@ -209,7 +209,7 @@ async fn a_namespace_accepts_the_people_of_its_issuers() {
     staff.server.take();
     let (began, new) = (Instant::now(), staff.good_token(1));
     while call(&shop, &without_kid(1)).await.status != 200 {
-        assert!(began.elapsed() < Duration::from_secs(60));
+        assert!(began.elapsed() < PATIENCE);
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     call(&shop, &new).await.expect(200);

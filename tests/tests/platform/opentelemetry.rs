@@ -7,7 +7,7 @@ use opentelemetry_proto::tonic::collector::logs::v1::{
     ExportLogsPartialSuccess, ExportLogsServiceResponse,
 };
 use orama_tests::collector::{Collector, Span};
-use orama_tests::{Deploy, Node, Orama, Socket, Tenant, Upstream, gate, guests};
+use orama_tests::{Deploy, Node, Orama, PATIENCE, Socket, Tenant, Upstream, gate, guests};
 use prost::Message;
 use reqwest::Method;
 use serde_json::json;
@@ -47,7 +47,7 @@ async fn traced(tenant: &Tenant, number: u8, flags: &str, name: &str, input: Str
 }
 
 async fn await_series(node: &Node, series: &str, least: f64) {
-    let deadline = Instant::now() + Duration::from_secs(60);
+    let deadline = Instant::now() + PATIENCE;
     while node.metric(series).await < least {
         assert!(Instant::now() < deadline, "{series} is below {least}");
         tokio::time::sleep(Duration::from_millis(20)).await;

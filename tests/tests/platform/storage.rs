@@ -5,14 +5,13 @@ use std::time::{Duration, Instant};
 use orama_proto::ErrorCode;
 use orama_proto::api::ClusterStatus;
 use orama_tests::cluster::{Cluster, Options};
-use orama_tests::{Node, Reply, Tenant, setting};
+use orama_tests::{Node, PATIENCE, Reply, Tenant, setting};
 use reqwest::Method;
 use reqwest::multipart::{Form, Part};
 use serde_json::{Value, json};
 
 /// MiB of the file that survives its holder; the long form has 500.
 const MIB: u64 = 20;
-const SETTLED: Duration = Duration::from_secs(60);
 /// What a node may need beyond its usual memory while files of any length pass through it.
 const FLAT_BYTES: u64 = 96 << 20;
 
@@ -94,7 +93,7 @@ async fn a_file_stays_whole_when_a_node_that_holds_it_dies() {
     check(1_048_570, 1_048_590).await;
     cluster.kill(dead);
     check(0, 3_000_001).await;
-    let limit = Instant::now() + SETTLED;
+    let limit = Instant::now() + PATIENCE;
     loop {
         let found = status(&reader, &cid).await;
         let peers = found["peers"].as_array().unwrap();
@@ -120,7 +119,7 @@ async fn a_file_stays_whole_when_a_node_that_holds_it_dies() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_leaves_takes_no_file_with_it() {
     const FILES: u8 = 100;
-    let mut cluster = Cluster::start(4, Options::default()).await;
+    let mut cluster = Cluster::start(4, Options::default().several_data_groups()).await;
     let tenant = cluster.node(1).tenant("files").await;
     let mut cids = Vec::new();
     for n in 0..FILES {
@@ -138,7 +137,7 @@ async fn a_node_that_leaves_takes_no_file_with_it() {
         let there = status.nodes.iter().any(|node| node.name == name);
         there.then(|| "it is still a member".to_owned())
     };
-    cluster.wait_until(1, SETTLED, gone).await;
+    cluster.wait_until(1, gone).await;
     // It may be taken away now, with its disk.
     cluster.node_mut(3).kill();
     for cid in &cids {

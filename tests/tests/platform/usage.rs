@@ -6,7 +6,7 @@ use orama_proto::Timestamp;
 use orama_proto::api::usage::{Month, UsageReport};
 use orama_proto::error::ErrorCode;
 use orama_tests::sql::Database;
-use orama_tests::{Deploy, Node, Orama, Tenant, guests};
+use orama_tests::{Deploy, Node, Orama, PATIENCE, Tenant, guests};
 use reqwest::Method;
 
 /// The name under which the platform's database is stored, which a namespace may have too.
@@ -80,10 +80,7 @@ async fn the_operator_sees_all_usage_and_a_tenant_its_own() {
         .await;
     let began = Instant::now();
     while node.metric("orama_sql_dropped_total").await < 1.0 {
-        assert!(
-            began.elapsed() < Duration::from_secs(60),
-            "it is not dropped"
-        );
+        assert!(began.elapsed() < PATIENCE, "it is not dropped");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     assert_eq!(invocations(&orama, &[]).await, all);
@@ -96,7 +93,7 @@ async fn the_operator_sees_all_usage_and_a_tenant_its_own() {
     let month = Month::of(Timestamp::now()).to_string();
     let (own, report) = (Orama::of(&shop), ["namespace", "usage", "--month", &month]);
     while own.json(&report).await["rows"][0]["module_bytes"] == 0 {
-        assert!(began.elapsed() < Duration::from_secs(90), "no sample");
+        assert!(began.elapsed() < PATIENCE, "no sample");
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
     assert!(node.metric("orama_namespace_storage_bytes").await > 0.0);

@@ -18,7 +18,7 @@ const FLAGS_OF_OTHERS: &[(&str, &str)] = &[
 ];
 
 /// Variables in the documents that no program but the tests reads.
-const SETTINGS_OF_TESTS: &[&str] = &["ORAMA_GOLDEN", "ORAMA_TEST_SEED"];
+const SETTINGS_OF_TESTS: &[&str] = &["ORAMA_GOLDEN", "ORAMA_TEST_FULL", "ORAMA_TEST_SEED"];
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
@@ -31,6 +31,7 @@ fn documents() -> Vec<(String, String)> {
         "ARCHITECTURE.md",
         "CHANGELOG.md",
         "CONTRIBUTING.md",
+        "SECURITY.md",
     ]
     .iter()
     .map(|name| root().join(name))

@@ -45,7 +45,8 @@ async fn a_guest_book_in_rust_is_signed_and_read() {
     let tenant = node.tenant("guests").await;
     let orama = Orama::of(&tenant).with_rust();
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
-    let project = orama.home().join("guestbook");
+    // Here its dependencies stay compiled.
+    let project = Path::new(env!("CARGO_TARGET_TMPDIR")).join("guestbook");
     std::fs::create_dir_all(project.join("src")).unwrap();
     for file in ["Cargo.toml", "function.yaml", "src/main.rs"] {
         let text = std::fs::read_to_string(root.join("examples/guestbook").join(file));

@@ -52,9 +52,12 @@ async fn from_a_git_url() {
             .args(["install", "--locked", "--debug", "--no-track", "--git"])
             .arg(format!("file://{}", root().display()))
             .arg("orama-node")
-            // Nobody debugs this program, and it runs for seconds: both would take minutes to prepare for.
-            .args(["--config", "profile.dev.debug=false"])
-            .args(["--config", "profile.dev.package.orama-sql.opt-level=0"])
+            // This binary runs for seconds, which is not worth minutes of optimisation.
+            .args(
+                ["sql", "web", "mesh", "raft"]
+                    .map(|name| format!("--config=profile.dev.package.orama-{name}.opt-level=0")),
+            )
+            .arg("--config=profile.dev.incremental=false")
             .arg("--root")
             .arg(dir.path())
             .arg("--target-dir")

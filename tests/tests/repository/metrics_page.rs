@@ -5,7 +5,7 @@ use std::fmt::Write;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use orama_tests::{Deploy, Node, guests};
+use orama_tests::{Deploy, Node, PATIENCE, guests};
 
 const HEAD: &str = "\
 # Metrics
@@ -92,7 +92,7 @@ async fn the_page_has_every_metric() {
     // Storage is sampled in the background.
     let (began, storage) = (Instant::now(), "orama_namespace_storage_bytes{");
     while !node.metrics_text().await.contains(storage) {
-        assert!(began.elapsed() < Duration::from_secs(60), "no {storage}");
+        assert!(began.elapsed() < PATIENCE, "no {storage}");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     let text = node.metrics_text().await;

@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use orama_tests::sql::Database;
-use orama_tests::{Deploy, Node, Orama, guests, http_client};
+use orama_tests::{Deploy, Node, Orama, PATIENCE, guests, http_client};
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -16,7 +16,6 @@ const ALERTS: [&str; 3] = [
     "OramaTenantNearLimit",
     "OramaTenantStorageNearLimit",
 ];
-const TIMEOUT: Duration = Duration::from_secs(120);
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
@@ -56,7 +55,7 @@ impl Prometheus {
             .kill_on_drop(true)
             .spawn()
             .unwrap();
-        let deadline = Instant::now() + TIMEOUT;
+        let deadline = Instant::now() + PATIENCE;
         loop {
             let log = std::fs::read_to_string(&log).unwrap();
             let listening = log.lines().find(|line| line.contains("\"Listening on\""));
@@ -164,7 +163,7 @@ async fn a_flooding_tenant_fills_the_panels_and_raises_the_alerts() {
             }
         }
         assert!(empty.len() > 30, "{empty:#?}");
-        let deadline = Instant::now() + TIMEOUT;
+        let deadline = Instant::now() + PATIENCE;
         while let Some(query) = empty.last() {
             let series = prometheus.query(query).await;
             if series.iter().any(|it| it["value"][1] != "NaN") {

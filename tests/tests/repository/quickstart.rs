@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use orama_tests::{Node, Orama, guests};
+use orama_tests::{Node, Orama, PATIENCE, guests};
 use tokio::io::{AsyncBufReadExt, BufReader};
 
 const MINIMAL: &str = include_str!("../../guests/go/spec_minimal/function.go");
@@ -70,7 +70,7 @@ async fn six_steps(orama: &Orama) {
         if logs.contains(&id) && logs.to_lowercase().contains("success") {
             break;
         }
-        assert!(began.elapsed() < Duration::from_secs(10), "{logs}");
+        assert!(began.elapsed() < orama_tests::PATIENCE, "{logs}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 
@@ -140,7 +140,7 @@ async fn start_dev(orama: &Orama, data: &Path) -> (tokio::process::Child, String
             // A second of silence after the URL: it has said everything.
             Err(_) if url.is_some() => break,
             Err(_) => assert!(
-                began.elapsed() < Duration::from_secs(60),
+                began.elapsed() < PATIENCE,
                 "orama dev says nothing: {said:?}"
             ),
         }

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use orama_tests::{guests, orama_binary};
+use orama_tests::{COMPILER_VARIABLE, guests, orama_binary, shared_compiler};
 
 /// Building the function takes most of it.
 const LIMIT: Duration = Duration::from_secs(300);
@@ -21,6 +21,7 @@ async fn three_nodes_are_one_cluster_by_the_readmes_commands() {
         .env("ORAMA_BIN", orama_binary())
         .env("ORAMA_GO", guests::go_toolchain())
         .envs(guests::go_environment())
+        .env(COMPILER_VARIABLE, shared_compiler(&orama_binary()))
         // Must not lead anything astray.
         .env("ORAMA_JOIN", "/ip4/203.0.113.1/tcp/4001")
         .env("ORAMA_API_URL", "http://203.0.113.1")

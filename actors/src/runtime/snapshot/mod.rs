@@ -78,8 +78,12 @@ pub(crate) fn take(
     suspend: impl Fn(StartUp, u64) -> Result<Vec<Frame>, String>,
 ) -> Result<Snapshot, String> {
     let origin = Origin::of(wasm);
-    // Random numbers of the start-up stay in the snapshot, so each snapshot gets a random seed.
-    let seed = getrandom::u64().map_err(|e| e.to_string())?;
+    // Random numbers of the start-up stay in the snapshot, so each snapshot gets a random seed. Test nodes
+    // that share machine code need equal snapshots.
+    let seed = match super::compiler::test_wrapper() {
+        Some(_) => 1,
+        None => getrandom::u64().map_err(|e| e.to_string())?,
+    };
     let mut refused = String::new();
     for up in origin.start_ups() {
         let start = |seed| run_dry(plain, linker, name, Until::StartedUp(*up), script(seed));

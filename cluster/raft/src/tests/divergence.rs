@@ -8,7 +8,7 @@ async fn a_late_message_of_an_earlier_leader_of_the_same_term_is_no_divergence()
     let net = Arc::<FakeNetwork>::default();
     let node = Node::start(&net, 2, Begin::Found, 1000).await;
     let index = node.set("a", "b").await.unwrap().index;
-    until("openraft reports the entry", 30, || {
+    until("openraft reports the entry", || {
         node.group.view().applied >= index
     })
     .await;

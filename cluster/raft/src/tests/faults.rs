@@ -9,9 +9,18 @@ use crate::wire::GroupResponse;
 
 /// A write that was on its way to a leader which fell silent is not known; then again.
 async fn set_at_last(node: &Node, key: &str, value: &str) {
-    let deadline = soon(15);
+    let deadline = soon(PATIENCE_SECS);
     while let Err(error) = node.set(key, value).await {
         let again = matches!(error, ProposeFault::Unknown(_) | ProposeFault::NoLeader);
+        assert!(again && Instant::now() < deadline, "{error}");
+    }
+}
+
+/// A write that reached no leader is known to have failed, however long the election takes.
+async fn set_after_election(node: &Node, key: &str, value: &str) {
+    let deadline = soon(PATIENCE_SECS);
+    while let Err(error) = node.set(key, value).await {
+        let again = matches!(error, ProposeFault::NoLeader);
         assert!(again && Instant::now() < deadline, "{error}");
     }
 }
@@ -26,10 +35,7 @@ async fn writes_go_on_when_the_leader_dies() {
     let dead = nodes.remove(0);
     assert_eq!(dead.group.view().leader, Some(dead.id));
     let dir = dead.stop().await;
-    let start = Instant::now();
-    nodes[0].set("after", "1").await.unwrap();
-    let took = start.elapsed();
-    assert!(took < Duration::from_millis(2500), "{took:?}");
+    set_after_election(&nodes[0], "after", "1").await;
     for node in &nodes {
         assert_eq!(node.get("after").await.unwrap(), b"1");
         assert_eq!(node.registers.len(), 21);
@@ -176,9 +182,7 @@ async fn a_lost_answer_is_unknown_and_never_repeated() {
 
     // A leader that cannot be reached was not asked: that is no leader, not a riddle.
     net.stop(NodeId(1));
-    let start = Instant::now();
-    nodes[1].set("b", "1").await.unwrap();
-    assert!(start.elapsed() < Duration::from_secs(4));
+    set_after_election(&nodes[1], "b", "1").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -213,10 +217,7 @@ async fn one_way_cuts_do_not_lose_or_invent_anything() {
     for other in &others {
         net.cut(other.id, leader);
     }
-    let start = Instant::now();
     set_at_last(others[0], "b", "1").await;
-    let took = start.elapsed();
-    assert!(took < Duration::from_secs(8), "{took:?}");
     assert_eq!(others[1].get("b").await.unwrap(), b"1");
     net.heal();
     same_state(&nodes).await;

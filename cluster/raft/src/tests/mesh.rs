@@ -69,7 +69,7 @@ async fn three_nodes_on_loopback_share_syncs_and_outlive_their_leader() {
             }
         }
     }
-    until("all are linked", 20, || {
+    until("all are linked", || {
         nodes.iter().all(|n| n.mesh.peers().len() == 2)
     })
     .await;
@@ -78,7 +78,7 @@ async fn three_nodes_on_loopback_share_syncs_and_outlive_their_leader() {
     for node in &nodes[1..] {
         leader.add_learner(node.mesh.node_id()).await.unwrap();
     }
-    until("the learners catch up", 20, || {
+    until("the learners catch up", || {
         let view = leader.view();
         ids.iter()
             .all(|id| *id == nodes[0].mesh.node_id() || view.caught_up(*id, 0))

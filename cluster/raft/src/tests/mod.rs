@@ -101,9 +101,12 @@ fn pairs(registers: &Arc<Registers>) -> Backend {
 fn options(snapshot_every: u64) -> GroupOptions {
     GroupOptions {
         snapshot_every,
-        ready_within: Duration::from_secs(10),
+        ready_within: Duration::from_secs(PATIENCE_SECS),
     }
 }
+
+/// How long a test waits for a condition, such as an election. It only ends a test that would hang.
+const PATIENCE_SECS: u64 = 240;
 
 fn soon(seconds: u64) -> Instant {
     Instant::now() + Duration::from_secs(seconds)
@@ -184,7 +187,7 @@ impl Node {
 
     /// Reads a register, linearizably.
     async fn get(&self, key: &str) -> Option<Vec<u8>> {
-        self.group.confirm(soon(10)).await.unwrap();
+        self.group.confirm(soon(PATIENCE_SECS)).await.unwrap();
         self.registers.get(key)
     }
 
@@ -202,8 +205,8 @@ impl Node {
 }
 
 /// Waits for a condition.
-async fn until(what: &str, seconds: u64, mut holds: impl FnMut() -> bool) {
-    let deadline = soon(seconds);
+async fn until(what: &str, mut holds: impl FnMut() -> bool) {
+    let deadline = soon(PATIENCE_SECS);
     while !holds() {
         assert!(Instant::now() < deadline, "{what}");
         tokio::time::sleep(Duration::from_millis(5)).await;
@@ -225,7 +228,7 @@ async fn cluster(net: &Arc<FakeNetwork>, count: u64, every: u64) -> Vec<Node> {
 /// Adds a learner and waits until it has caught up.
 async fn admit(leader: &Node, node: NodeId) {
     leader.group.add_learner(node).await.unwrap();
-    until("the learner catches up", 20, || {
+    until("the learner catches up", || {
         leader.group.view().caught_up(node, 0)
     })
     .await;
@@ -239,7 +242,7 @@ fn leader_of<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Option<&'a Node> 
 
 async fn same_state(nodes: &[Node]) {
     let index = nodes.iter().map(|n| n.group.applied_index()).max().unwrap();
-    until("all have applied everything", 10, || {
+    until("all have applied everything", || {
         nodes.iter().all(|n| n.group.applied_index() >= index)
     })
     .await;

@@ -38,10 +38,7 @@ async fn the_shortcut_ends_before_another_member_is_proposed() {
     first.group.set_voters(voters).await.unwrap();
     same_state(&nodes).await;
     net.isolate(first.id);
-    until("another node leads", 30, || {
-        leader_of(&nodes[1..]).is_some()
-    })
-    .await;
+    until("another node leads", || leader_of(&nodes[1..]).is_some()).await;
     nodes[1].set("a", "new").await.unwrap();
     let deadline = Instant::now() + Duration::from_millis(100);
     assert!(first.group.confirm(deadline).await.is_err());

@@ -118,7 +118,7 @@ async fn a_snapshot_that_cannot_be_written_does_not_stop_the_group() {
     for n in 0..40 {
         nodes[0].set(&format!("k{n}"), "x").await.unwrap();
     }
-    until("a snapshot fails", 10, || {
+    until("a snapshot fails", || {
         nodes[0].counted("orama_raft_snapshots_total", "failed") >= 1.0
     })
     .await;
@@ -179,13 +179,13 @@ async fn an_erasure_keeps_the_entries_after_its_first_snapshot_for_a_lagging_fol
     nodes[0].set("a", "deletedvalue").await.unwrap();
     let index = nodes[0].set("a", "").await.unwrap().index;
     let has_all = || nodes[0].group.view().caught_up(NodeId(2), 0);
-    until("the leader's metrics have the entry", 20, || {
+    until("the leader's metrics have the entry", || {
         let metrics = nodes[0].group.inner.raft.metrics();
         let last = metrics.borrow_watched().last_log_index;
         last == Some(index)
     })
     .await;
-    until("the learner has acknowledged it", 20, has_all).await;
+    until("the learner has acknowledged it", has_all).await;
     let dir = nodes.remove(1).stop().await;
 
     let Node { group, groups, .. } = &nodes[0];

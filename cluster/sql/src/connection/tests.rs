@@ -131,7 +131,7 @@ fn entry(conn: &Connection, number: u64, sql: &str) -> Result<Vec<Vec<Value>>, F
 }
 
 fn read(conn: &Connection, sql: &str) -> Result<Vec<Vec<Value>>, Failure> {
-    let deadline = Instant::now() + Duration::from_secs(10);
+    let deadline = Instant::now() + Duration::from_secs(240);
     conn.begin_read(deadline, Arc::new(AtomicBool::new(false)));
     let rows = step(conn, sql, &[]);
     conn.end_read();

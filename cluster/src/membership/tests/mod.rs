@@ -94,7 +94,7 @@ impl Site {
         }
         let registry = prometheus::Registry::new();
         let start = start_in(home, options, &registry);
-        tokio::time::timeout(Duration::from_secs(60), start)
+        tokio::time::timeout(Duration::from_secs(240), start)
             .await
             .unwrap_or_else(|_| panic!("{} does not start", self.name))
     }
@@ -124,7 +124,7 @@ pub(crate) async fn kill(node: Cluster) {
 }
 
 pub(crate) async fn until(what: &str, mut done: impl FnMut() -> bool) {
-    let deadline = soon(40);
+    let deadline = soon(240);
     while !done() {
         assert!(Instant::now() < deadline, "{what}");
         tokio::time::sleep(Duration::from_millis(20)).await;
@@ -137,7 +137,7 @@ fn voters_are(node: &Cluster, wanted: usize) -> bool {
 
 /// Every data group has so many replicas, all of them voters.
 pub(crate) async fn settled(node: &Cluster, replicas: usize) {
-    let deadline = soon(40);
+    let deadline = soon(240);
     loop {
         let status = node.status(soon(2)).await;
         let data = status.groups.iter().filter(|g| g.id != 0);

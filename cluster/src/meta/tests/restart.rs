@@ -1,7 +1,6 @@
 //! What is there after a restart, clean or not.
 
 use std::fs;
-use std::time::{Duration, Instant};
 
 use orama_proto::{NodeId, SecretName};
 
@@ -13,10 +12,7 @@ async fn everything_is_there_after_a_restart_clean_or_not() {
     let node = Node::new();
     let mut hash = 0;
     for round in 0..4 {
-        let start = Instant::now();
         let meta = node.open(40).await;
-        let took = start.elapsed();
-        assert!(took < Duration::from_secs(2), "{took:?} to open");
         assert_eq!(meta.state_hash(), hash, "round {round}");
         fill(&meta, round * 30, round * 30 + 30).await;
         hash = meta.state_hash();

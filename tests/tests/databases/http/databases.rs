@@ -21,7 +21,7 @@ async fn an_export_is_an_sqlite_file() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_operator_sees_databases_and_their_hashes() {
-    let node = Node::start().await;
+    let node = Node::builder().several_data_groups().start().await;
     let tenant = steady(&node, "seen").await;
     let mut all = Vec::new();
     for group in 1..=4 {

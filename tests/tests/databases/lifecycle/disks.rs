@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use orama_tests::cluster::{Cluster, Options, SmallDisk};
 use orama_tests::sql::Answer;
-use orama_tests::{Node, Tenant};
+use orama_tests::{Node, PATIENCE, Tenant};
 
-use super::{SETTLED, THREE, all_caught_up, files_below, three, through};
+use super::{THREE, all_caught_up, files_below, three, through};
 
 /// The live database files of a stopped node that hold a table of this name.
 fn live_files(node: &Node, table: &str) -> Vec<PathBuf> {
@@ -71,7 +71,7 @@ async fn mended(cluster: &Cluster, tenant: &Tenant, node: usize, metric: &str) {
         let answer = database.query_at("none", "SELECT 1 AS one", vec![]).await;
         assert!(!matches!(answer, Answer::Failed(..)), "{answer:?}");
         assert!(
-            began.elapsed() < SETTLED,
+            began.elapsed() < PATIENCE,
             "it was not rebuilt:\n{}",
             cluster.node(node).log_tail()
         );
@@ -85,9 +85,7 @@ async fn mended(cluster: &Cluster, tenant: &Tenant, node: usize, metric: &str) {
         let rebuilt = counted(cluster.node(other), "orama_sql_rebuilds_total").await;
         assert_eq!(rebuilt, 0.0, "n{} was right", other + 1);
     }
-    cluster
-        .replicas_equal(0, &tenant.namespace, 3, true, SETTLED)
-        .await;
+    cluster.replicas_equal(0, &tenant.namespace, 3, true).await;
     cluster.dumps_equal(&[0, 1, 2], tenant).await;
     let said = cluster.node(node).log();
     assert!(said.contains("rebuilt"), "the log says so");
@@ -104,7 +102,7 @@ async fn a_replica_with_another_row_is_fenced_and_rebuilt() {
     assert_eq!(file.execute(sql, []).unwrap(), 1);
     drop(file);
     cluster.start_node(2).await;
-    cluster.converged(THREE, SETTLED).await;
+    cluster.converged(THREE).await;
     // Every replica rewrites the row; one of them finds another one there.
     through(&cluster, 0, &tenant)
         .exec("UPDATE changed_rows SET v = v || '!' WHERE id < 20", vec![])
@@ -136,7 +134,7 @@ async fn a_replica_with_damaged_pages_is_fenced_and_rebuilt() {
     }
     std::fs::write(&files[0], &bytes).unwrap();
     cluster.start_node(1).await;
-    cluster.converged(THREE, SETTLED).await;
+    cluster.converged(THREE).await;
     // Whatever it answers meanwhile, it is no wrong row.
     let sum = "SELECT sum(length(v)) AS n FROM damaged_rows";
     let answer = through(&cluster, 1, &tenant).query(sum, vec![]).await;
@@ -172,9 +170,7 @@ async fn a_full_disk_stops_one_replica_and_changes_nothing() {
     let database = through(&cluster, 0, &tenant);
     let create = "CREATE TABLE t(id INTEGER PRIMARY KEY, v BLOB)";
     database.exec(create, vec![]).await.done();
-    cluster
-        .replicas_equal(0, "full-disk", 3, false, SETTLED)
-        .await;
+    cluster.replicas_equal(0, "full-disk", 3, false).await;
     cluster.disk(2).fill(1);
     // More than fits there, also when the log gives up what it keeps for itself; a majority has room.
     let insert = "INSERT INTO t(v) VALUES (randomblob(900000))";
@@ -214,7 +210,7 @@ async fn a_full_disk_stops_one_replica_and_changes_nothing() {
     let began = Instant::now();
     while !full.iter().any(|text| cluster.node(2).log().contains(text)) {
         assert!(
-            began.elapsed() < SETTLED,
+            began.elapsed() < PATIENCE,
             "it does not say that its disk is full:\n{}",
             cluster.node(2).log_tail()
         );
@@ -226,11 +222,9 @@ async fn a_full_disk_stops_one_replica_and_changes_nothing() {
     cluster.disk(2).free();
     cluster.kill(2);
     cluster.start_node(2).await;
-    cluster.converged(THREE, SETTLED).await;
+    cluster.converged(THREE).await;
     all_caught_up(&cluster, &tenant).await;
-    cluster
-        .replicas_equal(0, "full-disk", 3, false, SETTLED)
-        .await;
+    cluster.replicas_equal(0, "full-disk", 3, false).await;
     let hashes = "SELECT id, length(v) AS n, hex(substr(v, 1, 16)) AS head, hex(substr(v, -16)) AS tail FROM t";
     cluster.dumps_equal_of(&[0, 1, 2], &tenant, hashes).await;
     assert_eq!(

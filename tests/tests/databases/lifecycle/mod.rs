@@ -7,13 +7,11 @@ mod namespaces;
 mod restarts;
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use orama_tests::Tenant;
 use orama_tests::cluster::{Cluster, Convergence, Options};
 use orama_tests::sql::{Database, replicas};
 
-const SETTLED: Duration = Duration::from_secs(60);
 const THREE: Convergence = Convergence {
     members: 3,
     voters: 3,
@@ -21,7 +19,7 @@ const THREE: Convergence = Convergence {
 
 async fn three(options: Options) -> Cluster {
     let cluster = Cluster::start(3, options).await;
-    cluster.converged(THREE, SETTLED).await;
+    cluster.converged(THREE).await;
     cluster
 }
 

@@ -2,11 +2,12 @@
 
 use std::time::{Duration, Instant};
 
+use orama_tests::PATIENCE;
 use orama_tests::cluster::{Cluster, Convergence, Options};
 use reqwest::Method;
 use serde_json::json;
 
-use super::{SETTLED, THREE, all_caught_up, files_below, three, through};
+use super::{THREE, all_caught_up, files_below, three, through};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_deleted_namespace_leaves_no_file_and_no_row() {
@@ -22,9 +23,7 @@ async fn a_deleted_namespace_leaves_no_file_and_no_row() {
         database.exec(row, vec![json!(secret)]).await.done();
     }
     let group = cluster.group_of(0, "short-lived").await;
-    let first = cluster
-        .replicas_equal(0, "short-lived", 3, false, SETTLED)
-        .await;
+    let first = cluster.replicas_equal(0, "short-lived", 3, false).await;
     let path = "/v1/admin/namespaces/short-lived";
     cluster
         .node(1)
@@ -68,14 +67,12 @@ async fn a_deleted_namespace_leaves_no_file_and_no_row() {
             break;
         }
         assert!(
-            began.elapsed() < SETTLED,
+            began.elapsed() < PATIENCE,
             "still there: {old} databases, {files:?}"
         );
         tokio::time::sleep(Duration::from_millis(250)).await;
     }
-    cluster
-        .replicas_equal(0, "short-lived", 3, false, SETTLED)
-        .await;
+    cluster.replicas_equal(0, "short-lived", 3, false).await;
     cluster.dumps_equal(&[0, 1, 2], &again).await;
 }
 
@@ -116,7 +113,7 @@ async fn a_group_moves_and_nodes_without_a_replica_serve() {
         members: 4,
         voters: 3,
     };
-    cluster.converged(four, SETTLED).await;
+    cluster.converged(four).await;
     let group = cluster.group_of(0, "moving").await;
     let (with, without) = holders(&cluster, group).await;
     assert_eq!((with.len(), without.len()), (3, 1), "{with:?} {without:?}");
@@ -148,7 +145,7 @@ async fn a_group_moves_and_nodes_without_a_replica_serve() {
         .await
         .expect(200);
     cluster
-        .wait_until(0, SETTLED, |status| {
+        .wait_until(0, |status| {
             let there = status.nodes.iter().any(|n| n.name == name);
             there.then(|| format!("{name} is still a member"))
         })
@@ -156,7 +153,7 @@ async fn a_group_moves_and_nodes_without_a_replica_serve() {
     let node = cluster.node_mut(leaver);
     node.terminate();
     node.wait(Duration::from_secs(40)).await;
-    cluster.converged(THREE, SETTLED).await;
+    cluster.converged(THREE).await;
     let (with, without_now) = holders(&cluster, group).await;
     assert!(without_now.is_empty(), "{without_now:?}");
     assert!(with.contains(&without[0]), "{with:?}");
@@ -165,6 +162,6 @@ async fn a_group_moves_and_nodes_without_a_replica_serve() {
         .await
         .done();
     all_caught_up(&cluster, &tenant).await;
-    cluster.replicas_equal(0, "moving", 3, false, SETTLED).await;
+    cluster.replicas_equal(0, "moving", 3, false).await;
     cluster.dumps_equal(&with, &tenant).await;
 }

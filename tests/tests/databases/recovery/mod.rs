@@ -11,7 +11,7 @@ use orama_proto::api::database::DatabaseRestored;
 use orama_proto::sql_history::DatabaseHistory;
 use orama_tests::cluster::Convergence;
 use orama_tests::sql::{Database, Op, first_column};
-use orama_tests::{Reply, Tenant};
+use orama_tests::{PATIENCE, Reply, Tenant};
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -24,14 +24,13 @@ const THREE: Convergence = Convergence {
 };
 /// What a replica logs when it missed a restore, and copies the database from another one.
 const MISSED_RESTORE: &str = "the past copy for entry";
-const SETTLED: Duration = Duration::from_secs(60);
 
 /// Commits statements as one transaction. Returns a time after it, and before any later one: the nodes of a test share
 /// its clock.
 async fn write(tenant: &Tenant, statements: &[&str]) -> Timestamp {
     let ops = statements.iter().map(|sql| Op::exec(*sql, Vec::new()));
     let ops: Vec<Op> = ops.collect();
-    let database = Database::of(tenant).patience(SETTLED);
+    let database = Database::of(tenant).patience(PATIENCE);
     database.transaction(&ops).await.done();
     Timestamp::now()
 }
@@ -44,7 +43,7 @@ async fn post(tenant: &Tenant, path: &str, body: &Value) -> Reply {
         let is_retryable = reply.status == 503
             && reply.json()["error"]["retryable"] == true
             && !reply.json().to_string().contains("older release");
-        if !is_retryable || began.elapsed() > SETTLED {
+        if !is_retryable || began.elapsed() > PATIENCE {
             return reply;
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
@@ -84,7 +83,7 @@ async fn history(tenant: &Tenant) -> DatabaseHistory {
 async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) {
     let began = Instant::now();
     while !is_so().await {
-        assert!(began.elapsed() < SETTLED, "timed out waiting until {what}");
+        assert!(began.elapsed() < PATIENCE, "timed out waiting until {what}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }

@@ -62,10 +62,10 @@ async fn commit(nodes: &[Tenant], mut rng: Rng, step: u64, op: Op) {
 async fn the_past_equals_a_model_after_random_writes_and_kills() {
     let mut rng = Rng::new(seed());
     let steps = setting("ORAMA_SQL_STATEMENTS", 150);
-    let mut cluster = Cluster::start(3, Options::default()).await;
+    let mut cluster = Cluster::start(3, Options::default().several_data_groups()).await;
     // A node that has just returned may miss a restore. Any other fence still fails the test, by its log line.
     cluster.allow_error(MISSED_RESTORE);
-    cluster.converged(THREE, SETTLED).await;
+    cluster.converged(THREE).await;
     let shop = cluster.node(0).tenant("shop").await;
     let nodes: Vec<Tenant> = (0..3).map(|i| cluster.node(i).tenant_of(&shop)).collect();
     let schema = [
@@ -98,7 +98,7 @@ async fn the_past_equals_a_model_after_random_writes_and_kills() {
             cluster.start_node(killed).await;
         }
         if step % round == round * 3 / 4 {
-            cluster.converged(THREE, SETTLED).await;
+            cluster.converged(THREE).await;
             let (at, then) = past[rng.below(past.len() as u64) as usize].clone();
             restore(&nodes[rng.below(3) as usize], at, &["t"]).await;
             model = then;
@@ -106,7 +106,7 @@ async fn the_past_equals_a_model_after_random_writes_and_kills() {
         }
     }
 
-    cluster.replicas_equal(0, "shop", 3, true, SETTLED).await;
+    cluster.replicas_equal(0, "shop", 3, true).await;
     for _ in 0..MOMENTS {
         let index = rng.below(past.len() as u64) as usize;
         let (at, expected) = &past[index];

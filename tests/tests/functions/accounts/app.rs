@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use orama_tests::{Orama, Reply, Tenant, Upstream};
+use orama_tests::{Orama, PATIENCE, Reply, Tenant, Upstream};
 use parking_lot::Mutex;
 use reqwest::{Client, Method};
 use serde_json::{Value, json};
@@ -24,7 +24,7 @@ pub fn text<'a>(object: &'a Value, field: &str) -> &'a str {
 }
 
 async fn eventually<T>(what: &str, find: impl AsyncFn() -> Option<T>) -> T {
-    let deadline = Instant::now() + Duration::from_secs(60);
+    let deadline = Instant::now() + PATIENCE;
     loop {
         if let Some(found) = find().await {
             return found;

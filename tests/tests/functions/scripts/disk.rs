@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use orama_proto::error::ErrorCode;
 use orama_tests::cluster::{Cluster, Options};
-use orama_tests::{Deploy, Node, expect_success, guests, older_release, orama_binary};
+use orama_tests::{Deploy, Node, PATIENCE, expect_success, guests, older_release, orama_binary};
 
 fn entries(dir: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(dir).unwrap();
@@ -134,7 +134,7 @@ async fn the_engine_is_shared_after_the_upgrade_and_fetched_when_it_is_lost() {
     // The other node may have run the invocation.
     let began = Instant::now();
     while !shared.exists() {
-        assert!(began.elapsed() < Duration::from_secs(60), "not fetched");
+        assert!(began.elapsed() < PATIENCE, "not fetched");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use orama_tests::{Deploy, Node, Orama, guests};
+use orama_tests::{Deploy, Node, Orama, PATIENCE, guests};
 use reqwest::Method;
 use serde_json::json;
 
@@ -56,7 +56,7 @@ pub async fn the_shopping_list_works(node: &Node) {
         .ok(&["function", "triggers", "add", "list", "--topic", "night"])
         .await;
     orama.ok(&["pubsub", "publish", "night", "{}"]).await;
-    let deadline = Instant::now() + Duration::from_secs(60);
+    let deadline = Instant::now() + PATIENCE;
     while shop.get("/v1/storage/files").await.json()["count"] != 0 {
         assert!(Instant::now() < deadline, "the picture stays");
         tokio::time::sleep(Duration::from_millis(50)).await;

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use orama_proto::invocation::{InvocationRecord, InvocationStatus};
 use orama_tests::cluster::{Cluster, Convergence, Options};
-use orama_tests::{Deploy, Node, Orama, Tenant, await_record, guests};
+use orama_tests::{Deploy, Node, Orama, PATIENCE, Tenant, await_record, guests};
 use reqwest::{Method, Response};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -12,7 +12,6 @@ use tokio::net::{TcpListener, TcpStream};
 
 const SOURCE: &str = include_str!("../../../guests/scripts/lifetime.js");
 const EGRESS: (&str, &str) = ("ORAMA_EGRESS_ALLOW", "127.0.0.1/32");
-const LIMIT: Duration = Duration::from_secs(60);
 const RAN_ON: &str = "x-orama-node";
 
 /// A request of the script to the gate, which has no response yet.
@@ -61,7 +60,7 @@ impl App {
     }
 
     async fn held(&self, path: &str) -> Held {
-        let accepted = tokio::time::timeout(LIMIT, self.gate.accept()).await;
+        let accepted = tokio::time::timeout(PATIENCE, self.gate.accept()).await;
         let (mut socket, _) = accepted.expect(path).unwrap();
         let mut head = Vec::new();
         while !head.ends_with(b"\r\n\r\n") {
@@ -116,7 +115,7 @@ async fn until<T>(what: &str, check: impl AsyncFn() -> Option<T>) -> T {
         if let Some(found) = check().await {
             return found;
         }
-        assert!(began.elapsed() < LIMIT, "{what}");
+        assert!(began.elapsed() < PATIENCE, "{what}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
@@ -284,7 +283,7 @@ async fn background_work_outlives_the_response_the_client_and_a_drain() {
     let closed = tokio::time::timeout(Duration::from_millis(1500), held.0.read_u8()).await;
     assert!(closed.is_err(), "{closed:?}");
     held.release().await;
-    assert!(node.wait(LIMIT).await.success());
+    assert!(node.wait(PATIENCE).await.success());
     node.start_again().await;
     let tenant = node.tenant_of(&app.tenant);
     let record = await_record(&tenant, "app", &id).await;
@@ -300,9 +299,7 @@ async fn forwarded_invocations_stream_and_outlive_their_response() {
     };
     let mut cluster = Cluster::start(3, options).await;
     let (members, voters) = (3, 3);
-    cluster
-        .converged(Convergence { members, voters }, LIMIT)
-        .await;
+    cluster.converged(Convergence { members, voters }).await;
     let app = App::deploy(cluster.node(0).tenant("shop").await).await;
     let origin = cluster.name(0);
     let peers_are_free = async || {

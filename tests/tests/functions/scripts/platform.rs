@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use orama_tests::sql::Database;
-use orama_tests::{Deploy, Node, Orama, Reply, Socket, Tenant, Upstream, guests};
+use orama_tests::{Deploy, Node, Orama, PATIENCE, Reply, Socket, Tenant, Upstream, guests};
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -67,7 +67,7 @@ pub async fn all_of_it_is_reached(node: &Node, tenant: &Tenant) {
         r#"four{{"seq":{}}} later1 one{{"id":7}} three{{"0":255}} two"text""#,
         answer["seq"]
     );
-    let deadline = Instant::now() + Duration::from_secs(60);
+    let deadline = Instant::now() + PATIENCE;
     loop {
         let heard = Database::of(tenant).value(all, Vec::new()).await;
         if heard == wanted.as_str() {
@@ -107,7 +107,7 @@ pub async fn clients_have_an_instance_each(tenant: &Tenant) {
         .deploy(Deploy::new("reason", &guests::script(reader)))
         .await;
     let reason = async || tenant.invoke("reason", "null").await.json()[0].take();
-    let deadline = Instant::now() + Duration::from_secs(60);
+    let deadline = Instant::now() + PATIENCE;
     while reason().await.is_null() && Instant::now() < deadline {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }

@@ -3,12 +3,10 @@
 use std::time::{Duration, Instant};
 
 use orama_tests::console::{self, Console};
-use orama_tests::{Deploy, Orama, guests};
+use orama_tests::{Deploy, Orama, PATIENCE, guests};
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader};
-
-const PATIENCE: Duration = Duration::from_secs(120);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_link_of_orama_dev_shows_the_latest_function_live() {

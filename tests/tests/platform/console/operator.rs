@@ -1,7 +1,5 @@
 //! The operator's pages.
 
-use std::time::Duration;
-
 use orama_tests::cluster::{Cluster, Convergence, Options};
 use orama_tests::console::{self, Console};
 use orama_tests::{Deploy, Orama, guests};
@@ -140,7 +138,7 @@ async fn leaders_move_and_a_lost_node_gets_a_warning_with_its_command() {
         members: 3,
         voters: 3,
     };
-    cluster.converged(wanted, Duration::from_secs(60)).await;
+    cluster.converged(wanted).await;
     let mut page = Console::start(cluster.node(0)).await;
     page.sign_in(cluster.node(0).admin_token()).await;
     page.sees("3 of 3 nodes respond").await;

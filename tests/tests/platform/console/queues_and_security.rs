@@ -3,11 +3,10 @@
 use std::time::{Duration, Instant};
 
 use orama_tests::console::{self, Console};
-use orama_tests::{Deploy, Tenant, Upstream, guests};
+use orama_tests::{Deploy, PATIENCE, Tenant, Upstream, guests};
 use reqwest::Method;
 use serde_json::{Value, json};
 
-const PATIENCE: Duration = Duration::from_secs(120);
 const ROWS: &str = "document.querySelectorAll('tbody tr').length";
 const MARKUP: &str = "<img src=x onerror=alert(1)> \u{202e}שלום";
 const MARKUP_SHOWN: &str = "<img src=x onerror=alert(1)> \\u202eשלום";

@@ -29,7 +29,6 @@ async fn try_damages(
 ) -> usize {
     let pristine = node.scratch().join("pristine");
     copy_dir(node.data_dir(), &pristine);
-    node.reconfigure(|b| b.ready_within(Duration::from_secs(15)));
     let (mut refused, mut served) = (0, 0);
     for damage in damages {
         std::fs::remove_dir_all(node.data_dir()).unwrap();
@@ -118,6 +117,7 @@ async fn a_corrupt_log_is_never_silently_less() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_corrupt_snapshot_is_never_silently_less() {
     let mut node = Node::builder()
+        .env("ORAMA_SNAPSHOT_EVERY", "200")
         .allow_error("snapshot")
         .allow_error("corrupt")
         .start()

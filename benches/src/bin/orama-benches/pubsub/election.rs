@@ -55,7 +55,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
                 members: 3,
                 voters: 3,
             };
-            cluster.converged(wanted, SETTLED).await;
+            cluster.converged(wanted).await;
         }
         let longest = times.iter().copied().fold(0.0, f64::max);
         let name = if loaded { "Full" } else { "None" };

@@ -10,7 +10,7 @@ async fn a_follower_that_cannot_apply_says_how_far_it_is_behind() {
     for n in 0..5 {
         nodes[0].set("a", &n.to_string()).await.unwrap();
     }
-    until("it stops", 10, || nodes[2].group.view().stopped).await;
+    until("it stops", || nodes[2].group.view().stopped).await;
     assert!(nodes[2].group.behind() >= 1);
     let why = nodes[2].set("a", "x").await.unwrap_err().to_string();
     assert!(why.contains("restart"), "{why}");

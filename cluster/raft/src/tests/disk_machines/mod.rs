@@ -139,7 +139,7 @@ fn command(key: &str, value: &str) -> Vec<u8> {
 
 async fn admit_kept(leader: &Kept, node: NodeId) {
     leader.group.add_learner(node).await.unwrap();
-    until("the learner catches up", 20, || {
+    until("the learner catches up", || {
         leader.group.view().caught_up(node, 0)
     })
     .await;
@@ -158,7 +158,7 @@ async fn three(net: &Arc<FakeNetwork>, every: u64) -> Vec<Kept> {
 
 async fn same(nodes: &[Kept]) {
     let index = nodes.iter().map(|n| n.group.applied_index()).max().unwrap();
-    until("all have applied everything", 20, || {
+    until("all have applied everything", || {
         nodes.iter().all(|n| n.group.applied_index() >= index)
     })
     .await;

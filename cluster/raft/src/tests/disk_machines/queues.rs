@@ -43,7 +43,7 @@ async fn snapshots_do_not_pass_an_unfinished_entry_and_its_failure_loses_nothing
 
     *follower.folder.fails.lock() = Some(io::ErrorKind::Other);
     drop(hold);
-    until("it stops", 10, || follower.group.view().stopped).await;
+    until("it stops", || follower.group.view().stopped).await;
     assert_eq!(follower.group.applied_index(), held - 1);
     let back = nodes.remove(2).again(5).await;
     assert_eq!(back.get("1a").await.as_deref(), Some("held"));
@@ -66,10 +66,7 @@ async fn a_sole_member_waits_for_entries_that_another_leader_acknowledged() {
     let alone = BTreeSet::from([heir.id]);
     heir.group.set_voters(alone).await.unwrap();
     heir.group.remove_learner(first.id).await.unwrap();
-    until("it is alone", 10, || {
-        heir.group.applied_alone(None).is_some()
-    })
-    .await;
+    until("it is alone", || heir.group.applied_alone(None).is_some()).await;
     heir.group.confirm_in(OTHER, soon(10)).await.unwrap();
     assert!(heir.group.confirm_in(HELD, briefly()).await.is_err());
     // The read is polled first, so it already waits when the entry finishes.
@@ -97,7 +94,7 @@ async fn queues_are_bounded_and_slow_ones_have_their_own_threads() {
     let published = &follower.group.inner.published;
     let hold = follower.folder.hold();
     leader.set("1a", "slow").await.unwrap();
-    until("the entry runs", 10, || follower.folder.is_waiting()).await;
+    until("the entry runs", || follower.folder.is_waiting()).await;
     tokio::time::sleep(SLOW_ENTRY).await;
     let slow_threads = published.pool.slow.acquire_many(THREADS as u32).await;
     drop(hold);

@@ -24,7 +24,7 @@ async fn weak_reads_take_the_leaders_word_and_freshness_is_known() {
 
     // Cut off, a follower knows how old it is, and a leader believes itself for its lease only.
     net.isolate(NodeId(1));
-    until("the others have a leader", 10, || {
+    until("the others have a leader", || {
         nodes[1..].iter().any(|n| {
             let leader = n.group.view().leader;
             leader.is_some() && leader != Some(NodeId(1))

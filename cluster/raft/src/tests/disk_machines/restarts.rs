@@ -48,7 +48,7 @@ async fn damaged_files_are_made_again_from_snapshot_and_log() {
     assert_eq!(node.folder.rebuilds.load(Ordering::Acquire), 1);
 
     node.outgrow_log("x").await;
-    until("two are kept", 10, || {
+    until("two are kept", || {
         node.snapshots().len() == 2 && node.folder.copies().len() == 2
     })
     .await;
@@ -118,6 +118,7 @@ async fn a_replica_follows_no_leader_that_lacks_what_was_committed() {
     }
     same(&nodes).await;
     let mut dirs = Vec::new();
+    let lost_term = nodes[2].group.view().term;
     for node in nodes {
         dirs.push((node.id, node.stop().await));
     }
@@ -127,9 +128,19 @@ async fn a_replica_follows_no_leader_that_lacks_what_was_committed() {
     for ((id, _), dir) in dirs.iter().zip(old) {
         nodes.push(Kept::start_in(dir, &net, *id, Begin::Wait, NEVER, None).await);
     }
+    // If its entries had the later leader, the third would win an election, and the other two would diverge from it.
+    let deadline = soon(PATIENCE_SECS);
+    while nodes[0].group.view().term <= lost_term {
+        assert!(Instant::now() < deadline, "the term does not rise");
+        for (from, to) in [(0, 1), (1, 0)] {
+            // Only the leader succeeds.
+            let _ = nodes[from].group.transfer(nodes[to].id, soon(10)).await;
+        }
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
     write(&nodes, "b").await;
     let third = Kept::start_in(newest, &net, third, Begin::Wait, NEVER, None).await;
-    until("it sees that their histories differ", 20, || {
+    until("it sees that their histories differ", || {
         third.group.divergence().is_some()
     })
     .await;
@@ -159,7 +170,7 @@ async fn a_replica_that_lacks_what_it_had_gets_nothing_until_it_was_removed() {
     same(&nodes).await;
     nodes.pop().unwrap().stop().await;
     let third = Kept::start_in(old, &net, NodeId(3), Begin::Wait, NEVER, None).await;
-    until("the leader sees what it lacks", 20, || {
+    until("the leader sees what it lacks", || {
         nodes[0].groups.lost_acknowledged(NodeId(3))
     })
     .await;
@@ -179,7 +190,7 @@ async fn a_replica_that_lacks_what_it_had_gets_nothing_until_it_was_removed() {
 
 /// Writes through whoever finds a leader.
 async fn write(nodes: &[Kept], key: &str) {
-    let deadline = soon(30);
+    let deadline = soon(PATIENCE_SECS);
     while let Err(error) = nodes[0].set(key, "x").await {
         assert!(Instant::now() < deadline, "{error}");
     }

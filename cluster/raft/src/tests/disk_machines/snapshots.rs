@@ -35,7 +35,7 @@ async fn a_whole_snapshot_goes_over_bad_links() {
             .filter(|e| e.path().extension().is_some_and(|x| x == "tmp"))
             .count()
     };
-    until("nothing is left over", 10, || {
+    until("nothing is left over", || {
         nodes.iter().all(|node| outgoing(node) == 0)
     })
     .await;
@@ -87,10 +87,7 @@ async fn a_death_at_any_step_of_installing_loses_nothing() {
             nodes[0].outgrow_log(&value).await;
         }
         let back = Kept::start_in(dir, &net, NodeId(3), Begin::Wait, 15, Some(step)).await;
-        until("it dies while it installs", 20, || {
-            back.group.view().stopped
-        })
-        .await;
+        until("it dies while it installs", || back.group.view().stopped).await;
         let why = back.set("b", "1").await.unwrap_err();
         assert!(
             matches!(&why, ProposeFault::Stopped(why) if why.contains("killed at")),
@@ -106,7 +103,7 @@ async fn a_death_at_any_step_of_installing_loses_nothing() {
     }
     nodes[0].outgrow_log("end").await;
     let last = &nodes[2];
-    until("what nothing names is deleted", 20, || {
+    until("what nothing names is deleted", || {
         last.folder.copies().len() <= 2 && last.snapshots().len() <= 2
     })
     .await;
@@ -129,7 +126,7 @@ async fn a_death_at_any_step_of_building_loses_nothing() {
         node = node.again(15).await;
         assert_eq!(node.group.state_hash(), before);
         // A snapshot may be under way again.
-        until("what nothing names is swept", 10, || {
+        until("what nothing names is swept", || {
             node.folder.copies().len() == node.snapshots().len()
         })
         .await;

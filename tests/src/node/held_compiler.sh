@@ -1,0 +1,9 @@
+#!/bin/sh
+# A node's compiler that waits for its test. `orama`, the binary under test, is a link beside this file.
+set -eu
+cd "${0%/*}"
+if [ -e holding ]; then
+    : >"held/$$"
+    while [ -e "held/$$" ]; do sleep 0.02; done
+fi
+exec ./orama "$@"
