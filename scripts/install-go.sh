@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Makes a Go toolchain (1.21 or newer, the first that compiles to WASI) available.
+# Makes a Go toolchain (1.24 or newer, the first with `go:wasmexport`) available.
 #
 #   scripts/install-go.sh DIR
 #
@@ -16,20 +16,7 @@ dir=$1
 
 say() { echo "install-go: $*" >&2; }
 
-# Whether "$1" runs and is Go 1.21 or newer.
-usable() {
-    local version minor
-    version=$("$1" env GOVERSION 2>/dev/null) || return 1
-    case $version in
-    go1.*)
-        minor=${version#go1.}
-        minor=${minor%%[!0-9]*}
-        [ -n "$minor" ] && [ "$minor" -ge 21 ]
-        ;;
-    go[2-9]* | devel*) true ;;
-    *) false ;;
-    esac
-}
+usable() { "$(dirname "$0")/has-version" 1.24 "$1" env GOVERSION; }
 
 on_path=$(command -v go || true)
 if [ -n "$on_path" ]; then
@@ -38,7 +25,7 @@ if [ -n "$on_path" ]; then
         echo "$on_path"
         exit 0
     fi
-    say "$on_path is older than Go 1.21 and cannot compile to WASI"
+    say "$on_path is older than Go 1.24"
 fi
 
 mkdir -p "$dir"

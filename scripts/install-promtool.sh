@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Makes promtool available, for testing the alerts. With the argument `prometheus`, the server instead.
 #
-# Does nothing when one is on PATH. Otherwise takes it out of Debian's package of Prometheus and
+# Does nothing when version 2.42 or newer is on PATH. Otherwise takes it out of Debian's package of Prometheus and
 # keeps it in ORAMA_TOOLS_DIR, by default ~/.cache/orama-tools. The package is not installed:
 # that would start a server on port 9090, which is a node's own.
 # Says on stderr what it does; the last line on stdout is the path of the program.
@@ -15,7 +15,8 @@ fail() {
     exit 1
 }
 
-if command -v "$tool"; then
+if "$(dirname "$0")/has-version" 2.42 "$tool" --version; then
+    command -v "$tool"
     exit 0
 fi
 if [ ! -x "$tools/$tool" ]; then
