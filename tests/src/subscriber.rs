@@ -43,7 +43,7 @@ impl Subscriber {
         let stream = TcpStream::connect(at).await.expect("the gateway listens");
         stream.set_nodelay(true).expect("an option of the socket");
         let asked = client_async(format!("ws://{at}/v1/pubsub/ws?{query}"), stream);
-        match timeout(PATIENCE, asked).await.expect("an answer in time") {
+        match timeout(PATIENCE, asked).await.expect("a response in time") {
             Ok((socket, _)) => Ok(Self(socket)),
             Err(tokio_tungstenite::tungstenite::Error::Http(answer)) => {
                 Err(answer.status().as_u16())
