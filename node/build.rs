@@ -14,15 +14,17 @@ const VARIABLE: &str = "ORAMA_BUILD_COMMIT";
 fn main() -> io::Result<()> {
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rerun-if-env-changed={VARIABLE}");
+    // Read at run time, because cargo does not compile this script again when the checkout moves.
+    let package = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").unwrap_or_default());
     let given = std::env::var(VARIABLE)
         .ok()
         .filter(|text| is_one_word(text));
-    let commit = given.or_else(of_this_checkout);
+    let commit = given.or_else(|| of_checkout(package.parent()?));
     let commit = commit.as_deref().unwrap_or("unknown");
     println!("cargo::rustc-env={VARIABLE}={commit}");
 
     println!("cargo::rerun-if-changed=console");
-    let console = Path::new(env!("CARGO_MANIFEST_DIR")).join("console");
+    let console = package.join("console");
     let out = PathBuf::from(std::env::var_os("OUT_DIR").unwrap_or_default());
     let assets = format!("[{}]", assets(&console, "")?);
     std::fs::write(out.join("console_assets.rs"), assets)
@@ -63,8 +65,7 @@ fn assets(dir: &Path, prefix: &str) -> io::Result<String> {
 
 /// The commit that is checked out, with or without uncommitted changes. Also makes cargo run this again when it
 /// may have changed.
-fn of_this_checkout() -> Option<String> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent()?;
+fn of_checkout(root: &Path) -> Option<String> {
     // Sources without a repository may lie inside of somebody else's.
     let top = PathBuf::from(git(root, &["rev-parse", "--show-toplevel"])?);
     if top.canonicalize().ok()? != root.canonicalize().ok()? {
