@@ -54,8 +54,10 @@ async fn from_a_git_url() {
             .arg("orama-node")
             // This binary runs for seconds, which is not worth minutes of optimisation.
             .args(
-                ["sql", "web", "mesh", "raft"]
-                    .map(|name| format!("--config=profile.dev.package.orama-{name}.opt-level=0")),
+                [
+                    "proto", "sql", "mesh", "raft", "cluster", "web", "actors", "node",
+                ]
+                .map(|name| format!("--config=profile.dev.package.orama-{name}.opt-level=0")),
             )
             .arg("--config=profile.dev.incremental=false")
             .arg("--root")
