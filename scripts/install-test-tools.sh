@@ -25,7 +25,7 @@ fi
 command -v curl >/dev/null || missing+=(curl)
 command -v openssl >/dev/null || missing+=(openssl)
 # The console and the example application are tried in a browser.
-command -v chromium >/dev/null || missing+=(chromium)
+command -v chromium-headless-shell >/dev/null || command -v chromium >/dev/null || missing+=(chromium-headless-shell)
 sbin="$PATH:/usr/sbin:/sbin"
 # Cut and lossy links between the nodes of a test cluster.
 PATH="$sbin" command -v nft >/dev/null || missing+=(nftables)

@@ -35,6 +35,16 @@ const FLAGS: &[&str] = &[
     "--disable-renderer-backgrounding",
 ];
 
+/// Prefers the headless shell, which has the same engine and starts with much less CPU time.
+fn program() -> &'static str {
+    const SHELL: &str = "chromium-headless-shell";
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    match std::env::split_paths(&path).any(|dir| dir.join(SHELL).is_file()) {
+        true => SHELL,
+        false => "chromium",
+    }
+}
+
 /// A running browser. It ends with the value.
 pub struct Browser {
     process: Child,
@@ -44,10 +54,10 @@ pub struct Browser {
 }
 
 impl Browser {
-    /// Starts the `chromium` on PATH with an empty profile.
+    /// Starts the Chromium on PATH with an empty profile.
     pub async fn start() -> Self {
         let profile = tempfile::tempdir().expect("a temporary directory");
-        let process = Command::new("chromium")
+        let process = Command::new(program())
             .args(FLAGS)
             // It does not start as root with its sandbox.
             .args(geteuid().is_root().then_some("--no-sandbox"))

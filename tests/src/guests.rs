@@ -70,6 +70,8 @@ pub fn go_environment() -> Vec<(&'static str, String)> {
         ("GOFLAGS", String::new()),
         ("GOENV", "off".into()),
         ("GOTELEMETRY", "off".into()),
+        // Less garbage collection in the compiler.
+        ("GOGC", "400".into()),
     ]
 }
 

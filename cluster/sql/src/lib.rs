@@ -74,3 +74,12 @@ pub enum EngineFault {
     #[error("the file is damaged: {0}")]
     Damaged(String),
 }
+
+/// A size of a test: `quick` in `./check`, and `full` with `ORAMA_TEST_FULL=1`.
+#[cfg(test)]
+fn test_size<T>(quick: T, full: T) -> T {
+    match std::env::var("ORAMA_TEST_FULL").as_deref() {
+        Ok("1") => full,
+        _ => quick,
+    }
+}

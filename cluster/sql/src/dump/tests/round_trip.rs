@@ -362,7 +362,7 @@ fn value() -> impl Strategy<Value = Value> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(std::env::var_os("ORAMA_TEST_FULL").map_or(4, |_| 12)))]
+    #![proptest_config(ProptestConfig::with_cases(crate::test_size(4, 12)))]
     #[test]
     fn any_rows_come_back(
         rows in proptest::collection::vec((0..4usize, value(), value(), any::<Option<i64>>()), 0..40)

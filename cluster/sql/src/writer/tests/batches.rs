@@ -122,7 +122,7 @@ fn apply(entries: &[SqlTransaction], cuts: &[usize]) -> (Vec<Applied>, Mark, Vec
 proptest! {
     #![proptest_config(ProptestConfig {
         // More by PROPTEST_CASES.
-        cases: ProptestConfig::default().cases.max(256) - std::env::var_os("ORAMA_TEST_FULL").map_or(224, |_| 160),
+        cases: ProptestConfig::default().cases.max(256) - crate::test_size(224, 160),
         ..ProptestConfig::default()
     })]
 
