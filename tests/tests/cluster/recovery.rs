@@ -1,11 +1,11 @@
 //! Two of three nodes burn. The third goes on alone with what it has, and others join it.
 
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use orama_tests::cluster::{Cluster, Convergence, Options};
 use orama_tests::sql::Database;
-use orama_tests::{Deploy, Orama, Tenant, guests, size};
+use orama_tests::{Deploy, Orama, PATIENCE, Tenant, guests, size};
 use reqwest::Method;
 use reqwest::multipart::{Form, Part};
 use serde_json::json;
@@ -43,6 +43,20 @@ async fn answers(cluster: &Cluster, i: usize, tenants: &[Tenant], file: &str) {
     let tenant = cluster.node(i).tenant_of(&tenants[0]);
     let read = tenant.get(&format!("/v1/storage/get/{file}")).await;
     assert_eq!(read.expect(200).body, FILE);
+}
+
+/// Waits until a file has three replicas. New members get theirs in the background.
+async fn replicated(tenant: &Tenant, file: &str) {
+    let limit = Instant::now() + PATIENCE;
+    loop {
+        let status = tenant.get(&format!("/v1/storage/status/{file}")).await;
+        let status = status.expect(200).json();
+        if status["replication_factor"] == 3 {
+            return;
+        }
+        assert!(Instant::now() < limit, "{status}");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
 }
 
 async fn recover(cluster: &Cluster, args: &[&str]) -> orama_tests::cli::Said {
@@ -122,7 +136,8 @@ async fn the_last_of_three_goes_on_alone_and_new_nodes_join_it() {
     }
     let finished = recover(&cluster, &["--finish"]).await.expect_code(0);
     assert!(finished.stdout.contains("is enabled again"), "{finished:?}");
-    // The copies are whole: the node that they came from may go.
+    // Once the copies are whole, the node that they came from may go.
+    replicated(&cluster.node(0).tenant_of(&tenants[0]), &file).await;
     cluster.kill(LEFT);
     answers(&cluster, 0, &tenants, &file).await;
 }
