@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
-use crate::PATIENCE;
-use crate::{Orama, http_client};
+use crate::cluster::free_port;
+use crate::{Orama, PATIENCE, http_client};
 
 /// The bucket that exists from the start.
 pub const BUCKET: &str = "backups";
@@ -38,15 +38,6 @@ fn program() -> Option<PathBuf> {
     dirs.find_map(|dir| Some(dir.join("weed")).filter(|file| file.is_file()))
 }
 
-fn free_ports() -> Vec<u16> {
-    let listeners =
-        (0..PORTS).map(|_| std::net::TcpListener::bind("127.0.0.1:0").expect("a free port"));
-    // All at once, so that they differ.
-    let listeners: Vec<_> = listeners.collect();
-    let port = |listener: &std::net::TcpListener| listener.local_addr().expect("its port").port();
-    listeners.iter().map(port).collect()
-}
-
 impl S3 {
     /// Starts the service. Returns `None`, with a notice, where the program is missing.
     pub async fn start() -> Option<Self> {
@@ -65,7 +56,7 @@ impl S3 {
         }]});
         let config = home.path().join("s3.json");
         std::fs::write(&config, access.to_string()).expect("the service's settings");
-        let ports = free_ports();
+        let ports = [(); PORTS].map(|()| free_port().port());
         let mut command = Command::new(&weed);
         command
             .args([
@@ -90,7 +81,8 @@ impl S3 {
             command.arg(format!("-{service}.port={}", ports[0]));
             command.arg(format!("-{service}.port.grpc={}", ports[1]));
         }
-        let log = std::fs::File::create(home.path().join("log")).expect("the service's log");
+        let log_path = home.path().join("log");
+        let log = std::fs::File::create(&log_path).expect("the service's log");
         let service = command
             .current_dir(&home)
             .stdin(Stdio::null())
@@ -118,7 +110,11 @@ impl S3 {
             {
                 return Some(s3);
             }
-            assert!(began.elapsed() < PATIENCE, "the S3 service does not start");
+            assert!(
+                began.elapsed() < PATIENCE,
+                "the S3 service does not start:\n{}",
+                std::fs::read_to_string(&log_path).unwrap_or_default()
+            );
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
     }
