@@ -17,8 +17,7 @@ mod status;
 pub use chaos::{Chaos, Fault};
 pub use disk::SmallDisk;
 pub use load::{Invocations, Outcomes};
-pub(crate) use network::free_port;
-pub use network::{Net, in_private_network};
+pub use network::{Net, free_port, in_private_network};
 pub use registers::{Registers, final_reads};
 pub use status::Convergence;
 

@@ -351,7 +351,7 @@ fn within(pid: &str, program: &str, args: &[&str]) {
 
 /// A port of loopback that nobody listens on, below those the system gives to
 /// outgoing connections.
-pub(crate) fn free_port() -> SocketAddr {
+pub fn free_port() -> SocketAddr {
     for _ in 0..1_000 {
         let port = 10_000 + (getrandom::u32().expect("the system's random source") % 22_000) as u16;
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));

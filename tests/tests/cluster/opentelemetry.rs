@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use orama_tests::cluster::{Cluster, Options};
+use orama_tests::cluster::{Cluster, Options, free_port};
 use orama_tests::collector::{Collector, Span};
 use orama_tests::{Deploy, PATIENCE, Tenant, Upstream, guests, http_client, orama_binary};
 use reqwest::Method;
@@ -172,8 +172,7 @@ async fn jaeger_shows_the_request_as_one_trace() {
     let program = String::from_utf8(installed.stdout).unwrap();
     let spans = forwarded_order().await;
 
-    let free = [(); 4].map(|()| std::net::TcpListener::bind("127.0.0.1:0").unwrap());
-    let [zipkin, query, query_grpc, collector_grpc] = free.map(|one| one.local_addr().unwrap());
+    let [zipkin, query, query_grpc, collector_grpc] = [(); 4].map(|()| free_port());
     let unused = [
         "admin.http.",
         "collector.http-server.",

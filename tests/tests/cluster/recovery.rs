@@ -136,7 +136,7 @@ async fn the_last_of_three_goes_on_alone_and_new_nodes_join_it() {
     }
     let finished = recover(&cluster, &["--finish"]).await.expect_code(0);
     assert!(finished.stdout.contains("is enabled again"), "{finished:?}");
-    // Once the copies are whole, the node that they came from may go.
+    // Once the file is replicated, the recovered node may go.
     replicated(&cluster.node(0).tenant_of(&tenants[0]), &file).await;
     cluster.kill(LEFT);
     answers(&cluster, 0, &tenants, &file).await;

@@ -1,10 +1,10 @@
 //! A node that is to be part of a cluster and finds no peers: it is alive, says
 //! what it waits for, serves nothing, and stops when it is told to.
 
-use std::net::TcpListener;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
+use orama_tests::cluster::free_port;
 use orama_tests::{http_client, master_key, orama_binary};
 
 const SECRET: &str = "a-secret-for-a-cluster-that-never-forms";
@@ -25,16 +25,10 @@ fn command(data: &std::path::Path, args: &[&str]) -> tokio::process::Command {
     command
 }
 
-/// An address that was free a moment ago: it must be known before the node tells it.
-fn free_address() -> String {
-    let held = TcpListener::bind("127.0.0.1:0").unwrap();
-    held.local_addr().unwrap().to_string()
-}
-
 #[tokio::test]
 async fn a_node_without_its_peers_is_live_and_not_ready_and_stops_on_a_signal() {
     let dir = tempfile::tempdir().unwrap();
-    let metrics = free_address();
+    let metrics = free_port().to_string();
     let node = command(
         dir.path(),
         &[
