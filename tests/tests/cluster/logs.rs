@@ -1,5 +1,6 @@
 //! What happened is found, wherever it happened.
 
+use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
 use orama_proto::ErrorCode;
@@ -25,13 +26,18 @@ async fn shop(cluster: &Cluster) -> Vec<Tenant> {
         .collect()
 }
 
-/// Waits until so many records match.
+/// Waits until so many records match. An event that a new leader has delivered again counts once.
 async fn until(tenant: &Tenant, query: &str, count: usize) -> Vec<Value> {
     let deadline = Instant::now() + PATIENCE;
     loop {
         let page = tenant.get(&format!("/v1/logs?{query}")).await;
         let page = page.expect(200).json();
-        let found = page["invocations"].as_array().expect("a list").clone();
+        let mut found = page["invocations"].as_array().expect("a list").clone();
+        let mut deliveries = HashSet::new();
+        found.retain(|record| {
+            let delivery = ["request_id", "function", "attempt"].map(|key| record[key].to_string());
+            record["trigger_type"] != "pubsub" || deliveries.insert(delivery)
+        });
         if found.len() == count {
             return found;
         }

@@ -229,8 +229,11 @@ async fn jaeger_shows_the_request_as_one_trace() {
             .unwrap()["value"];
         let (name, micros) = (&span["operationName"], &span["duration"]);
         println!("{id} under {parent} on {node}: {name}, {micros} µs");
-        // Jaeger warns about a parent that it does not have.
-        assert_eq!(span["warnings"], Value::Null, "{span:#}");
+        // Jaeger warns about a parent that it does not have. It also suspects the clocks if a span is shorter than its
+        // parent and ends after it, as that of an event may.
+        for warning in span["warnings"].as_array().into_iter().flatten() {
+            assert!(warning.to_string().contains("clock skew"), "{span:#}");
+        }
         roots += usize::from(parent.is_null());
         nodes.insert(node.as_str().unwrap());
     }
