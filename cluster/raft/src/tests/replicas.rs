@@ -47,7 +47,8 @@ async fn leadership_moves_on_request_and_writes_follow() {
     let mut views = nodes[0].group.views();
     views.borrow_and_update();
     nodes[0].group.transfer(NodeId(2), soon(10)).await.unwrap();
-    assert!(views.has_changed().unwrap(), "views announce the leader");
+    let announced = tokio::time::timeout_at(soon(PATIENCE_SECS).into(), views.changed()).await;
+    assert!(matches!(announced, Ok(Ok(()))), "views announce the leader");
     for node in &nodes {
         node.set("a", "1").await.unwrap();
     }
