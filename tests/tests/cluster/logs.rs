@@ -26,18 +26,13 @@ async fn shop(cluster: &Cluster) -> Vec<Tenant> {
         .collect()
 }
 
-/// Waits until so many records match. An event that a new leader has delivered again counts once.
+/// Waits until so many records match.
 async fn until(tenant: &Tenant, query: &str, count: usize) -> Vec<Value> {
     let deadline = Instant::now() + PATIENCE;
     loop {
         let page = tenant.get(&format!("/v1/logs?{query}")).await;
         let page = page.expect(200).json();
-        let mut found = page["invocations"].as_array().expect("a list").clone();
-        let mut deliveries = HashSet::new();
-        found.retain(|record| {
-            let delivery = ["request_id", "function", "attempt"].map(|key| record[key].to_string());
-            record["trigger_type"] != "pubsub" || deliveries.insert(delivery)
-        });
+        let found = page["invocations"].as_array().expect("a list").clone();
         if found.len() == count {
             return found;
         }
@@ -192,5 +187,18 @@ async fn older_nodes_pass_ids_on_and_searches_wait_for_them() {
         }
     }
     let through = cluster.node(1).tenant_of(&tenants[0]);
-    until(&through, &format!("trace={TRACE}"), 6).await;
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        let page = through.get(&format!("/v1/logs?trace={TRACE}")).await;
+        let page = page.expect(200).json();
+        // A leader change may deliver an event again. That is another record with the same request id.
+        let records = page["invocations"].as_array().expect("a list");
+        let distinct = |key| HashSet::<&Value>::from_iter(records.iter().map(|r| &r[key])).len();
+        let orders = records.iter().filter(|r| r["function"] == "order").count();
+        if (orders, distinct("request_id"), distinct("id")) == (3, 6, records.len()) {
+            break;
+        }
+        assert!(Instant::now() < deadline, "{page:#}");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
 }

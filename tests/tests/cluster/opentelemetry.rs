@@ -229,10 +229,12 @@ async fn jaeger_shows_the_request_as_one_trace() {
             .unwrap()["value"];
         let (name, micros) = (&span["operationName"], &span["duration"]);
         println!("{id} under {parent} on {node}: {name}, {micros} µs");
-        // Jaeger warns about a parent that it does not have. It also suspects the clocks if a span is shorter than its
-        // parent and ends after it, as that of an event may.
+        // Jaeger warns about a missing parent, and suspects clock skew if a span ends after its parent. Only the
+        // event's spans may do that, because they are asynchronous.
+        let is_of_event = *name == "GET" || name.as_str().unwrap().ends_with("mailer");
         for warning in span["warnings"].as_array().into_iter().flatten() {
-            assert!(warning.to_string().contains("clock skew"), "{span:#}");
+            let is_skew = warning.to_string().contains("clock skew");
+            assert!(is_of_event && is_skew, "{span:#}");
         }
         roots += usize::from(parent.is_null());
         nodes.insert(node.as_str().unwrap());
