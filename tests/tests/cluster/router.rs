@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use orama_proto::invocation::InvocationRecord;
 use orama_tests::cluster::Cluster;
-use orama_tests::{Deploy, Reply, Tenant, gate, guests};
+use orama_tests::{Deploy, PATIENCE, Reply, Tenant, gate, guests};
 use reqwest::Method;
 
 /// The header that names the node that ran it.
@@ -58,26 +58,28 @@ async fn what_does_not_fit_runs_on_a_peer() {
     });
     // Only then: an echo that had the place would send the other call away.
     gate::await_guests(&tenants[0], 1).await;
-    // Parts of an answer do not travel between nodes, so this one waits for the place.
+    // An invocation that finds no fresh report of an idle peer waits here, and gets 429 if the slot stays taken.
+    let began = Instant::now();
+    let last = loop {
+        let reply = tenants[0].invoke("echo", "3").await;
+        if reply.status != 429 {
+            break reply.expect(200);
+        }
+        assert!(began.elapsed() < PATIENCE, "no peer took it");
+    };
+    assert_ne!(ran_on(&cluster, &last).await, 0);
+    // A streaming response does not travel between nodes, so this one waits for the slot.
     let streamed = tokio::spawn({
         let tenant = tenants[0].clone();
         async move { tenant.invoke("streams", "4").await }
     });
-    let began = Instant::now();
-    let (mut elsewhere, mut last) = (0, None);
-    while began.elapsed() < Duration::from_millis(1_000) {
-        let reply = tenants[0].invoke("echo", "3").await;
-        reply.output();
-        if ran_on(&cluster, &reply).await != 0 {
-            elsewhere += 1;
-            last = Some(reply);
-        }
+    while !streamed.is_finished() && cluster.node(0).metric("orama_invocations_queued").await == 0.0
+    {
+        tokio::time::sleep(Duration::from_millis(10)).await;
     }
     gate::release(&tenants[0]).await;
     assert_eq!(ran_on(&cluster, &busy.await.unwrap()).await, 0);
     assert_eq!(ran_on(&cluster, &streamed.await.unwrap()).await, 0);
-    let last = last.expect("an echo that ran on a peer while the only place here was taken");
-    println!("{elsewhere} invocations ran on a peer");
     // The record is found through any node.
     let began = Instant::now();
     loop {
@@ -85,7 +87,7 @@ async fn what_does_not_fit_runs_on_a_peer() {
         if found.len() == 1 {
             break;
         }
-        assert!(began.elapsed() < Duration::from_secs(10), "{found:?}");
+        assert!(began.elapsed() < PATIENCE, "{found:?}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
@@ -143,10 +145,7 @@ async fn runs_a_guest(cluster: &Cluster, among: &[usize]) -> Option<usize> {
 async fn idle(cluster: &Cluster) {
     let began = Instant::now();
     while runs_a_guest(cluster, &[0, 1, 2]).await.is_some() {
-        assert!(
-            began.elapsed() < Duration::from_secs(10),
-            "somebody still runs a guest"
-        );
+        assert!(began.elapsed() < PATIENCE, "somebody still runs a guest");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
