@@ -184,7 +184,7 @@ pub const EVENTS_WAITING_MAX: u64 = 200_000;
 pub const EVENTS_UNCOUNTED_MAX: u64 = 100_000;
 /// A function's queued events may use an eighth of the database's size limit, and its dead letters another eighth.
 pub const EVENTS_SHARE: u64 = 8;
-/// Lower bound of each of those shares, for small databases.
+/// Lower bound of each of those shares, unless the namespace has a limit of its own.
 pub const EVENTS_SHARE_MIN_BYTES: u64 = 16 * MIB as u64;
 /// Days after which a queued event becomes a dead letter.
 pub const EVENTS_WAITING_DAYS: u64 = 30;
@@ -204,11 +204,15 @@ pub const INVOCATION_ID_KEPT_HOURS: u64 = 24;
 pub const DURABLE_NAME_MAX_BYTES: usize = 256;
 /// Delayed invocations, invocation ids and workflow runs may use a quarter of the database's size limit.
 pub const DURABLE_SHARE: u64 = 4;
-/// The largest input or result of a run, result of a step, or payload of a signal.
+/// The largest input or result of a run, or payload of a signal.
 pub const WORKFLOW_VALUE_MAX_BYTES: usize = 256 * KIB;
-/// The results of all steps of a run.
-pub const RUN_RESULTS_MAX_BYTES: usize = 8 * MIB;
-pub const RUN_STEPS_MAX: usize = 1_000;
+/// The largest result of a step. It must fit into one transaction.
+pub const STEP_RESULT_MAX_BYTES: usize = 768 * KIB;
+/// The results of all steps of a run, beyond which no step is admitted.
+pub const RUN_RESULTS_MAX_BYTES: usize = 32 * MIB;
+pub const RUN_STEPS_MAX: usize = 20_000;
+/// Steps of a run whose code runs at the same time.
+pub const RUN_PARALLEL_STEPS_MAX: usize = 16;
 /// Signals of a run that no step has received yet.
 pub const RUN_SIGNALS_MAX: u64 = 100;
 /// Days for which a finished run is kept.

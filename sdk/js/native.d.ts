@@ -66,6 +66,7 @@ declare const Request: typeof import("./runtime/request.js").Request;
 declare const Response: typeof import("./runtime/response.js").Response;
 declare const URL: typeof import("./runtime/url.js").URL;
 declare const URLSearchParams: typeof import("./runtime/search-params.js").URLSearchParams;
+type AbortSignal = import("./runtime/events.js").AbortSignal;
 type Blob = InstanceType<typeof Blob>;
 type Request = Omit<InstanceType<typeof Request>, "client">;
 type Response = InstanceType<typeof Response>;

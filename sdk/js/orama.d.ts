@@ -295,7 +295,7 @@ declare module "orama" {
     do<T>(name: string, options: StepOptions, code: (attempt: StepAttempt) => T | Promise<T>): Promise<T>;
     /** Runs the statements atomically and exactly once. */
     transaction(name: string, ...statements: (Statement | Statement[] | string)[]): Promise<void>;
-    /** Pauses the run for a duration, or until a time. */
+    /** Pauses the run for a duration, or until a time, which may be an RFC 3339 string. */
     sleep(name: string, time: Duration | Date): Promise<void>;
     /**
      * Waits for a signal, which has the step's name unless `signal` is set. Returns its payload, `true` if it has
@@ -309,6 +309,8 @@ declare module "orama" {
     retries?: number;
     /** The pause before the first retry: a second by default. It doubles each time, up to an hour. */
     backoff?: Duration;
+    /** The time for one attempt: by default and at most, the function's timeout. Reaching it is a failed attempt. */
+    timeout?: Duration;
   }
 
   export interface StepAttempt {
@@ -316,6 +318,8 @@ declare module "orama" {
     attempt: number;
     /** An idempotency key for external services, which is the same in every attempt of this step. */
     key: string;
+    /** Aborted when the attempt times out. Pass it to `fetch`. */
+    readonly signal: AbortSignal;
   }
 
   /** Thrown by a step's code to fail the step without a retry. */

@@ -20,7 +20,7 @@ use zeroize::Zeroizing;
 
 use super::Admin;
 use crate::auth::identity::PlatformKeys;
-use crate::database::{self, SqlCaller};
+use crate::database::{self, Headroom, SqlCaller};
 use crate::errors;
 use crate::metadata::NamespaceFlag;
 use crate::secrets::vault::{DataKey, Purpose, open, unwrap_key};
@@ -214,7 +214,10 @@ impl Admin {
             ops.push(op);
         }
         let until = Instant::now() + ROWS_TIMEOUT;
-        let written = self.sql.execute_own(caller, ops, until).await;
+        let written = self
+            .sql
+            .execute_own(caller, ops, Headroom::None, until)
+            .await;
         match written
             .map_err(|error| database::api_error(&error))?
             .outcome

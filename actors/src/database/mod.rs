@@ -36,6 +36,7 @@ pub use errors::api_error;
 pub(crate) use failure::told_to_guests;
 pub(crate) use fence::{check_epoch, is_superseded};
 pub use host::SqlStore;
+pub(crate) use json::parse_go_duration;
 pub use json::{
     BatchRequest, Fields, TransactionRequest, Unknown, argument, batch_envelope, brief,
     execute_envelope, parse_args, query_envelope, read_options, shown, transaction_envelope,
@@ -48,7 +49,7 @@ use check::Statement;
 use databases::{Databases, Node};
 pub(crate) use failure::{read_failed, write_failed};
 use metrics::{Kind, Metrics};
-pub(crate) use platform_tables::{platform_op, platform_query, read_rows};
+pub(crate) use platform_tables::{Headroom, platform_op, platform_query, read_rows};
 
 /// The size of a page of a database.
 const PAGE_BYTES: u64 = 4096;

@@ -22,6 +22,17 @@ const SPARE_PAGES: u32 = 4096;
 /// them.
 const NOT_THERE: &str = "no such table: _orama_";
 
+/// How far a write may take a database beyond its size limit.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Headroom {
+    None,
+    /// [`SPARE_PAGES`] beyond the namespace's limit.
+    Reserve,
+    /// [`SPARE_PAGES`] beyond the node's limit, for small rows. The database may be far larger than the namespace's own
+    /// limit, if that was lowered.
+    Platform,
+}
+
 /// A statement on the platform's tables. Its text is never made from a request.
 pub(crate) fn platform_op(sql: &'static str, args: Vec<SqlValue>) -> SqlOp {
     SqlOp {
@@ -58,15 +69,26 @@ impl Sql {
         }
     }
 
+    fn limits_with(&self, namespace: &Namespace, headroom: Headroom) -> SqlLimits {
+        let mut limits = self.limits_of(namespace);
+        limits.pages = match headroom {
+            Headroom::None => limits.pages,
+            Headroom::Reserve => limits.pages.saturating_add(SPARE_PAGES),
+            Headroom::Platform => self.0.limits.pages.saturating_add(SPARE_PAGES),
+        };
+        limits
+    }
+
     /// Like [`Self::execute`], for statements of which some are the platform's own. It is not counted as a
     /// call.
     pub(crate) async fn execute_own(
         &self,
         caller: SqlCaller<'_>,
         ops: Vec<SqlOp>,
+        headroom: Headroom,
         deadline: Instant,
     ) -> Result<Written, SqlError> {
-        let limits = self.limits_of(caller.namespace);
+        let limits = self.limits_with(caller.namespace, headroom);
         self.write(caller, ops, RowFormat::Objects, limits, deadline)
             .await
     }
@@ -81,11 +103,11 @@ impl Sql {
         spare: bool,
         deadline: Instant,
     ) -> Result<Written, SqlError> {
-        let mut limits = self.limits_of(&database.namespace);
-        if spare {
-            // The database may be far larger than the namespace's own limit, if that was lowered.
-            limits.pages = self.0.limits.pages.saturating_add(SPARE_PAGES);
-        }
+        let headroom = match spare {
+            true => Headroom::Platform,
+            false => Headroom::None,
+        };
+        let limits = self.limits_with(&database.namespace, headroom);
         let transaction = SqlTransaction {
             database: database.clone(),
             request_id: request_id.clone(),

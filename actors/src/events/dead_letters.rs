@@ -269,7 +269,7 @@ impl Events {
             let named = text(&json!(batch).to_string());
             let mut ops = Vec::new();
             if to == Move::Retry {
-                ops.extend(queued_again(&named, self.0.room()));
+                ops.extend(queued_again(&named, self.0.room(namespace)));
             }
             ops.push(platform_op(
                 named_letters!(

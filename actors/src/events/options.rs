@@ -33,10 +33,11 @@ pub(super) fn check_name(what: &str, name: &str) -> Result<(), ApiError> {
 }
 
 pub(super) fn duration(what: &str, text: &str) -> Result<Duration, ApiError> {
-    let duration = parse_duration(text).filter(|duration| *duration <= DELAY_MAX);
+    let duration = parse_duration(text).or_else(|| database::parse_go_duration(text));
+    let duration = duration.filter(|duration| *duration <= DELAY_MAX);
     duration.ok_or_else(|| {
         ApiError::validation(format!(
-            "{what} must be a duration such as 500ms, 30s, 5m, 2h or 3d, and at most {DELAY_MAX_DAYS}d"
+            "{what} must be a duration such as 500ms, 30s, 1m30s, 2h or 3d, and at most {DELAY_MAX_DAYS}d"
         ))
     })
 }
@@ -85,6 +86,16 @@ pub(super) fn is_id_taken(error: &SqlError) -> bool {
     error.message.contains(ID_TAKEN)
 }
 
+/// The statement that fails if delayed invocations, ids and runs use more than `quota` bytes.
+pub(super) fn check_durable_bytes(quota: u64) -> SqlOp {
+    let sql = "UPDATE _orama_dispatch SET bytes = NULL WHERE bytes > ?1";
+    platform_op(sql, vec![integer(quota)])
+}
+
+pub(super) fn is_over_quota(error: &SqlError) -> bool {
+    error.message.contains(OVER_QUOTA)
+}
+
 impl Inner {
     /// The invocation that has taken an id.
     pub(super) async fn holder_of(
@@ -112,14 +123,12 @@ impl Inner {
 
     /// The statement that fails if delayed invocations, ids and runs exceed their quota.
     pub(super) fn check_quota(&self, namespace: &Namespace) -> SqlOp {
-        let quota = self.queue.sql.max_bytes_of(namespace) / DURABLE_SHARE;
-        let sql = "UPDATE _orama_dispatch SET bytes = NULL WHERE bytes > ?1";
-        platform_op(sql, vec![integer(quota)])
+        check_durable_bytes(self.queue.sql.max_bytes_of(namespace) / DURABLE_SHARE)
     }
 
     /// The error for the client if that statement has failed.
     pub(super) fn over_quota(&self, error: &SqlError) -> Option<ApiError> {
-        error.message.contains(OVER_QUOTA).then(|| {
+        is_over_quota(error).then(|| {
             self.metrics.durable_over_quota.inc();
             let message = "delayed invocations, invocation ids and workflow runs have used up their quota, a quarter \
                 of the database's size limit; cancel or delete some";

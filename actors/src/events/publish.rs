@@ -11,7 +11,7 @@ use serde::Deserialize;
 use super::event::caller_text;
 use super::queue::{self, NewEvent, Receiver, blob, in_entries};
 use super::{Events, Inner};
-use crate::database::{self, SqlCaller, read_rows};
+use crate::database::{self, Headroom, SqlCaller, read_rows};
 use crate::errors;
 use crate::metering::Quantity;
 
@@ -110,7 +110,11 @@ impl Events {
             request_id: by.request_id,
             fence,
         };
-        let written = events.queue.sql.execute_own(caller, ops, deadline).await?;
+        let written = events
+            .queue
+            .sql
+            .execute_own(caller, ops, Headroom::None, deadline)
+            .await?;
         let index = written.index;
         let mut done = match written.outcome {
             SqlOutcome::Committed(done) => done,
@@ -167,7 +171,7 @@ impl Inner {
         if functions.is_empty() {
             return Vec::new();
         }
-        let (room, topology) = (self.room(), self.meta.topology());
+        let (room, topology) = (self.room(by.namespace), self.meta.topology());
         let event = |input| {
             let event = by.request_id.cause(by.function);
             let new = NewEvent {

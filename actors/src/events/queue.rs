@@ -16,7 +16,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::event::Event;
-use crate::database::{Sql, SqlCaller, platform_op, platform_query, read_rows};
+use crate::database::{Headroom, Sql, SqlCaller, platform_op, platform_query, read_rows};
 
 /// The timeout of a transaction or a read of these tables.
 pub(super) const DATABASE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -336,9 +336,12 @@ impl Queue {
             request_id,
             fence: None,
         };
-        let written = self
-            .sql
-            .execute_own(caller, ops, Instant::now() + DATABASE_TIMEOUT);
+        let written = self.sql.execute_own(
+            caller,
+            ops,
+            Headroom::None,
+            Instant::now() + DATABASE_TIMEOUT,
+        );
         committed(written.await?)
     }
 

@@ -190,10 +190,15 @@ impl Events {
             ops.extend(take_id(call.function, once, &id, now, due.unwrap_or(now)));
         }
         if let Some(due) = due {
-            ops.extend(timers::set(new, &receiver, due, self.0.share()));
+            ops.extend(timers::set(
+                new,
+                &receiver,
+                due,
+                self.0.share(call.namespace),
+            ));
         } else {
             ops.extend(self.0.record_call(&call, now));
-            ops.push(queue::add(new, self.0.room()));
+            ops.push(queue::add(new, self.0.room(call.namespace)));
         }
         if due.is_some() || options.id.is_some() {
             ops.push(self.0.check_quota(call.namespace));

@@ -77,7 +77,7 @@ impl Inner {
     fn result_quotas(&self, namespace: &Namespace) -> Option<(u64, u64)> {
         let anonymous = self.queue.sql.max_bytes_of(namespace) / ANONYMOUS_CALLS_SHARE;
         let is_counted = self.meta.topology().all_know(Release::RESULT_QUOTAS);
-        is_counted.then(|| (anonymous, self.share()))
+        is_counted.then(|| (anonymous, self.results_share(namespace)))
     }
 
     /// The statements that record a new invocation as pending.

@@ -43,20 +43,27 @@ pub(super) struct ScanResult {
 
 impl Inner {
     /// How many events may wait.
-    pub(super) fn room(&self) -> Room {
+    pub(super) fn room(&self, namespace: &Namespace) -> Room {
         match self.meta.topology().all_know(Release::EVENT_COUNTS) {
             true => Room::OfFunction {
-                bytes: self.share(),
+                bytes: self.share(namespace),
             },
             false => Room::OfNamespace,
         }
     }
 
-    /// Bytes that the waiting events of a function may take, and again its dead letters, and again the results
-    /// of a namespace's asynchronous invocations.
-    pub(super) fn share(&self) -> u64 {
-        let share = self.queue.sql.max_bytes() / EVENTS_SHARE;
-        share.max(EVENTS_SHARE_MIN_BYTES)
+    /// Bytes that the waiting events of a function may take, and again its dead letters.
+    pub(super) fn share(&self, namespace: &Namespace) -> u64 {
+        let limit = self.queue.sql.max_bytes_of(namespace);
+        match limit < self.queue.sql.max_bytes() {
+            true => limit / EVENTS_SHARE,
+            false => (limit / EVENTS_SHARE).max(EVENTS_SHARE_MIN_BYTES),
+        }
+    }
+
+    /// Bytes that the results of a namespace's asynchronous invocations may take.
+    pub(super) fn results_share(&self, namespace: &Namespace) -> u64 {
+        self.queue.sql.max_bytes_of(namespace) / EVENTS_SHARE
     }
 
     /// Whether a function is disabled and its events wait.
@@ -83,7 +90,7 @@ impl Inner {
         };
         let held = paces.held(now, changed);
         let paused = self.meta.paused_functions(namespace);
-        let share = self.share();
+        let share = self.share(namespace);
         let batch = running.batch(room);
         let wanted = Wanted {
             now,

@@ -106,7 +106,11 @@ impl Inner {
         ];
         let mut ops = vec![platform_op(
             results,
-            [&args[..], &[integer(self.share())]].concat(),
+            [
+                &args[..],
+                &[integer(self.results_share(&database.namespace))],
+            ]
+            .concat(),
         )];
         ops.extend(statements.map(|sql| platform_op(sql, args.clone())));
         self.queue
@@ -149,7 +153,11 @@ impl Events {
                     "INSERT OR IGNORE INTO _orama_calls (id, function, version, status, at, ended_at) \
                      SELECT event, function, version, 'cancelled', ?2, ?2 FROM _orama_timers WHERE event = ?1 \
                      AND (SELECT bytes FROM _orama_call_usage WHERE anonymous = 0) < ?3",
-                    vec![text(id), integer(now.0), integer(self.0.share() / 2)],
+                    vec![
+                        text(id),
+                        integer(now.0),
+                        integer(self.0.results_share(namespace) / 2),
+                    ],
                 ),
                 platform_op("DELETE FROM _orama_timers WHERE event = ?1", vec![text(id)]),
             ];

@@ -19,7 +19,7 @@ use serde::Deserialize;
 use zeroize::Zeroizing;
 
 use super::{Delivery, Device, PushDefaults, PushSender, Sender, Services, Settings, check_token};
-use crate::database::{self, Sql, SqlCaller, platform_op, platform_query, read_rows};
+use crate::database::{self, Headroom, Sql, SqlCaller, platform_op, platform_query, read_rows};
 use crate::hostfn::CallerContext;
 use crate::metadata::Metadata;
 use crate::outbound::Outbound;
@@ -100,9 +100,12 @@ impl Push {
     }
 
     async fn write(&self, caller: SqlCaller<'_>, ops: Vec<SqlOp>) -> Result<Vec<OpDone>, ApiError> {
-        let written = self
-            .sql
-            .execute_own(caller, ops, Instant::now() + DATABASE_TIMEOUT);
+        let written = self.sql.execute_own(
+            caller,
+            ops,
+            Headroom::None,
+            Instant::now() + DATABASE_TIMEOUT,
+        );
         match written.await.map_err(|e| database::api_error(&e))?.outcome {
             SqlOutcome::Committed(done) => Ok(done),
             SqlOutcome::RolledBack { error, .. } => Err(database::api_error(&error)),

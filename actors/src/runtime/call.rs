@@ -7,7 +7,7 @@ use bytes::Bytes;
 pub use futures::future::BoxFuture;
 use orama_proto::function::{Compatibility, FunctionVersion};
 use orama_proto::http::HttpHead;
-use orama_proto::invocation::{Lineage, LogLine, Principal, Trigger};
+use orama_proto::invocation::{InvocationStatus, Lineage, LogLine, Principal, Trigger};
 use orama_proto::{RequestId, Timestamp};
 
 use super::HttpExchange;
@@ -112,6 +112,8 @@ pub type PartialOutcome = parking_lot::Mutex<Option<Outcome>>;
 pub struct Outcome {
     /// The guest's output, or its error.
     pub result: Result<Bytes, GuestError>,
+    /// A failure that only logs and metrics show, because the caller reads it from the output.
+    pub logged_failure: Option<(InvocationStatus, String)>,
     /// Status and headers of the response, if the guest chose them.
     pub http: Option<HttpHead>,
     pub started_at: Timestamp,

@@ -17,6 +17,7 @@ use wasmtime::{Memory, ModuleExport, TypedFunc};
 
 use super::call::Call;
 use super::exchange::HttpExchange;
+use super::extensible::Extension;
 use super::headroom::Headroom;
 use super::limiter::MemoryAccount;
 use super::operations::Operations;
@@ -150,6 +151,8 @@ pub(crate) struct Guest {
     /// The value of the guest's monotonic clock at its start, in nanoseconds.
     pub(crate) monotonic_start: u64,
     pub(crate) deadline: Deadline,
+    /// Set in an invocation of a workflow.
+    pub(crate) extension: Option<Extension>,
     pub(crate) lane: Lane,
     pub(crate) activity: Option<Arc<Activity>>,
     pub(crate) account: MemoryAccount,
@@ -256,6 +259,7 @@ impl Guest {
             stacks: Stacks::default(),
             operations: Operations::default(),
             mailbox: None,
+            extension: None,
             started_at: Timestamp::now(),
             started,
             monotonic_start: MONOTONIC_START_NANOS,

@@ -8,6 +8,7 @@ mod compiler_process;
 mod engine;
 mod error;
 mod exchange;
+mod extensible;
 mod failure;
 pub(crate) mod guest;
 mod headroom;
@@ -42,6 +43,7 @@ use orama_cluster::MetaStore;
 use orama_proto::ContentId;
 use orama_proto::function::FunctionVersion;
 use orama_proto::gather::Program;
+use orama_proto::invocation::Trigger;
 use orama_proto::limits::MIB;
 use orama_proto::topology::Release;
 use parking_lot::Mutex;
@@ -231,7 +233,9 @@ impl Runtime {
             memory.record_peak_in(&module.recent);
         }
         let start = snapshot.as_ref().unwrap_or(module);
-        let outcome = if call.function.spec.options.reuse && module.is_reusable {
+        // A suspended run leaves promises that never settle, and module-level state would mix runs.
+        let is_reusable = module.is_reusable && call.trigger != Trigger::Workflow;
+        let outcome = if call.function.spec.options.reuse && is_reusable {
             reuse::run(&self.inner.idle, module, start, call, left).await
         } else {
             self.inner.idle.make_room();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use orama_proto::invocation::LogLevel;
+use orama_proto::invocation::{LogLevel, Trigger};
 use orama_proto::limits::OUTPUT_MAX_BYTES;
 use tokio::time::timeout;
 use wasmtime::{
@@ -15,8 +15,8 @@ use super::failure::{Failure, Stop, classify};
 use super::guest::{Deadline, Guest, Stdout};
 use super::output::{LineStream, Output};
 use super::prepared::{Mode, PreparedModule};
-use super::slices;
 use super::warm_memory::{self, WarmMemory};
+use super::{extensible, slices};
 
 /// How long `_initialize` of a reactor may take.
 pub(crate) const INITIALIZE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -38,12 +38,28 @@ pub(super) async fn run(
         left: Some(left),
         warm_memory,
     };
+    if running.store.data().trigger == Trigger::Workflow {
+        return Box::pin(run_extensible(module, &mut running)).await;
+    }
     // A guest that computes is stopped by a tick, and one that waits by this timer.
     let ended = timeout(limit, drive(module, &mut running.store))
         .await
         .unwrap_or(Err(Failure::Timeout));
     running.left = None;
     finish(running.store.data_mut(), ended)
+}
+
+async fn run_extensible(module: &PreparedModule, running: &mut Running<'_>) -> Outcome {
+    let deadline = running.store.data_mut().extend();
+    let ended = extensible::until(&deadline, drive(module, &mut running.store)).await;
+    running.left = None;
+    let guest = running.store.data_mut();
+    guest.lane.release();
+    let mut outcome = finish(guest, ended.unwrap_or(Err(Failure::Timeout)));
+    if let Some(epilogue) = guest.extension.take().and_then(|it| it.epilogue) {
+        epilogue(&mut guest.notes, &mut outcome).await;
+    }
+    outcome
 }
 
 /// Creates the store for an instance, which starts the clock of its first call.
@@ -268,6 +284,7 @@ pub(super) fn finish(guest: &mut Guest, ended: Result<Option<Vec<u8>>, Failure>)
     };
     Outcome {
         http,
+        logged_failure: None,
         result: judged.map(|()| guest.account.hand_over(output)),
         started_at: guest.started_at,
         duration,

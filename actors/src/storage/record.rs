@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use super::{Inner, StorageError};
-use crate::database::{SqlCaller, platform_op, platform_query};
+use crate::database::{Headroom, SqlCaller, platform_op, platform_query};
 
 /// The timeout of each request to the database.
 const DATABASE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -117,9 +117,12 @@ impl Inner {
         caller: SqlCaller<'_>,
         ops: Vec<SqlOp>,
     ) -> Result<Vec<OpDone>, StorageError> {
-        let written = self
-            .sql
-            .execute_own(caller, ops, Instant::now() + DATABASE_TIMEOUT);
+        let written = self.sql.execute_own(
+            caller,
+            ops,
+            Headroom::None,
+            Instant::now() + DATABASE_TIMEOUT,
+        );
         match written.await.map_err(StorageError::Record)?.outcome {
             SqlOutcome::Committed(done) => Ok(done),
             SqlOutcome::RolledBack { error, .. } => Err(StorageError::Record(error)),

@@ -129,9 +129,10 @@ pub(super) const TABLES: &[(&str, &str)] = &[
     counted!("_orama_signals", "_removed", "DELETE", (" - ", "old", ["name", "payload"])),
 ];
 
-/// Whether a statement of the platform may give the event queue work. Checkpoints and the check of a fencing token
+/// Whether a statement of the platform may give the event queue work. Checkpoints and their checks
 /// do not, and are frequent.
 pub fn concerns_queue(sql: &str) -> bool {
     !sql.starts_with("INSERT INTO _orama_steps")
         && !sql.starts_with("UPDATE _orama_dispatch SET epoch = NULL")
+        && !sql.starts_with("UPDATE _orama_dispatch SET bytes = NULL")
 }

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use clap::Subcommand;
 use orama_proto::api::workflows::{
-    RetryRunRequest, RunDetails, RunList, RunStarted, RunStatus, WorkflowRun, WorkflowStep,
+    RetryRunRequest, RunDetails, RunList, RunRetried, RunStarted, RunStatus, WorkflowRun,
+    WorkflowStep,
 };
 use orama_proto::limits::WORKFLOW_VALUE_MAX_BYTES;
 use reqwest::Method;
@@ -84,10 +85,11 @@ pub enum WorkflowCommand {
         /// The run's id
         id: String,
     },
-    /// Continue a failed run after its finished steps
+    /// Continue failed runs after their finished steps
     Retry {
-        /// The run's id
-        id: String,
+        /// The ids of the runs
+        #[arg(required = true, value_name = "ID")]
+        ids: Vec<String>,
         /// Continue on this version of the function; also moves a running or sleeping run
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
         version: Option<u64>,
@@ -146,14 +148,18 @@ pub async fn run(app: &mut App, command: WorkflowCommand) -> Result<(), CliError
             let response = client.bytes(&path, &[], Vec::new(), CALL_TIMEOUT).await?;
             confirm(app, &response, "Cancelled")
         }
-        WorkflowCommand::Retry { id, version } => {
-            let (path, body) = (["runs", &id, "retry"], RetryRunRequest { version });
-            let response = client.json(Method::POST, &path, &body).await?;
+        WorkflowCommand::Retry { ids, version } => {
+            for id in ids {
+                let (path, body) = (["runs", &id, "retry"], RetryRunRequest { version });
+                let response = client.json(Method::POST, &path, &body).await?;
+                confirm(app, &response, "Retrying")?;
+                explain_retry(app, &response.parse()?);
+            }
             if version.is_none() {
                 app.out
                     .progress("The run stays on its version; --version N moves it to a fixed one");
             }
-            confirm(app, &response, "Retrying")
+            Ok(())
         }
         WorkflowCommand::Delete { id } => {
             confirm(app, &client.delete(&["runs", &id]).await?, "Deleted")
@@ -171,8 +177,13 @@ async fn started(
         id,
         version,
         duplicate,
+        existing_status,
     } = response.parse()?;
     let summary = match duplicate {
+        true if existing_status == Some(RunStatus::Failed) => format!(
+            "Run {id} already exists and has failed; nothing was started. To continue it:  {} workflow retry {id}",
+            app.orama()
+        ),
         true => format!("Run {id} already exists; nothing was started"),
         false => format!("Started run {id} on version {version}"),
     };
@@ -197,7 +208,11 @@ async fn await_output(app: &mut App, client: &Client, id: &str) -> Result<(), Cl
     loop {
         tokio::time::sleep(pause).await;
         pause = POLL_MAX.min(pause * 2);
-        let response = client.get(&["runs", id], &[]).await?;
+        let response = match client.get(&["runs", id], &[]).await {
+            // The run waits for the same limit.
+            Err(CliError::Api(failure)) if failure.code == "RATE_LIMITED" => continue,
+            response => response?,
+        };
         let RunDetails { run, output, .. } = response.parse()?;
         if !run.status.is_finished() {
             continue;
@@ -212,6 +227,19 @@ async fn await_output(app: &mut App, client: &Client, id: &str) -> Result<(), Cl
             (_, Some(error)) => Err(CliError::Failed(format!("run {id} failed: {error}"))),
             (_, None) => Err(CliError::Failed(format!("run {id} was cancelled"))),
         };
+    }
+}
+
+fn explain_retry(app: &mut App, retried: &RunRetried) {
+    let (repeated, handled) = (retried.repeated_failures, retried.handled_failures);
+    app.out.progress(match repeated {
+        0 => "No failed step is repeated".to_owned(),
+        _ => format!("Failed steps that are repeated: {repeated}"),
+    });
+    if handled > 0 {
+        app.out.progress(format!(
+            "Failed steps that throw their stored error again, because the workflow has begun to handle it: {handled}"
+        ));
     }
 }
 

@@ -60,19 +60,19 @@ pub struct WorkflowRun {
     /// When it finished.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ended_at: Option<Timestamp>,
-    /// Why it failed.
+    /// Why it failed, or why it is paused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }
 
-/// A recorded step of a run. A step is not listed during its first attempt.
+/// A step of a run.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct WorkflowStep {
     /// The step's name.
     pub name: String,
     /// `do`, `transaction`, `sleep` or `wait`.
     pub kind: String,
-    /// `done`, `failed`, or `waiting` for its time, its signal or a retry.
+    /// `running`, `done`, `failed`, `waiting` for its time, its signal or a retry, or `interrupted` without a result.
     pub status: String,
     /// The number of recorded attempts.
     pub attempts: u32,
@@ -84,7 +84,7 @@ pub struct WorkflowStep {
     /// When a waiting step continues or times out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub due_at: Option<Timestamp>,
-    /// The result, or the signal's payload.
+    /// The result, or the signal's payload. It is omitted after the first 8 MiB of a run's results.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub output: Option<Value>,
     /// The error of the last attempt.
@@ -136,6 +136,23 @@ pub struct RunStarted {
     pub version: u64,
     /// Whether a run with this id already existed, so that nothing was started.
     pub duplicate: bool,
+    /// The status of that run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub existing_status: Option<RunStatus>,
+}
+
+/// The response to retrying a run.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct RunRetried {
+    /// The run.
+    #[serde(flatten)]
+    pub run: WorkflowRun,
+    /// The number of failed steps that run again.
+    #[serde(default)]
+    pub repeated_failures: u64,
+    /// The number of failed steps that throw their stored error again, because the workflow has begun to handle it.
+    #[serde(default)]
+    pub handled_failures: u64,
 }
 
 /// The body of a request to retry a run.

@@ -53,12 +53,20 @@ type Step struct {
 	ID      string
 	retries *int
 	backoff string
+	timeout string
 }
 
 // Retry returns a Step with which Do retries that often. The pause starts at backoff and doubles. The default is 3
 // retries and one second.
 func (s Step) Retry(retries int, backoff time.Duration) Step {
 	s.retries, s.backoff = &retries, milliseconds(backoff)
+	return s
+}
+
+// Timeout returns a Step with which an attempt of Do fails after that time. The default and the maximum is the
+// function's timeout.
+func (s Step) Timeout(timeout time.Duration) Step {
+	s.timeout = milliseconds(timeout)
 	return s
 }
 
@@ -74,7 +82,7 @@ type Attempt struct {
 //
 //	payment, err := fn.Do(step, "charge", func(a fn.Attempt) (string, error) { return charge(order, a.Key) })
 func Do[T any](step Step, name string, code func(Attempt) (T, error)) (result T, err error) {
-	request := stepRequest{Op: "begin", Name: name, Retries: step.retries, Backoff: step.backoff}
+	request := stepRequest{Op: "begin", Name: name, Retries: step.retries, Backoff: step.backoff, Timeout: step.timeout}
 	response, err := request.send(nil)
 	if err == nil && response.State == "run" {
 		var output []byte
@@ -87,7 +95,7 @@ func Do[T any](step Step, name string, code func(Attempt) (T, error)) (result T,
 			request = stepRequest{Op: "end", Name: name}
 		} else {
 			message := problem.Error()
-			request.Op, request.Error = "fail", &message
+			request.Op, request.Error, request.Timeout = "fail", &message, ""
 		}
 		for ; problem != nil; problem = errors.Unwrap(problem) {
 			if _, ok := problem.(*nonRetryable); ok {

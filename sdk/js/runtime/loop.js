@@ -132,9 +132,12 @@ function runJobs() {
   }
 }
 
+/** Whether there is no timer and no operation. */
+export const isIdle = () => !timers.first && !hasPending();
+
 /** Waits for operations and the next timer, and runs that if it is due. Returns false if there is neither. */
 function turn() {
-  if (!timers.first && !hasPending()) return false;
+  if (isIdle()) return false;
   hooks?.beforeWait();
   const now = system.now();
   const rest = Math.max((timers.first?.due ?? Infinity) - now, 0);
@@ -170,8 +173,7 @@ export function interrupt(reason) {
 /**
  * Runs the loop until `value` resolves, and returns the result. Other work may still be pending.
  * @param {any} value
- * @param {(isStuck: boolean) => boolean} [shouldStop] Ends the wait without a result. It is called when no microtask
- * is left, and again with `isStuck` if there is no timer or operation either.
+ * @param {() => boolean} [shouldStop] Ends the wait without a result. It is called when no microtask is left.
  */
 export function runUntil(value, shouldStop) {
   if (typeof value?.then !== "function") return value;
@@ -180,11 +182,9 @@ export function runUntil(value, shouldStop) {
     runJobs();
     const result = system.resultOf(promise, PENDING);
     if (result !== PENDING) return result;
-    if (shouldStop?.(false)) return;
+    if (shouldStop?.()) return;
     if (interruption) throw interruption.reason;
-    if (turn()) continue;
-    if (shouldStop?.(true)) return;
-    throw new Error(STUCK);
+    if (!turn()) throw new Error(STUCK);
   }
 }
 

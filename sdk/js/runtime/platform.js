@@ -16,6 +16,14 @@ export class NonRetryableError extends Error {
   get name() {
     return "NonRetryableError";
   }
+
+  /** A failed step throws an `OramaError` with the name of the original error. @param {any} value */
+  static [Symbol.hasInstance](value) {
+    // biome-ignore-start lint/complexity/noThisInStatic: it may be a subclass.
+    if (Object.prototype.isPrototypeOf.call(this.prototype, value)) return true;
+    return this === NonRetryableError && value instanceof OramaError && value.name === "NonRetryableError";
+    // biome-ignore-end lint/complexity/noThisInStatic: as above.
+  }
 }
 
 /** An expected failure, whose status and message are returned to the caller. */

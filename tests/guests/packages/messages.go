@@ -30,6 +30,13 @@ func flow(in input, step fn.Step) (any, error) {
 		step.Sleep("same", 0)
 		return "the error was ignored", nil
 	}
+	if in.Do == "hang" {
+		_, err := fn.Do(step.Retry(1, time.Millisecond).Timeout(time.Millisecond), "hang", func(fn.Attempt) (int, error) {
+			time.Sleep(time.Hour)
+			return 0, nil
+		})
+		return err.Error(), nil
+	}
 	attempt, err := fn.Do(step.Retry(1, time.Millisecond), "flaky", func(a fn.Attempt) (int, error) {
 		if a.Number == 1 || a.Key == "" {
 			return 0, errors.New("not yet")

@@ -21,6 +21,13 @@ fn flow(input: Json, step: &Step) -> Outcome {
         let _ = step.sleep("same", Duration::ZERO);
         return Ok("the error was ignored".into());
     }
+    if input["do"].as_str() == Some("hang") {
+        let hung = step.retry(1, moment).timeout(moment).run("hang", |_| {
+            std::thread::sleep(Duration::from_secs(3_600));
+            Ok(0)
+        });
+        return Ok(hung.unwrap_err().to_string().into());
+    }
     let attempt = step.retry(1, moment).run("flaky", |attempt| {
         if attempt.number == 1 || attempt.key.is_empty() {
             return Err("not yet".into());

@@ -110,11 +110,8 @@ const workflows = {
   twice: catching(async (step) => {
     for (const n of [1, 2]) await step.do("same", () => n);
   }),
-  largeStep: catching((step) => step.do("large", () => "x".repeat(300_000))),
+  largeStep: catching((step) => step.do("large", () => "x".repeat(800_000))),
   largeResult: async () => "x".repeat(300_000),
-  manyResults: catching(async (step) => {
-    for (let n = 0; n < 40; n++) await step.do(`step ${n}`, () => "x".repeat(250_000));
-  }),
   longSleep: catching((step) => step.sleep("long", "400d")),
   endless: catching(async (step) => {
     for (let n = 0; ; n++) await step.do(`step ${n}`, () => n);

@@ -173,6 +173,108 @@ async fn a_thousand_runs_and_the_order_of_keys_survive_killed_leaders() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn large_runs_complete_through_a_killed_leader() {
+    let count = size(150, 5_000);
+    let mut cluster = Cluster::start(3, Options::default()).await;
+    let shop = cluster.node(0).tenant("shop").await;
+    let database = Database::of(&shop);
+    database
+        .exec("CREATE TABLE totals (n)", Vec::new())
+        .await
+        .done();
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/guests/scripts/billing.js");
+    let module = guests::script(&std::fs::read_to_string(path).unwrap());
+    shop.deploy(Deploy::new("billing", &module)).await;
+    let group = cluster.group_of(0, "shop").await;
+    let client = Client((0..3).map(|i| cluster.node(i).tenant_of(&shop)).collect());
+    for run in [0, 1] {
+        let path = format!("/v1/functions/billing/runs?id=run-{run}");
+        let input = json!({"count": count, "parallel": run == 1});
+        client.submit(0, &path, &[], input).await;
+    }
+    let began = Instant::now();
+    let leader = loop {
+        let mut steps = 0.0;
+        for i in 0..3 {
+            steps += cluster.node(i).metric("orama_workflow_steps_total").await;
+        }
+        match cluster.leader(0, group).await {
+            Some(leader) if steps >= count as f64 => break leader,
+            _ => assert!(began.elapsed() < PATIENCE, "only {steps} steps"),
+        }
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    };
+    cluster.kill(leader);
+    client.await_count("SELECT count(*) FROM totals", 2).await;
+    for run in [0, 1] {
+        let details = finished(&client.0[(leader + 1) % 3], run).await;
+        assert_eq!(details["output"], count, "{}", details["run"]);
+        assert_eq!(details["steps"].as_array().unwrap().len(), 2 * count + 2);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs release 0.2.14; `./check --full` runs it"]
+async fn modules_and_sleeping_runs_of_the_previous_release_continue() {
+    const FLOW: &str = r#"import { db } from "orama";
+    export default { async workflow(input, step) {
+      const charge = (name) => step.do(name, () => db.exec`INSERT INTO effects VALUES (${step.id}, ${name})`.then(() => 1));
+      const charges = (name, length) => Promise.all(Array.from({ length }, (_, n) => charge(name + n)));
+      const before = await charges("before", 20);
+      await step.waitFor("go");
+      return before.length + (await charges("after", 40)).length;
+    } };"#;
+    let older = orama_tests::older_release("0.2.14");
+    let options = Options {
+        program: Some(older.clone()),
+        ..Options::default()
+    };
+    let mut cluster = Cluster::start(3, options).await;
+    let shop = cluster.node(0).tenant("shop").await;
+    let create = "CREATE TABLE effects (run, step)";
+    Database::of(&shop).exec(create, Vec::new()).await.done();
+    let project = tempfile::tempdir().unwrap();
+    std::fs::write(project.path().join("function.yaml"), "name: old\n").unwrap();
+    std::fs::write(project.path().join("function.js"), FLOW).unwrap();
+    let mut deploy = tokio::process::Command::new(older);
+    deploy
+        .args(["function", "deploy"])
+        .current_dir(project.path());
+    deploy.env_clear().env("HOME", project.path());
+    deploy
+        .env("ORAMA_API_URL", shop.url())
+        .env("ORAMA_TOKEN", &shop.credential);
+    let deployed = deploy.output().await.unwrap();
+    assert!(deployed.status.success(), "{deployed:?}");
+    shop.deploy(Deploy::new("new", &guests::script(FLOW))).await;
+
+    // The new module waits for a new node. Each old run continues at another stage of the upgrade.
+    let client = Client((0..3).map(|i| cluster.node(i).tenant_of(&shop)).collect());
+    for (run, function) in ["old", "old", "old", "new"].into_iter().enumerate() {
+        let path = format!("/v1/functions/{function}/runs?id=run-{run}");
+        client.submit(0, &path, &[], json!({})).await;
+    }
+    client.await_count("SELECT count(*) FROM effects", 60).await;
+    let complete = async |run| {
+        let path = format!("/v1/runs/run-{run}/signals/go");
+        client.submit(0, &path, &[], json!(true)).await;
+        let details = finished(&shop, run).await;
+        assert_eq!(details["output"], 60, "{}", details["run"]);
+    };
+    for upgraded in 0..3 {
+        cluster.stop(upgraded).await;
+        let node = cluster.node_mut(upgraded);
+        node.reconfigure(|builder| builder.binary(orama_binary()));
+        cluster.start_node(upgraded).await;
+        complete(upgraded as u64).await;
+    }
+    complete(3).await;
+    // A restart may interrupt the steps of the new module.
+    let sql = "SELECT count(*) FROM effects WHERE run <> 'run-3'";
+    assert_eq!(client.await_count(sql, 0).await, 3 * 60);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs release 0.2.9; `./check --full` runs it"]
 async fn options_and_runs_wait_for_the_last_older_member() {
     let options = Options {

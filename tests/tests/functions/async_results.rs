@@ -213,3 +213,27 @@ async fn quotas_begin_when_the_last_member_is_upgraded() {
         .await
         .expect_error(ErrorCode::RateLimited, &["quota"]);
 }
+
+#[tokio::test]
+async fn results_stay_within_a_share_of_the_namespaces_own_limit() {
+    let node = Node::start().await;
+    let tenant = node.tenant("shop").await;
+    let limits = Some(json!({"limits": {"database_bytes": "8MiB"}}));
+    let limited = node.admin(Method::PATCH, "/v1/admin/namespaces/shop/limits", limits);
+    limited.await.expect(200);
+    let page = guests::script("export default () => 'x'.repeat(200_000)");
+    tenant.deploy(Deploy::new("page", &page)).await;
+    let invoke = async || {
+        let path = "/v1/functions/page/invoke?async=1";
+        tenant.call(Method::POST, path, "{}").await
+    };
+    // The sixth result exceeds 1 MiB.
+    for _ in 0..6 {
+        result(&tenant, &invoke().await.expect(202).json()).await;
+    }
+    invoke()
+        .await
+        .expect_error(ErrorCode::RateLimited, &["quota"]);
+    let fill = "CREATE TABLE filled AS SELECT zeroblob(900000) FROM json_each('[1,2,3,4,5,6,7]')";
+    Database::of(&tenant).exec(fill, Vec::new()).await.done();
+}

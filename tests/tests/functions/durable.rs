@@ -1,8 +1,10 @@
 //! Durable work on one node: delayed and ordered invocations, and workflows.
 
 mod event_loop;
+mod guarantees;
 mod invocations;
 mod lifecycle;
+mod model;
 mod workflows;
 
 use std::path::Path;
@@ -15,9 +17,13 @@ use serde_json::{Value, json};
 
 /// A function from a file in `tests/guests/scripts`.
 fn function(name: &str, file: &str) -> Deploy {
+    function_with_timeout(name, file, 120)
+}
+
+fn function_with_timeout(name: &str, file: &str, seconds: u32) -> Deploy {
     let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("guests/scripts");
     let source = std::fs::read_to_string(scripts.join(file)).unwrap();
-    Deploy::new(name, &guests::script(&source)).timeout(120)
+    Deploy::new(name, &guests::script(&source)).timeout(seconds)
 }
 
 /// The function `jobs`, whose input selects a job or a workflow.

@@ -279,6 +279,16 @@ async fn durable_work(tenant: &Tenant, orama: &Orama) {
     let direct = tenant.invoke("flow", "{}").await;
     direct.expect_error(ErrorCode::ValidationFailed, &["is a workflow"]);
 
+    let hang = [
+        "workflow",
+        "start",
+        "flow",
+        "--id",
+        "hang",
+        "--data",
+        r#"{"do":"hang"}"#,
+    ];
+    orama.ok(&hang).await;
     let reply = tenant.invoke("uses", r#"{"do":"durable"}"#).await;
     let reply = reply.expect(200).json();
     let calls = r#"[false,true,null,false,true,false,null,null,"cancelled","NOT_FOUND"]"#;
@@ -295,6 +305,12 @@ async fn durable_work(tenant: &Tenant, orama: &Orama) {
     // The cancelled run may have inserted 7.
     let orders = "SELECT group_concat(id) FROM orders WHERE id != 7";
     await_value(tenant, orders, "5").await;
+    let hung = finished_run(tenant, "hang").await;
+    assert_eq!(
+        hung["output"],
+        r#"step hang: step "hang" timed out after 1 ms"#
+    );
+    assert_eq!(hung["steps"][0]["attempts"], 2);
     let twice = finished_run(tenant, reply[2].as_str().unwrap()).await;
     let error = twice["run"]["error"].as_str().unwrap_or_default();
     assert!(error.contains("\"same\""), "{twice}");

@@ -148,7 +148,7 @@ const OTHERWISE_IN_JS: &[(&[&str], &str)] = &[
         "options",
     ),
     (
-        &["workflow", "do", "retry", "sleep", "sleep_until"],
+        &["workflow", "do", "retry", "timeout", "sleep", "sleep_until"],
         "the `workflow` handler and its `step`",
     ),
     (&["wait_for"], "a member of `step`"),

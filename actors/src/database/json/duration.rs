@@ -18,7 +18,7 @@ const UNITS: [(&str, f64); 8] = [
 const MAX_NANOS: f64 = i64::MAX as f64;
 
 /// Reads a duration; `None` when it is invalid or negative. `0` needs no unit.
-pub(super) fn parse(text: &str) -> Option<Duration> {
+pub(crate) fn parse(text: &str) -> Option<Duration> {
     let mut rest = text.strip_prefix('+').unwrap_or(text);
     if rest == "0" {
         return Some(Duration::ZERO);

@@ -10,6 +10,7 @@ mod request;
 mod tests;
 mod value;
 
+pub(crate) use duration::parse as parse_go_duration;
 pub(crate) use envelope::{
     array_read_envelope, array_write_envelope, cut, only, published_envelope,
 };

@@ -2,9 +2,11 @@
 //! `workflow_step` serves the steps of a run. Both take a request in JSON and a payload, and return JSON.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use orama_proto::api::events::InvokeOptions;
+use orama_proto::invocation::LogLevel;
 use orama_proto::limits::{CALL_DEPTH_MAX, INVOKE_BODY_MAX_BYTES};
 use orama_proto::topology::Release;
 use orama_proto::{ApiError, FunctionName};
@@ -16,12 +18,15 @@ use crate::database::host::{DatabaseUse, HostResult};
 use crate::events::workflows::{Execution, NewRun, StepResponse};
 use crate::events::{Events, Functions};
 use crate::hostfn::CallerContext;
-use crate::hostfn::bytes::{bytes, give, warn};
+use crate::hostfn::bytes::{bytes, give};
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{Import, import};
-use crate::runtime::slices;
+use crate::runtime::{Stop, slices};
 
 type Callees = Arc<dyn Functions>;
+
+/// Longer than the reads and writes of one request of `workflow_step` can take.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) const FAMILY: &[Import<Callees>] = &[
     import!(bytes durable_request(request: u32, request_len: u32, payload: u32, payload_len: u32) = durable(callees)).since(Release::WORKFLOWS),
@@ -148,27 +153,50 @@ async fn step(
     payload: u32,
     payload_len: u32,
 ) -> HostResult {
-    let response = match arguments(
-        &mut caller,
-        &callees,
-        [request, request_len, payload, payload_len],
-    ) {
+    // Otherwise a guest that does nothing but call this would never be stopped.
+    if Instant::now() >= caller.data().deadline.at {
+        return Err(Stop::Timeout.into());
+    }
+    let pointers = [request, request_len, payload, payload_len];
+    let response = match arguments(&mut caller, &callees, pointers) {
         Ok((events, context, request, payload)) => {
-            let trigger = caller.data().trigger;
-            let mut execution = std::mem::take(caller.data_mut().notes.of::<Execution>());
-            let step =
-                Box::pin(events.step((&context, trigger), &mut execution, &request, &payload));
-            let (response, warning) = slices::wait(&mut caller, step).await;
-            if let Some(warning) = warning {
-                warn(&mut caller, &warning);
-            }
-            let notes = &mut caller.data_mut().notes;
-            let database = notes.of::<DatabaseUse>();
-            database.written = database.written.max(execution.written);
-            *notes.of::<Execution>() = execution;
-            response
+            run_step(&mut caller, events, context, &request, &payload).await
         }
         Err(error) => StepResponse::Aborted { error },
     };
     give(&mut caller, &serde_json::to_vec(&response)?).await
+}
+
+async fn run_step(
+    caller: &mut Caller<'_, Guest>,
+    events: &Events,
+    context: CallerContext,
+    request: &[u8],
+    payload: &[u8],
+) -> StepResponse {
+    let guest = caller.data_mut();
+    let mut execution = std::mem::take(guest.notes.of::<Execution>());
+    execution.ends.get_or_insert(context.deadline);
+    // The request has its own timeouts, and a checkpoint should not be cut off.
+    guest.move_deadline(Instant::now() + REQUEST_TIMEOUT);
+    let step = events.step((&context, guest.trigger), &mut execution, request, payload);
+    let (response, warning) = slices::wait(caller, Box::pin(step)).await;
+    let guest = caller.data_mut();
+    guest.move_deadline(execution.deadline().unwrap_or(context.deadline));
+    if let Some(warning) = warning {
+        guest.log.warn(&warning);
+    }
+    let database = guest.notes.of::<DatabaseUse>();
+    database.written = database.written.max(execution.written);
+    *guest.notes.of::<Execution>() = execution;
+    if let (StepResponse::Loaded { id, .. }, Some(extension)) = (&response, &mut guest.extension) {
+        let events = events.clone();
+        extension.epilogue = Some(Box::new(move |notes, outcome| {
+            Box::pin(async move { events.after_invocation(&context, notes.of(), outcome).await })
+        }));
+        // Logs can then be searched by the run's id.
+        let line = format!("workflow run {id}");
+        guest.log.push_bytes(LogLevel::Info, line.as_bytes());
+    }
+    response
 }

@@ -1,226 +1,173 @@
-//! One invocation of a workflow: the steps that earlier ones have recorded, and the rules for every step.
+//! One invocation of a workflow: its state, and the requests that concern the whole run.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::time::{Duration, Instant};
 
+use orama_proto::Timestamp;
 use orama_proto::invocation::{Fence, Trigger};
-use orama_proto::limits::{RUN_RESULTS_MAX_BYTES, RUN_STEPS_MAX};
-use orama_proto::sql::{ReadLevel, SqlError, SqlValue};
-use orama_proto::{ApiError, Timestamp};
-use serde::{Deserialize, Serialize};
-use serde_json::value::RawValue;
+use orama_proto::sql::{SqlCode, SqlError, SqlValue};
+use serde::Deserialize;
 
-use crate::database::read_rows;
-use crate::events::Inner;
-use crate::events::options::check_name;
-use crate::events::queue::{integer, text};
+use super::history::History;
+use super::protocol::{Interruption, Response, StepResponse, raw};
+use crate::events::outcome::after;
+use crate::events::queue::integer;
+use crate::events::{Events, Inner};
 use crate::hostfn::CallerContext;
 
-/// The response of `workflow_step`.
-#[derive(Serialize)]
-#[serde(tag = "state", rename_all = "lowercase")]
-pub(in crate::events) enum StepResponse {
-    Loaded {
-        id: String,
-        input: Box<RawValue>,
-    },
-    Done {
-        output: Box<RawValue>,
-    },
-    /// The step has failed for good. The workflow may handle that.
-    Failed {
-        error: String,
-    },
-    /// The SDK is to run the step's code, and report its result.
-    Run {
-        attempt: u32,
-        key: String,
-    },
-    /// The invocation is to end. The run continues at this time, in microseconds.
-    Suspended {
-        until: u64,
-    },
-    /// The workflow has broken a rule, and its run fails.
-    Aborted {
-        error: String,
-    },
+/// How long a run pauses after a checkpoint has failed, and after it did so in a full database.
+const UNAVAILABLE_PAUSE: Duration = Duration::from_secs(1);
+const FULL_PAUSE: Duration = Duration::from_secs(60);
+/// How long the SDK has to report a step's timeout itself, and to end the invocation after a late checkpoint.
+const GRACE: Duration = Duration::from_secs(1);
+
+/// An attempt whose code is running.
+pub(super) struct Running {
+    pub(super) timeout: Duration,
+    pub(super) deadline: Instant,
+    /// The pause before the next attempt, if there is one.
+    pub(super) backoff: Option<Duration>,
 }
 
-/// Why a step has no result.
-pub(super) enum Interruption {
-    /// Of the platform. The workflow must not take it for a failure of its step.
-    Database(SqlError),
-    Rule(String),
-}
-
-impl From<SqlError> for Interruption {
-    fn from(error: SqlError) -> Self {
-        Self::Database(error)
-    }
-}
-
-impl From<ApiError> for Interruption {
-    fn from(error: ApiError) -> Self {
-        Self::Rule(error.message)
-    }
-}
-
-/// A row of `_orama_steps`, without a large output.
-#[derive(Deserialize)]
-pub(super) struct Recorded {
-    name: String,
-    kind: String,
-    pub(super) status: String,
-    pub(super) attempts: u32,
-    pub(super) due: Option<u64>,
-    error: Option<String>,
-    output: Option<String>,
-    size: usize,
-}
-
-/// The state of an invocation, which its instance holds.
+/// The state of an invocation, which its instance holds. Steps are known by their position in the history.
 #[derive(Default)]
 pub(in crate::events) struct Execution {
     pub(super) run: String,
-    /// The recorded steps that this invocation has not reached yet.
-    recorded: HashMap<String, Recorded>,
-    /// The steps that it has reached. Those whose code is running have their attempt and start.
-    pub(super) reached: HashMap<String, Option<(u32, Timestamp)>>,
-    result_bytes: usize,
+    pub(super) is_ordered: bool,
+    pub(super) history: History,
+    pub(super) running: BTreeMap<usize, Running>,
+    /// The waiting steps that the workflow has reached, by due time and by signal.
+    pub(super) timers: BTreeSet<(u64, usize)>,
+    pub(super) waits: HashMap<String, BTreeSet<usize>>,
+    /// When the failures that the workflow has received were recorded, in increasing order.
+    pub(super) failures: Vec<u64>,
+    /// Whether the run's error says that it is paused.
+    pub(super) is_paused: bool,
+    /// Whether it has recorded more than the start of attempts.
     pub(super) has_progressed: bool,
+    /// The end of the function's timeout.
+    pub(in crate::events) ends: Option<Instant>,
+    pub(super) last_write: Option<Instant>,
     /// The log index of its last write.
     pub(in crate::events) written: u64,
 }
 
-pub(super) fn raw(json: String) -> Result<Box<RawValue>, Interruption> {
-    RawValue::from_string(json).map_err(|_| Interruption::Rule("a stored value is not JSON".into()))
-}
-
-pub(super) fn fence_of(context: &CallerContext, trigger: Trigger) -> Result<Fence, Interruption> {
-    let fence = context
-        .lineage
-        .fence
-        .filter(|_| trigger == Trigger::Workflow);
-    fence.ok_or_else(|| Interruption::Rule("steps can only be used in a workflow run".into()))
-}
-
 impl Execution {
-    /// Reads the run and its steps.
-    pub(super) async fn load(
-        &mut self,
-        events: &Inner,
-        context: &CallerContext,
-        fence: Fence,
-    ) -> Result<StepResponse, Interruption> {
+    /// When the invocation is stopped, unless it makes another request. Each step gets its whole timeout, however
+    /// late it began.
+    pub(in crate::events) fn deadline(&self) -> Option<Instant> {
+        let steps = self.running.values().map(|step| step.deadline + GRACE);
+        let deadline = steps.max().or(self.ends);
+        deadline.max(self.last_write.map(|at| at + GRACE))
+    }
+}
+
+/// Serves one request.
+pub(super) struct Stepper<'a> {
+    pub(super) events: &'a Inner,
+    pub(super) context: &'a CallerContext,
+    pub(super) execution: &'a mut Execution,
+    pub(super) fence: Fence,
+}
+
+impl Events {
+    /// Serves a request of a workflow's SDK. Also returns a warning for the function's log.
+    pub(in crate::events) async fn step(
+        &self,
+        (context, trigger): (&CallerContext, Trigger),
+        execution: &mut Execution,
+        request: &[u8],
+        payload: &[u8],
+    ) -> (StepResponse, Option<String>) {
+        let aborted = |error| (StepResponse::Aborted { error }, None);
+        let (Trigger::Workflow, Some(fence)) = (trigger, context.lineage.fence) else {
+            return aborted("steps can only be used in a workflow run".into());
+        };
+        let request = match serde_json::from_slice(request) {
+            Ok(request) => request,
+            Err(error) => return aborted(format!("a step is not valid: {error}")),
+        };
+        let mut stepper = Stepper {
+            events: &self.0,
+            context,
+            execution,
+            fence,
+        };
+        match stepper.serve(request, payload).await {
+            Ok(response) => (response, None),
+            Err(Interruption::Rule(error)) => aborted(error),
+            Err(Interruption::Database(error)) => {
+                let mut pause = UNAVAILABLE_PAUSE;
+                if error.code == SqlCode::StorageQuotaExceeded {
+                    pause = FULL_PAUSE;
+                    stepper.note_pause(&error).await;
+                }
+                let until = after(Timestamp::now(), pause).0;
+                let warning = format!("the workflow is interrupted: {error}");
+                (StepResponse::Suspended { until }, Some(warning))
+            }
+        }
+    }
+}
+
+impl Stepper<'_> {
+    /// Reads the run and its steps. Earlier attempts are superseded, so the two reads need no common snapshot.
+    pub(super) async fn load(&mut self, is_ordered: bool) -> Response {
         #[derive(Deserialize)]
         struct Run {
             run: String,
             input: String,
+            error: Option<String>,
         }
-        let queries = [
-            "SELECT run, input FROM _orama_runs WHERE ended_at IS NULL \
-             AND run = (SELECT topic FROM _orama_events WHERE id = ?1 AND due = ?2) \
-             AND (SELECT epoch FROM _orama_dispatch) = ?3",
-            "SELECT name, kind, status, attempts, due, error, ifnull(octet_length(output), 0) AS size, \
-             CASE WHEN octet_length(output) <= 1024 THEN output END AS output FROM _orama_steps \
-             WHERE run = (SELECT topic FROM _orama_events WHERE id = ?1 AND due = ?2) AND ?3",
-        ];
-        let args = vec![
-            SqlValue::Integer(fence.row),
-            integer(fence.due),
-            integer(fence.epoch),
-        ];
-        let queries = queries.map(|sql| (sql, args.clone())).into();
-        let found = events
-            .queue
-            .read(context.namespace(), queries, ReadLevel::Linearizable)
-            .await?;
-        let superseded =
-            || SqlError::invalid("this attempt was superseded by a later one, or cancelled");
-        let [run, steps] = &found[..] else {
-            return Err(superseded().into());
+        if !self.execution.run.is_empty() {
+            return Err(Interruption::Rule("the run is already loaded".into()));
+        }
+        let (queue, namespace) = (&self.events.queue, self.context.namespace());
+        let event = vec![SqlValue::Integer(self.fence.row), integer(self.fence.due)];
+        let sql = "SELECT run, input, error FROM _orama_runs WHERE ended_at IS NULL \
+            AND run = (SELECT topic FROM _orama_events WHERE id = ?1 AND due = ?2) \
+            AND (SELECT epoch FROM _orama_dispatch) = ?3";
+        let args = [&event[..], &[integer(self.fence.epoch)]].concat();
+        let (mut run, history) = tokio::try_join!(
+            queue.rows::<Run>(namespace, sql, args),
+            History::load(queue, namespace, event),
+        )?;
+        let run = run.pop().ok_or_else(|| {
+            SqlError::invalid("this attempt was superseded by a later one, or cancelled")
+        })?;
+        let order = match is_ordered {
+            true => history.order(),
+            false => Vec::new(),
         };
-        let run = read_rows::<Run>(run)?.pop().ok_or_else(superseded)?;
-        let steps = read_rows::<Recorded>(steps)?;
-        self.result_bytes = steps.iter().map(|step| step.size).sum();
-        self.recorded = steps
-            .into_iter()
-            .map(|step| (step.name.clone(), step))
-            .collect();
-        self.run.clone_from(&run.run);
+        let execution = &mut *self.execution;
+        (execution.history, execution.is_ordered) = (history, is_ordered);
+        (execution.run, execution.is_paused) = (run.run.clone(), run.error.is_some());
         Ok(StepResponse::Loaded {
             id: run.run,
             input: raw(run.input)?,
+            order,
+            yield_ms: self.until_yield().as_millis(),
         })
     }
 
-    /// Notes that the workflow has reached a step, and returns its record if it has one.
-    pub(super) fn reach(
-        &mut self,
-        name: &str,
-        kind: &str,
-    ) -> Result<Option<Recorded>, Interruption> {
-        check_name("a step's name", name)?;
-        if self.run.is_empty() {
-            return Err(Interruption::Rule("the run is not loaded".into()));
-        }
-        if self.reached.insert(name.to_owned(), None).is_some() {
-            let message =
-                format!("two steps are named {name:?}; in a loop, add the index to the name");
-            return Err(Interruption::Rule(message));
-        }
-        match self.recorded.remove(name) {
-            None if self.reached.len() + self.recorded.len() > RUN_STEPS_MAX => {
-                Err(Interruption::Rule(format!(
-                    "step {name:?} exceeds the limit of {RUN_STEPS_MAX} steps in a run; start another run to continue"
-                )))
-            }
-            Some(step) if step.kind != kind => Err(Interruption::Rule(format!(
-                "step {name:?} was recorded as a {} step, and is now a {kind} step",
-                step.kind
-            ))),
-            step => Ok(step),
-        }
+    pub(super) fn function_timeout(&self) -> Duration {
+        Duration::from_secs(self.context.function.spec.timeout_seconds.into())
     }
 
-    /// The response for a step that has ended in an earlier invocation.
-    pub(super) async fn replay(
-        &self,
-        events: &Inner,
-        context: &CallerContext,
-        step: Recorded,
-    ) -> Result<StepResponse, Interruption> {
-        #[derive(Deserialize)]
-        struct Large {
-            output: String,
-        }
-        let output = match (step.error, step.output) {
-            (Some(error), _) => return Ok(StepResponse::Failed { error }),
-            (None, Some(output)) => output,
-            (None, None) => {
-                let sql = "SELECT output FROM _orama_steps WHERE run = ?1 AND name = ?2";
-                let args = vec![text(&self.run), text(&step.name)];
-                let found = events
-                    .queue
-                    .rows::<Large>(context.namespace(), sql, args)
-                    .await?
-                    .pop();
-                found
-                    .ok_or_else(|| SqlError::invalid("the run was deleted"))?
-                    .output
-            }
-        };
-        Ok(StepResponse::Done {
-            output: raw(output)?,
-        })
+    /// The time until half of the function's timeout has passed.
+    fn until_yield(&self) -> Duration {
+        let ends = self.execution.ends.unwrap_or(self.context.deadline);
+        let left = ends.saturating_duration_since(Instant::now());
+        left.saturating_sub(self.function_timeout() / 2)
     }
 
-    pub(super) fn count_result(&mut self, name: &str, bytes: usize) -> Result<(), Interruption> {
-        self.result_bytes += bytes;
-        match self.result_bytes > RUN_RESULTS_MAX_BYTES {
-            true => Err(Interruption::Rule(format!(
-                "with step {name:?}, the results of the run exceed their limit of {RUN_RESULTS_MAX_BYTES} bytes"
-            ))),
-            false => Ok(()),
-        }
+    /// Whether further steps are left to the next invocation. Each invocation gets to write at least once.
+    pub(super) fn should_yield(&self) -> bool {
+        self.execution.last_write.is_some() && self.until_yield().is_zero()
+    }
+
+    /// The leader's clock decided that the run is due, and this node's may be behind it.
+    pub(super) fn has_passed(&self, due: u64) -> bool {
+        due <= Timestamp::now().0.max(self.fence.due)
     }
 }

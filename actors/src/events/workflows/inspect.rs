@@ -12,6 +12,8 @@ use crate::events::Events;
 use crate::events::queue::{integer, rfc3339, text};
 
 const LISTED_MAX: u64 = 1_000;
+/// The details of a run have the results of its first steps, up to this size.
+const SHOWN_MAX_BYTES: u64 = 8 << 20;
 
 /// A query of runs, with further columns.
 macro_rules! runs_where {
@@ -131,15 +133,6 @@ impl Events {
         let queries = [
             runs_where!(", r.input AS input_json, output AS output_json", "run = ?1"),
             concat!(
-                "SELECT name, kind, status, attempts, error, output AS output_json, ",
-                rfc3339!("started_at"),
-                " AS started_at, ",
-                rfc3339!("ended_at"),
-                " AS ended_at, ",
-                rfc3339!("due"),
-                " AS due_at FROM _orama_steps AS s WHERE run = ?1 ORDER BY s.started_at, id"
-            ),
-            concat!(
                 "SELECT name, ",
                 rfc3339!("at"),
                 " AS created_at FROM _orama_signals WHERE run = ?1 ORDER BY id"
@@ -151,14 +144,34 @@ impl Events {
             .queue
             .read(namespace, queries, ReadLevel::Linearizable)
             .await?;
-        let [run, steps, signals] = &found[..] else {
+        let [run, signals] = &found[..] else {
             return Ok(None);
         };
         let Some(run) = read_rows::<Row<WorkflowRun>>(run)?.pop() else {
             return Ok(None);
         };
-        let steps = read_rows::<Row<WorkflowStep>>(steps)?.into_iter();
-        let steps = steps.map(|row| WorkflowStep {
+        // A query of its own may return more rows.
+        let sql = concat!(
+            "SELECT name, kind, attempts, CASE WHEN status <> 'waiting' OR due NOT NULL THEN status WHEN ?2 \
+             THEN 'running' ELSE 'interrupted' END AS status, iif(is_shown, error, substr(error, 1, 100)) AS error, \
+             iif(is_shown AND status = 'done', output, NULL) AS output_json, ",
+            rfc3339!("started_at"),
+            " AS started_at, ",
+            rfc3339!("ended_at"),
+            " AS ended_at, ",
+            rfc3339!("due"),
+            " AS due_at FROM (SELECT id, sum(ifnull(octet_length(output), 0) + ifnull(octet_length(error), 0)) \
+             OVER (ORDER BY started_at, id) <= ?3 AS is_shown FROM _orama_steps WHERE run = ?1) \
+             JOIN _orama_steps AS s USING (id) ORDER BY s.started_at, id"
+        );
+        let is_running = run.fields.status == RunStatus::Running;
+        let args = vec![
+            text(id),
+            integer(is_running.into()),
+            integer(SHOWN_MAX_BYTES),
+        ];
+        let steps = self.0.queue.rows::<Row<WorkflowStep>>(namespace, sql, args);
+        let steps = steps.await?.into_iter().map(|row| WorkflowStep {
             output: row.output_json.map(value),
             ..row.fields
         });

@@ -5,18 +5,22 @@
 
 use orama_proto::ApiError;
 use orama_proto::Timestamp;
+use orama_proto::invocation::InvocationStatus;
 use orama_proto::sql::{SqlOp, SqlValue};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
+use super::execution::{Execution, Stepper};
 use super::json_value;
 use crate::database::platform_op;
-use crate::events::Inner;
 use crate::events::event::Event;
 use crate::events::options::DELAY_MAX;
 use crate::events::outcome::{NextStep, after, shortened};
 use crate::events::queue::{integer, text};
+use crate::events::{Events, Inner};
+use crate::hostfn::CallerContext;
 use crate::invoke::Completed;
+use crate::runtime::{GuestError, Outcome};
 
 /// Precedes the SDK's report in the output, where the function may have printed other text. JSON cannot contain it.
 const SEPARATOR: u8 = 0x1e;
@@ -46,6 +50,45 @@ fn report(output: &[u8]) -> Report<'_> {
         None => Report::Error(
             "the function has no workflow handler, or exited before that returned".into(),
         ),
+    }
+}
+
+impl Events {
+    /// Runs on the invocation's node after its function has ended. Records the steps that timed out, and marks a failed
+    /// run as an error in logs and metrics.
+    pub(in crate::events) async fn after_invocation(
+        &self,
+        context: &CallerContext,
+        execution: &mut Execution,
+        outcome: &mut Outcome,
+    ) {
+        let (error, fence) = match (&outcome.result, context.lineage.fence) {
+            (Err(error), Some(fence)) => (error, fence),
+            (Ok(output), _) => {
+                if let Report::Error(error) = report(output) {
+                    let error = format!("run {:?} failed: {error}", execution.run);
+                    outcome.logged_failure = Some((InvocationStatus::Error, error));
+                }
+                return;
+            }
+            _ => return,
+        };
+        let mut failure = (InvocationStatus::Error, error.to_string());
+        if matches!(error, GuestError::Timeout { .. }) {
+            let mut stepper = Stepper {
+                events: &self.0,
+                context,
+                execution,
+                fence,
+            };
+            let steps = stepper.time_out().await.into_iter().next();
+            failure = (InvocationStatus::Timeout, steps.unwrap_or(failure.1));
+        }
+        // Reported as a suspension, it does not use up the run's attempts.
+        if execution.has_progressed {
+            let report = format!("\x1e{{\"suspend\":{}}}", Timestamp::now().0);
+            (outcome.result, outcome.logged_failure) = (Ok(report.into()), Some(failure));
+        }
     }
 }
 

@@ -1,6 +1,6 @@
 //! Starts, signals, cancels, retries and deletes runs. An unfinished run has either an event or a timer.
 
-use orama_proto::api::workflows::{RunStarted, RunStatus, WorkflowRun};
+use orama_proto::api::workflows::{RunRetried, RunStarted, RunStatus, WorkflowRun};
 use orama_proto::function::FunctionVersion;
 use orama_proto::invocation::{Principal, Trigger};
 use orama_proto::limits::RUN_SIGNALS_MAX;
@@ -148,13 +148,13 @@ impl Events {
         let ops = vec![
             insert,
             events.check_quota(namespace),
-            queue::add(event, events.room()),
+            queue::add(event, events.room(namespace)),
         ];
-        let (version, duplicate) = match events.queue.change(namespace, &new.event, ops).await {
-            Ok(_) => (version, false),
+        let (version, existing) = match events.queue.change(namespace, &new.event, ops).await {
+            Ok(_) => (version, None),
             Err(error) if error.message.contains(ID_TAKEN) => {
                 match self.run(namespace, id).await? {
-                    run if run.function == *function => (run.version, true),
+                    run if run.function == *function => (run.version, Some(run.status)),
                     run => {
                         let message = format!(
                             "the id {id:?} belongs to a run of the function {:?}",
@@ -170,13 +170,14 @@ impl Events {
                     .unwrap_or_else(|| events.refused(&error)));
             }
         };
-        if !duplicate {
+        if existing.is_none() {
             events.metrics.run_became("started");
         }
         Ok(RunStarted {
             id: id.to_owned(),
             version,
-            duplicate,
+            duplicate: existing.is_some(),
+            existing_status: existing,
         })
     }
 
@@ -279,7 +280,7 @@ impl Events {
         let statements = [CANCEL_EVENT, UNQUEUE[1]];
         let mut ops = Vec::from(statements.map(|sql| platform_op(sql, vec![text(id)])));
         ops.push(platform_op(
-            "UPDATE _orama_runs SET status = 'cancelled', ended_at = ?2 WHERE run = ?1",
+            "UPDATE _orama_runs SET status = 'cancelled', ended_at = ?2, error = NULL WHERE run = ?1",
             vec![text(id), integer(Timestamp::now().0)],
         ));
         let unfinished = [RunStatus::Running, RunStatus::Sleeping];
@@ -305,7 +306,7 @@ impl Events {
         namespace: &Namespace,
         id: &str,
         version: Option<u64>,
-    ) -> Result<WorkflowRun, ApiError> {
+    ) -> Result<RunRetried, ApiError> {
         let run = self.run(namespace, id).await?;
         let statuses = match version {
             Some(_) => &[RunStatus::Failed, RunStatus::Running, RunStatus::Sleeping][..],
@@ -325,17 +326,16 @@ impl Events {
             )));
         }
         self.0.pin(namespace, &run.function, version).await?;
-        let statements = [
-            // If another step followed a failed one, the workflow has handled the failure, perhaps by a refund.
-            "DELETE FROM _orama_steps AS failed WHERE run = ?1 AND status = 'failed' \
-             AND (SELECT status FROM _orama_runs WHERE run = ?1) = 'failed' \
-             AND NOT EXISTS (SELECT 1 FROM _orama_steps WHERE run = ?1 AND started_at > failed.ended_at)",
-            UNQUEUE[0],
-            UNQUEUE[1],
-        ];
-        let mut ops: Vec<SqlOp> = statements
-            .map(|sql| platform_op(sql, vec![text(id)]))
-            .into();
+        // If a step started after a failure, the workflow may have handled that, perhaps by a refund. The row is kept,
+        // since its own start may be such a step.
+        let reset = "UPDATE _orama_steps SET status = 'waiting', attempts = 0, ended_at = NULL, due = started_at, \
+            output = NULL WHERE run = ?1 AND status = 'failed' \
+            AND (SELECT status FROM _orama_runs WHERE run = ?1) = 'failed' \
+            AND ended_at >= (SELECT max(started_at) FROM _orama_steps WHERE run = ?1)";
+        let handled =
+            "UPDATE _orama_steps SET attempts = attempts WHERE run = ?1 AND status = 'failed'";
+        let statements = [reset, handled, UNQUEUE[0], UNQUEUE[1]];
+        let mut ops = Vec::from(statements.map(|sql| platform_op(sql, vec![text(id)])));
         ops.push(platform_op(
             "UPDATE _orama_runs SET status = 'running', version = ?2, ended_at = NULL, error = NULL WHERE run = ?1",
             vec![text(id), integer(version)],
@@ -349,9 +349,13 @@ impl Events {
         ));
         let changed = self.change_run(namespace, id, statuses, ops).await?;
         let run = self.run(namespace, id).await?;
-        match changed {
-            Some(_) => Ok(run),
-            None => Err(conflict(
+        match changed.as_deref() {
+            Some(&[repeated_failures, handled_failures, ..]) => Ok(RunRetried {
+                run,
+                repeated_failures,
+                handled_failures,
+            }),
+            _ => Err(conflict(
                 &run,
                 "only a failed run can be retried, and an unfinished one moved to a version",
             )),

@@ -262,7 +262,7 @@ impl<'a, 'b> OpenAttempt<'a, 'b> {
         }
     }
 
-    fn ended(mut self, outcome: Outcome) -> Result<Bytes, GuestError> {
+    fn ended(mut self, mut outcome: Outcome) -> Result<Bytes, GuestError> {
         let (status, error) = match &outcome.result {
             // With `compatibility: workers`, the guest ends by itself after a disconnect. That is the normal end of a
             // stream of server-sent events.
@@ -279,6 +279,7 @@ impl<'a, 'b> OpenAttempt<'a, 'b> {
             }
             Err(error) => (InvocationStatus::Error, error.to_string()),
         };
+        let (status, error) = outcome.logged_failure.take().unwrap_or((status, error));
         self.with_guest(status, error, outcome)
     }
 

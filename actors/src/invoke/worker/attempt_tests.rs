@@ -102,6 +102,7 @@ fn outcome(result: Result<Bytes, GuestError>) -> Result<Outcome, ApiError> {
         sql_wait: Duration::ZERO,
         logs: Vec::new(),
         dropped_log_lines: 5,
+        logged_failure: None,
     })
 }
 

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use orama_proto::Timestamp;
+use orama_proto::invocation::Trigger;
 
 use super::attempt::Request;
 use super::invoke::Invoker;
@@ -99,13 +100,17 @@ impl Invoker {
         repeatable: bool,
         reason: Reason,
     ) -> OfferResult {
-        let spec = &request.function.spec;
+        let longest = retry::longest(&request.function.spec, self.admission.limits().wait);
         let offer = Offer {
             request,
             input,
             bodies: &self.bodies,
             repeatable,
-            within: retry::longest(spec, self.admission.limits().wait),
+            within: match request.trigger {
+                // A step that begins late still has the function's whole timeout.
+                Trigger::Workflow => 2 * longest,
+                _ => longest,
+            },
             reason,
         };
         let lost = |started_at, took, error: &orama_proto::ApiError| {

@@ -1,4 +1,4 @@
-//! Workflows: the cost of sleeping runs, how late timers wake, and the cost of a step.
+//! Workflows: the cost of sleeping runs, how late timers wake, and the cost of steps and of large runs.
 //!
 //! `WORKFLOWS_SLEEPING` (100000) is the number of sleeping runs, and `WORKFLOWS_IDLE_SECONDS` (10) the time for which
 //! the CPU of idle nodes is measured.
@@ -178,6 +178,55 @@ async fn idle(
     Ok((costs[1].0 - costs[0].0, costs[1].1 - costs[0].1))
 }
 
+/// Adds a table of billing runs, and returns the largest ratio of a large run's time to a small one's.
+async fn large_runs(text: &mut String, side: &Side) -> anyhow::Result<f64> {
+    let path = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../tests/guests/scripts/billing.js"
+    );
+    let module = guests::script(&std::fs::read_to_string(path)?);
+    let database = Database::of(&side.tenant);
+    database
+        .exec("CREATE TABLE totals (n)", Vec::new())
+        .await
+        .done();
+    side.tenant.deploy(Deploy::new("billing", &module)).await;
+    writeln!(
+        text,
+        "\nA billing run lists its customers in one step, and has two steps with results of 1 KiB for each. The table has \
+         the median of 3 rounds.\n\n| Steps | 500 customers | 5,000 customers | Ratio |\n|---|---|---|---|"
+    )?;
+    let mut growth = 0.0_f64;
+    for (name, parallel) in [("In sequence", false), ("With `Promise.all`", true)] {
+        let mut times = [Vec::new(), Vec::new()];
+        for (size, count) in [(0, 500), (1, 5_000)].repeat(3) {
+            let input = json!({ "count": count, "parallel": parallel });
+            let (path, began) = ("/v1/functions/billing/runs", Instant::now());
+            side.tenant
+                .json(Method::POST, path, &input)
+                .await
+                .expect(202);
+            loop {
+                sleep(Duration::from_millis(20)).await;
+                let run = &side.tenant.get("/v1/runs?limit=1").await.json()["runs"][0];
+                if run["ended_at"].is_string() {
+                    ensure!(run["status"] == "completed", "{run}");
+                    break;
+                }
+            }
+            times[size].push(began.elapsed().as_secs_f64());
+        }
+        let [small, large] = times.map(median);
+        writeln!(
+            text,
+            "| {name} | {small:.2} s | {large:.2} s | {:.1} |",
+            large / small
+        )?;
+        growth = growth.max(large / small);
+    }
+    Ok(growth)
+}
+
 pub(crate) async fn section() -> anyhow::Result<String> {
     let sleeping = setting("WORKFLOWS_SLEEPING", 100_000).max(1);
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/workflows/app.js");
@@ -247,14 +296,27 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         writeln!(text, "| {name} | {micros:.0} µs | {ratio:.2} |")?;
     }
 
+    let growth = large_runs(&mut text, &empty).await?;
+
     let free = format!(
         "after a restart, the sleeping runs cost under 5 MiB ({memory:+.1}) and 0.5 % of a core ({cpu:+.1})"
     );
-    let (is_punctual, step) = (latest < Duration::from_secs(1), times[1].max(times[2]));
+    let is_punctual = latest < Duration::from_secs(1);
     let goals = [
         goal(&free, memory < 5.0 && cpu < 0.5),
         goal("every timer wakes within a second", is_punctual),
-        goal("a step costs at most two writes", step <= 2.0 * times[0]),
+        goal(
+            "`step.transaction` costs at most two writes",
+            times[2] <= 2.0 * times[0],
+        ),
+        goal(
+            "`step.do`, which also records its start, costs at most three",
+            times[1] <= 3.0 * times[0],
+        ),
+        goal(
+            "ten times the customers take at most 12 times as long",
+            growth <= 12.0,
+        ),
     ];
     Ok(format!("{text}\n{}", goals.concat()))
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use orama_proto::api::workflows::{RunList, WorkflowRun};
 use orama_proto::api::{
     EnabledResponse, FunctionList, Message, RollbackRequest, RollbackResponse, TriggerChanges,
     VersionList,
@@ -117,6 +118,7 @@ pub async fn delete(app: &mut App, name: &str, logs: bool, force: bool) -> Resul
         (None, false) if logs => format!("Delete function {name} with all its versions and logs?"),
         (None, false) => format!("Delete function {name} with all its versions?"),
     };
+    warn_of_runs(app, &client, &name).await;
     confirm(app, force, &question).await?;
     let answer = client.delete(&["functions", &name]).await?;
     if app.out.json() {
@@ -134,6 +136,33 @@ pub async fn delete(app: &mut App, name: &str, logs: bool, force: bool) -> Resul
     match logs {
         true => delete_logs(app, &client, &[("function", &name)]).await,
         false => Ok(()),
+    }
+}
+
+/// Says how many unfinished runs would fail. An older node, or a key that cannot list runs, gets no warning.
+async fn warn_of_runs(app: &mut App, client: &Client, name: &str) {
+    let (function, version) = name.split_once('@').unwrap_or((name, ""));
+    let uses = |run: &&WorkflowRun| version.is_empty() || run.version.to_string() == version;
+    let (mut count, mut has_more) = (0, false);
+    for status in ["running", "sleeping"] {
+        let query = [
+            ("function", function),
+            ("status", status),
+            ("limit", "1000"),
+        ];
+        let response = client.get(&["runs"], &query).await;
+        let Ok(RunList { runs, next }) = response.and_then(|response| response.parse()) else {
+            return;
+        };
+        count += runs.iter().filter(uses).count();
+        has_more |= next.is_some();
+    }
+    if count > 0 || has_more {
+        let (orama, or_more) = (app.orama(), if has_more { " or more" } else { "" });
+        app.out.warn(format_args!(
+            "deleting {name} fails {count}{or_more} unfinished workflow run(s); \
+             `{orama} workflow retry ID --version N` continues one on another version"
+        ));
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use actix_web::HttpResponse;
 use actix_web::http::StatusCode;
 use bytes::Bytes;
+use orama_actors::audit::AuditScope;
 use orama_actors::events::RunFilter;
 use orama_actors::invoke::Invoke;
 use orama_proto::ApiError;
@@ -94,6 +95,9 @@ impl Api {
             [] => RetryRunRequest::default(),
             json => body::parse_json("retry", json)?,
         };
+        if let Some(version) = version {
+            AuditScope::describe(|record| record.detail("version", version));
+        }
         let (events, namespace) = (self.platform.events(), call.namespace()?);
         respond::ok(
             &events

@@ -28,6 +28,7 @@ pub fn workflow<E: Display>(handler: impl FnOnce(Json, &Step) -> std::result::Re
             let step = Step {
                 id: text(&run["id"]),
                 retry: None,
+                timeout: None,
             };
             handler(run["input"].clone(), &step).map_err(|e| format!("{e:#}"))
         });
@@ -42,6 +43,7 @@ pub struct Step {
     /// The id of the run.
     pub id: String,
     retry: Option<(u32, Duration)>,
+    timeout: Option<Duration>,
 }
 
 /// One attempt of a step.
@@ -66,8 +68,17 @@ impl Step {
     /// Returns a `Step` whose [`run`](Self::run) retries that often. The pause starts at `backoff` and doubles. The
     /// default is 3 retries and one second.
     pub fn retry(&self, retries: u32, backoff: Duration) -> Self {
-        let (id, retry) = (self.id.clone(), Some((retries, backoff)));
-        Self { id, retry }
+        let mut step = self.clone();
+        step.retry = Some((retries, backoff));
+        step
+    }
+
+    /// Returns a `Step` with which an attempt of [`run`](Self::run) fails after that time. The default and the maximum
+    /// is the function's timeout.
+    pub fn timeout(&self, timeout: Duration) -> Self {
+        let mut step = self.clone();
+        step.timeout = Some(timeout);
+        step
     }
 
     /// Runs `code` at least once and stores its result. Returns an error once the retries are used up.
@@ -78,8 +89,15 @@ impl Step {
     ) -> Result<Json> {
         let (retries, backoff) = self.retry.unzip();
         let backoff = backoff.map(milliseconds);
-        let begin =
-            object! { "op": "begin", "name": name, "retries": retries, "backoff": &backoff };
+        // Nodes before 0.2.16 reject the member, even if it is null.
+        let begin = match self.timeout.map(milliseconds) {
+            Some(timeout) => object! {
+                "op": "begin", "name": name, "retries": retries, "backoff": &backoff, "timeout": timeout
+            },
+            None => {
+                object! { "op": "begin", "name": name, "retries": retries, "backoff": &backoff }
+            }
+        };
         let mut response = send(begin, "")?;
         if let Some(number) = response["attempt"].as_i64() {
             let key = text(&response["key"]);

@@ -126,7 +126,8 @@ async fn a_cancelled_attempt_cannot_write(shop: &Shop) {
     let error = until(read, Value::is_string).await;
     assert!(error.as_str().unwrap().contains("superseded"), "{error}");
     assert_eq!(shop.notes("late").await, json!(["early"]));
-    assert_eq!(shop.reaches("late", "cancelled").await["steps"], json!([]));
+    let steps = &shop.reaches("late", "cancelled").await["steps"];
+    assert_eq!(column(steps, "status"), json!(["interrupted"]));
     delete().await.expect(200);
     shop.0.get("/v1/runs/late").await.expect(404);
     let enable = async || shop.post("/v1/functions/jobs/enable", "").await.json();
@@ -140,17 +141,13 @@ async fn bad_input_gets_a_clear_error() {
     // These workflows catch every error, which must not save them.
     for (workflow, words) in [
         ("twice", ["two steps", "\"same\""]),
-        ("largeStep", ["\"large\"", "limit is 262144"]),
+        ("largeStep", ["\"large\"", "limit is 786432"]),
         ("largeResult", ["result", "limit is 262144"]),
-        ("manyResults", ["results of the run", "8388608"]),
         ("longSleep", ["duration", "366d"]),
-        ("endless", ["\"step 1000\"", "limit of 1000 steps"]),
     ] {
         shop.start(workflow, workflow).await;
         shop.expect_failure(workflow, &words).await;
     }
-    let kept = shop.get("/v1/runs/endless").await;
-    assert_eq!(kept["steps"].as_array().unwrap().len(), 1_000);
 
     shop.start("waiting", "release").await;
     let large = json!("x".repeat(300_000)).to_string();
@@ -176,4 +173,19 @@ async fn bad_input_gets_a_clear_error() {
     stranger.post(signal, "").await.expect(404);
     shop.post(signal, "").await.expect(200);
     assert_eq!(shop.output("waiting").await, "first");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes a minute; `./check --full` runs it"]
+async fn an_endless_run_fails_at_the_limit_of_steps() {
+    let node = Node::start().await;
+    let shop = Shop::on(&node).await;
+    shop.start("endless", "endless").await;
+    // The list is cheaper to poll than 20,000 steps.
+    let runs = async || shop.get("/v1/runs").await;
+    until(runs, |found| found["runs"][0]["ended_at"].is_string()).await;
+    shop.expect_failure("endless", &["\"step 20000\"", "limit of 20000 steps"])
+        .await;
+    let kept = shop.get("/v1/runs/endless").await;
+    assert_eq!(kept["steps"].as_array().unwrap().len(), 20_000);
 }

@@ -1,0 +1,151 @@
+//! Writes the rows of steps. Each checkpoint is one transaction with the attempt's fencing token.
+
+use std::time::Instant;
+
+use orama_proto::limits::DURABLE_SHARE;
+use orama_proto::sql::{OpDone, SqlCode, SqlError, SqlOp, SqlOutcome, SqlValue};
+
+use super::execution::Stepper;
+use super::protocol::{Response, StepResponse, raw};
+use crate::database::{Headroom, SqlCaller, platform_op};
+use crate::events::options::{check_durable_bytes, is_over_quota};
+use crate::events::queue::{DATABASE_TIMEOUT, integer, text};
+
+const SET_ERROR: &str = "UPDATE _orama_runs SET error = ?2 WHERE run = ?1";
+
+/// The state in which a checkpoint leaves its step.
+#[derive(Clone, Copy)]
+pub(super) enum State<'a> {
+    /// Until this time, or without one for its code. It has the error of the last attempt.
+    Waiting(Option<u64>, Option<&'a str>),
+    Done(&'a str),
+    /// With the error and its details.
+    Failed(&'a str, Option<&'a str>),
+}
+
+impl Stepper<'_> {
+    /// A step that has ended is never changed: its status would become NULL, which fails the transaction.
+    pub(super) fn checkpoint(&self, position: usize, state: State<'_>, now: u64) -> SqlOp {
+        let step = &self.execution.history.steps[position];
+        let (status, ended, due, error, output) = match state {
+            State::Waiting(due, error) => ("waiting", None, due, error, None),
+            State::Done(output) => ("done", Some(now), None, None, Some(output)),
+            State::Failed(error, details) => ("failed", Some(now), None, Some(error), details),
+        };
+        platform_op(
+            "INSERT INTO _orama_steps (run, name, kind, status, attempts, started_at, ended_at, due, error, output) \
+             VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10) ON CONFLICT (run, name) DO UPDATE SET \
+             status = CASE status WHEN 'waiting' THEN ?4 END, attempts = ?5, ended_at = ?7, due = ?8, \
+             error = CASE ?4 WHEN 'waiting' THEN ifnull(?9, error) ELSE ?9 END, output = ?10",
+            vec![
+                text(&self.execution.run),
+                text(&step.name),
+                text(&step.kind),
+                text(status),
+                integer(step.attempts.into()),
+                integer(step.started_at.unwrap_or(now)),
+                ended.map_or(SqlValue::Null, integer),
+                due.map_or(SqlValue::Null, integer),
+                error.map_or(SqlValue::Null, text),
+                output.map_or(SqlValue::Null, text),
+            ],
+        )
+    }
+
+    /// Commits a transaction. Without headroom it admits a step, so it fails if runs use twice the quota at which
+    /// new ones are rejected. The inner error is that of a statement.
+    pub(super) async fn commit(
+        &mut self,
+        mut ops: Vec<SqlOp>,
+        headroom: Headroom,
+    ) -> Result<Result<Vec<OpDone>, SqlError>, SqlError> {
+        let (sql, namespace) = (&self.events.queue.sql, self.context.namespace());
+        let admits = headroom == Headroom::None;
+        if admits {
+            let quota = 2 * (sql.max_bytes_of(namespace) / DURABLE_SHARE);
+            ops.push(check_durable_bytes(quota));
+        }
+        if admits && self.execution.is_paused {
+            let args = vec![text(&self.execution.run), SqlValue::Null];
+            ops.push(platform_op(SET_ERROR, args));
+        }
+        let caller = SqlCaller {
+            namespace,
+            request_id: &self.context.request_id,
+            fence: Some(self.fence),
+        };
+        let deadline = Instant::now() + DATABASE_TIMEOUT;
+        let written = sql.execute_own(caller, ops, headroom, deadline).await?;
+        self.execution.written = written.index;
+        self.execution.last_write = Some(Instant::now());
+        Ok(match written.outcome {
+            SqlOutcome::Committed(done) => {
+                self.execution.is_paused &= !admits;
+                Ok(done)
+            }
+            SqlOutcome::RolledBack { error, .. } if is_over_quota(&error) => {
+                self.events.metrics.durable_over_quota.inc();
+                let message = "workflow runs and delayed invocations use half of the database's size limit; \
+                    delete finished runs";
+                Err(SqlError::new(SqlCode::StorageQuotaExceeded, message))
+            }
+            SqlOutcome::RolledBack { error, .. } => Err(error),
+        })
+    }
+
+    /// Shows in the run's error that it waits for space. If this fails, the next invocation tries again.
+    pub(super) async fn note_pause(&mut self, cause: &SqlError) {
+        if !std::mem::replace(&mut self.execution.is_paused, true) {
+            let args = vec![text(&self.execution.run), text(&format!("paused: {cause}"))];
+            let ops = vec![platform_op(SET_ERROR, args)];
+            let _ = self.commit(ops, Headroom::Platform).await;
+        }
+    }
+
+    /// Commits the state of a step, and returns the response for it.
+    pub(super) async fn record(
+        &mut self,
+        position: usize,
+        state: State<'_>,
+        headroom: Headroom,
+    ) -> Response {
+        let now = self.execution.history.tick();
+        let checkpoint = self.checkpoint(position, state, now);
+        self.commit(vec![checkpoint], headroom).await??;
+        self.recorded(position, state, now)
+    }
+
+    /// The response for a state that was committed at `now`.
+    pub(super) fn recorded(&mut self, position: usize, state: State<'_>, now: u64) -> Response {
+        let (metrics, execution) = (&self.events.metrics, &mut *self.execution);
+        execution.has_progressed = true;
+        match state {
+            State::Waiting(due, error) => {
+                if error.is_some() {
+                    metrics.step_ended("retried");
+                }
+                Ok(self.wait_until(position, due.unwrap_or(now)))
+            }
+            State::Done(output) => {
+                metrics.step_ended("done");
+                execution.history.result_bytes += output.len();
+                let output = raw(output.to_owned())?;
+                Ok(StepResponse::Done { output })
+            }
+            State::Failed(error, details) => {
+                metrics.step_ended("failed");
+                execution.history.result_bytes += error.len() + details.map_or(0, str::len);
+                self.failed(error.to_owned(), details.map(str::to_owned), now)
+            }
+        }
+    }
+
+    /// The response for a failure that was recorded at this time.
+    pub(super) fn failed(&mut self, error: String, details: Option<String>, at: u64) -> Response {
+        let failures = &mut self.execution.failures;
+        // Another version may reach failures in another order.
+        failures.push(failures.last().map_or(at, |last| at.max(last + 1)));
+        let details = details.map(raw).transpose()?;
+        Ok(StepResponse::Failed { error, details })
+    }
+}

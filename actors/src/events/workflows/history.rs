@@ -1,0 +1,210 @@
+//! The steps of a run, as one invocation knows them: the rows of `_orama_steps`, and the steps that it has reached.
+
+use std::collections::HashMap;
+
+use orama_proto::limits::{MIB, RUN_RESULTS_MAX_BYTES, RUN_STEPS_MAX};
+use orama_proto::sql::{SqlError, SqlValue};
+use orama_proto::{Namespace, Timestamp};
+use serde::Deserialize;
+use serde_json::json;
+
+use super::protocol::Interruption;
+use crate::events::options::check_name;
+use crate::events::queue::{Queue, text};
+
+/// A replay reads larger results in batches of this size.
+const PREFETCH_BYTES: usize = MIB;
+
+/// A step that has not ended has the status `waiting`. Without a due time, its code was started.
+#[derive(Default, Deserialize)]
+pub(super) struct Step {
+    id: i64,
+    pub(super) name: String,
+    pub(super) kind: String,
+    pub(super) attempts: u32,
+    pub(super) due: Option<u64>,
+    /// `None` until the step has a row.
+    pub(super) started_at: Option<u64>,
+    pub(super) ended_at: Option<u64>,
+    /// The bytes of its output and error.
+    size: usize,
+    error: Option<String>,
+    output: Option<String>,
+    /// Whether the workflow has called it. A second call is an error.
+    #[serde(skip)]
+    pub(super) is_reached: bool,
+    /// Whether a poll has chosen it to continue.
+    #[serde(skip)]
+    pub(super) is_due: bool,
+    /// The signal that it waits for.
+    #[serde(skip)]
+    pub(super) signal: Option<String>,
+}
+
+impl Step {
+    fn needs_read(&self) -> bool {
+        self.ended_at.is_some() && self.output.is_none() && self.error.is_none()
+    }
+}
+
+#[derive(Default)]
+pub(super) struct History {
+    /// Finished steps come first, in the order in which they finished.
+    pub(super) steps: Vec<Step>,
+    pub(super) positions: HashMap<String, usize>,
+    pub(super) result_bytes: usize,
+    /// The latest time in any row.
+    clock: u64,
+}
+
+impl History {
+    /// Reads the steps of the run whose event has this row and due time. A single query may return 100,000 rows.
+    pub(super) async fn load(
+        queue: &Queue,
+        namespace: &Namespace,
+        event: Vec<SqlValue>,
+    ) -> Result<Self, SqlError> {
+        let sql = "SELECT id, name, kind, attempts, due, started_at, ended_at, \
+            ifnull(octet_length(output), 0) + ifnull(octet_length(error), 0) AS size, \
+            CASE WHEN status = 'done' AND octet_length(output) <= 256 THEN output END AS output \
+            FROM _orama_steps WHERE run = (SELECT topic FROM _orama_events WHERE id = ?1 AND due = ?2)";
+        match queue.page(namespace, sql, event).await? {
+            (steps, false) => Ok(Self::of(steps)),
+            (_, true) => Err(SqlError::invalid("the run's steps are too many to load")),
+        }
+    }
+
+    fn of(mut steps: Vec<Step>) -> Self {
+        steps.sort_by_key(|step| (step.ended_at.unwrap_or(u64::MAX), step.id));
+        let names = steps.iter().map(|step| step.name.clone());
+        let times = steps.iter().filter_map(|s| s.started_at.max(s.ended_at));
+        Self {
+            positions: names.zip(0..).collect(),
+            result_bytes: steps.iter().map(|step| step.size).sum(),
+            clock: times.max().unwrap_or(0),
+            steps,
+        }
+    }
+
+    /// The current time, but later than every recorded one. So times order the steps, whatever the nodes' clocks say.
+    pub(super) fn tick(&mut self) -> u64 {
+        self.clock = Timestamp::now().0.max(self.clock + 1);
+        self.clock
+    }
+
+    /// The names of the finished steps, in the order in which they finished.
+    pub(super) fn order(&self) -> Vec<String> {
+        let finished = self.steps.iter().filter(|step| step.ended_at.is_some());
+        finished.map(|step| step.name.clone()).collect()
+    }
+
+    /// Notes that the workflow has called a step, and returns its position.
+    pub(super) fn reach(&mut self, name: &str, kind: &str) -> Result<usize, Interruption> {
+        check_name("a step's name", name)?;
+        let position = match self.positions.get(name) {
+            Some(position) => *position,
+            None if self.steps.len() >= RUN_STEPS_MAX => {
+                return Err(Interruption::Rule(format!(
+                    "step {name:?} exceeds the limit of {RUN_STEPS_MAX} steps in a run; start another run to continue"
+                )));
+            }
+            None => {
+                self.positions.insert(name.to_owned(), self.steps.len());
+                self.steps.push(Step {
+                    name: name.to_owned(),
+                    kind: kind.to_owned(),
+                    ..Step::default()
+                });
+                self.steps.len() - 1
+            }
+        };
+        let step = &mut self.steps[position];
+        if std::mem::replace(&mut step.is_reached, true) {
+            return Err(Interruption::Rule(format!(
+                "two steps are named {name:?}; in a loop, add the index to the name"
+            )));
+        }
+        if step.kind != kind {
+            return Err(Interruption::Rule(format!(
+                "step {name:?} was recorded as a {} step, and is now a {kind} step",
+                step.kind
+            )));
+        }
+        if step.ended_at.is_none() && self.result_bytes > RUN_RESULTS_MAX_BYTES {
+            return Err(Interruption::Rule(format!(
+                "step {name:?} cannot start: the results of the run exceed their limit of {RUN_RESULTS_MAX_BYTES} bytes"
+            )));
+        }
+        Ok(position)
+    }
+
+    /// Takes the output and the error of a step that finished in an earlier invocation.
+    pub(super) async fn take_result(
+        &mut self,
+        queue: &Queue,
+        namespace: &Namespace,
+        run: &str,
+        position: usize,
+    ) -> Result<(Option<String>, Option<String>), SqlError> {
+        #[derive(Deserialize)]
+        struct Row {
+            name: String,
+            output: Option<String>,
+            error: Option<String>,
+        }
+        if self.steps[position].needs_read() {
+            let mut bytes = 0;
+            let later = self.steps[position + 1..].iter().take(1_000);
+            let later = later.filter(|step| step.needs_read() && !step.is_reached);
+            let fitting = later.take_while(|step| {
+                bytes += step.size;
+                bytes <= PREFETCH_BYTES
+            });
+            let mut ids: Vec<i64> = fitting.map(|step| step.id).collect();
+            ids.push(self.steps[position].id);
+            let sql = "SELECT name, output, error FROM _orama_steps \
+                WHERE id IN (SELECT value FROM json_each(?1)) AND +run = ?2";
+            let args = vec![text(&json!(ids).to_string()), text(run)];
+            for row in queue.rows::<Row>(namespace, sql, args).await? {
+                if let Some(position) = self.positions.get(&row.name) {
+                    let step = &mut self.steps[*position];
+                    (step.output, step.error) = (row.output, row.error);
+                }
+            }
+        }
+        let step = &mut self.steps[position];
+        match step.needs_read() {
+            true => Err(SqlError::invalid("the run was deleted or retried")),
+            false => Ok((step.output.take(), step.error.take())),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_run_admits_only_its_recorded_steps() {
+        let mut history = History::default();
+        for n in 0..RUN_STEPS_MAX {
+            assert_eq!(history.reach(&n.to_string(), "do").ok(), Some(n));
+        }
+        let Err(Interruption::Rule(error)) = history.reach("more", "do") else {
+            panic!("the limit was not enforced");
+        };
+        assert!(error.contains("limit of 20000 steps"), "{error}");
+        history.steps[7].is_reached = false;
+        assert_eq!(history.reach("7", "do").ok(), Some(7));
+    }
+
+    #[test]
+    fn times_increase_although_an_earlier_node_was_ahead() {
+        let ahead = Timestamp::now().0 + 3_600_000_000;
+        let mut history = History::of(vec![Step {
+            ended_at: Some(ahead),
+            ..Step::default()
+        }]);
+        assert_eq!([history.tick(), history.tick()], [ahead + 1, ahead + 2]);
+    }
+}

@@ -1,0 +1,194 @@
+//! Steps that wait: sleeps, waits for a signal, and retries in their backoff.
+//!
+//! With an ordered SDK, such a step continues only after a poll has chosen it. So timers and signals reach the
+//! workflow in the order of their times, also when the run wakes late.
+
+use std::time::Duration;
+
+use orama_proto::Timestamp;
+use serde::Deserialize;
+
+use super::checkpoint::State;
+use super::execution::Stepper;
+use super::protocol::{Response, StepResponse};
+use super::steps::yielded;
+use crate::database::{Headroom, platform_op, read_rows};
+use crate::events::options::{DELAY_MAX, check_name, due_time, duration};
+use crate::events::outcome::after;
+use crate::events::queue::{integer, text};
+
+/// How often an invocation looks for signals while the code of other steps runs.
+const SIGNAL_POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// A computed duration is negative when its end has passed.
+fn at_least_zero(text: &str) -> &str {
+    match text.strip_prefix('-') {
+        Some(rest) if rest.starts_with(|c: char| c.is_ascii_digit()) => "0s",
+        _ => text,
+    }
+}
+
+impl Stepper<'_> {
+    /// The response for a step that waits until `due`, or for its signal.
+    pub(super) fn wait_until(&mut self, position: usize, due: u64) -> StepResponse {
+        let execution = &mut *self.execution;
+        if !execution.is_ordered {
+            return StepResponse::Suspended { until: due };
+        }
+        let step = &mut execution.history.steps[position];
+        (step.due, step.is_due) = (Some(due), false);
+        execution.timers.insert((due, position));
+        if let Some(signal) = step.signal.clone() {
+            execution.waits.entry(signal).or_default().insert(position);
+        }
+        StepResponse::Waiting {
+            until: due,
+            poll_ms: 0,
+        }
+    }
+
+    /// Chooses the waiting step whose time or signal came first.
+    pub(super) async fn poll(&mut self) -> Response {
+        #[derive(Deserialize)]
+        struct Signal {
+            name: String,
+            at: u64,
+        }
+        let mut signals = Vec::new();
+        if !self.execution.waits.is_empty() {
+            let sql = "SELECT name, at FROM _orama_signals WHERE run = ?1 ORDER BY id";
+            let (namespace, run) = (self.context.namespace(), text(&self.execution.run));
+            signals = self.events.queue.rows(namespace, sql, vec![run]).await?;
+        }
+        let signalled = signals
+            .iter()
+            .find_map(|Signal { name, at }| Some((*at, *self.execution.waits.get(name)?.first()?)));
+        let next = self.execution.timers.first().copied();
+        let passed = next.filter(|(due, _)| self.has_passed(*due));
+        let execution = &mut *self.execution;
+        let Some((_, position)) = signalled.into_iter().chain(passed).min() else {
+            let now = Timestamp::now();
+            let until = next.map_or(after(now, DELAY_MAX).0, |(due, _)| due);
+            let mut pause = Duration::from_micros(until.saturating_sub(now.0));
+            if !execution.waits.is_empty() {
+                pause = pause.min(SIGNAL_POLL_INTERVAL);
+            }
+            let poll_ms = pause.as_millis() + 1;
+            return Ok(StepResponse::Waiting { until, poll_ms });
+        };
+        let step = &mut execution.history.steps[position];
+        (step.is_reached, step.is_due) = (false, true);
+        execution.timers.remove(&(step.due.unwrap_or(0), position));
+        if let Some(signal) = step.signal.take() {
+            let waits = execution.waits.entry(signal.clone()).or_default();
+            if waits.remove(&position) && waits.is_empty() {
+                execution.waits.remove(&signal);
+            }
+        }
+        let name = step.name.clone();
+        Ok(StepResponse::Due { name })
+    }
+
+    fn may_end(&self, position: usize) -> bool {
+        !self.execution.is_ordered || self.execution.history.steps[position].is_due
+    }
+
+    /// A step that is due does not yield while others run, because it may be in a race with them.
+    fn yields_at(&self, position: usize) -> bool {
+        let is_due = self.execution.history.steps[position].is_due;
+        self.should_yield() && (!is_due || self.execution.running.is_empty())
+    }
+
+    /// `delay` may also be a time, which is what a `Date` in a step's result becomes.
+    pub(super) async fn sleep(
+        &mut self,
+        position: usize,
+        delay: Option<&str>,
+        at: Option<Timestamp>,
+    ) -> Response {
+        let (step, now) = (
+            &mut self.execution.history.steps[position],
+            Timestamp::now(),
+        );
+        step.attempts = 1;
+        let recorded = step.due;
+        let due = match (recorded, delay.and_then(Timestamp::parse)) {
+            (Some(due), _) => due,
+            (None, Some(at)) => due_time(None, Some(at), now)?.unwrap_or(now).0,
+            (None, None) => {
+                due_time(delay.map(at_least_zero), at, now)?
+                    .unwrap_or(now)
+                    .0
+            }
+        };
+        let state = match self.may_end(position) && self.has_passed(due) {
+            true => State::Done("null"),
+            false if recorded.is_some() => return Ok(self.wait_until(position, due)),
+            false => State::Waiting(Some(due), None),
+        };
+        match self.yields_at(position) {
+            true => Ok(yielded()),
+            false => self.record(position, state, headroom(recorded)).await,
+        }
+    }
+
+    /// Takes the oldest signal of that name, or times out, or waits.
+    pub(super) async fn wait(
+        &mut self,
+        position: usize,
+        signal: &str,
+        timeout: Option<&str>,
+    ) -> Response {
+        #[derive(Deserialize)]
+        struct Received {
+            output: String,
+        }
+        check_name("a signal's name", signal)?;
+        let timeout = timeout.map(|text| duration("timeout", at_least_zero(text)));
+        let timeout = timeout.unwrap_or(Ok(DELAY_MAX))?;
+        let step = &mut self.execution.history.steps[position];
+        (step.attempts, step.signal) = (1, Some(signal.to_owned()));
+        let (recorded, name) = (step.due, text(&step.name));
+        let due = recorded.unwrap_or_else(|| after(Timestamp::now(), timeout).0);
+        if recorded.is_some() && !self.may_end(position) {
+            return Ok(self.wait_until(position, due));
+        }
+        if self.yields_at(position) {
+            return Ok(yielded());
+        }
+        let (now, waiting) = (
+            self.execution.history.tick(),
+            State::Waiting(Some(due), None),
+        );
+        let mut ops = Vec::new();
+        if recorded.is_none() {
+            ops.push(self.checkpoint(position, waiting, now));
+        }
+        if self.may_end(position) {
+            let (run, signal) = (text(&self.execution.run), text(signal));
+            ops.push(platform_op(
+                "UPDATE _orama_steps SET status = 'done', ended_at = ?4, due = NULL, output = ifnull((SELECT payload \
+                 FROM _orama_signals WHERE run = ?1 AND name = ?2 ORDER BY id LIMIT 1), 'null') \
+                 WHERE run = ?1 AND name = ?3 \
+                 AND (?5 OR EXISTS (SELECT 1 FROM _orama_signals WHERE run = ?1 AND name = ?2)) RETURNING output",
+                vec![run.clone(), signal.clone(), name, integer(now), integer(self.has_passed(due).into())],
+            ));
+            ops.push(platform_op(
+                "DELETE FROM _orama_signals WHERE id = (SELECT min(id) FROM _orama_signals WHERE run = ?1 AND name = ?2)",
+                vec![run, signal],
+            ));
+        }
+        let done = self.commit(ops, headroom(recorded)).await??;
+        let mut rows = done.iter().filter_map(|op| op.rows.as_ref());
+        let received = rows.find(|rows| rows.count > 0).map(read_rows::<Received>);
+        match received.transpose()?.and_then(|mut rows| rows.pop()) {
+            Some(Received { output }) => self.recorded(position, State::Done(&output), now),
+            None => Ok(self.wait_until(position, due)),
+        }
+    }
+}
+
+/// A step that has a due time was admitted before.
+fn headroom(recorded: Option<u64>) -> Headroom {
+    recorded.map_or(Headroom::None, |_| Headroom::Reserve)
+}

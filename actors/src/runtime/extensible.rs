@@ -1,0 +1,56 @@
+//! Runs a guest whose host functions move its deadline, and have work to do after it has ended. Workflows need both.
+
+use std::future::{Future, poll_fn};
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Instant;
+
+use parking_lot::Mutex;
+
+use super::call::{BoxFuture, Outcome};
+use super::guest::{Guest, Notes};
+
+/// Runs after the guest has ended, and may change its outcome.
+pub(crate) type Epilogue =
+    Box<dyn for<'a> FnOnce(&'a mut Notes, &'a mut Outcome) -> BoxFuture<'a, ()> + Send>;
+
+/// The part of a guest that only such an invocation has.
+pub(crate) struct Extension {
+    /// A copy of the guest's deadline, which can be read while the guest runs.
+    deadline: Arc<Mutex<Instant>>,
+    pub(crate) epilogue: Option<Epilogue>,
+}
+
+impl Guest {
+    /// Makes the deadline movable, and returns it.
+    pub(super) fn extend(&mut self) -> Arc<Mutex<Instant>> {
+        let deadline = Arc::new(Mutex::new(self.deadline.at));
+        self.extension = Some(Extension {
+            deadline: Arc::clone(&deadline),
+            epilogue: None,
+        });
+        deadline
+    }
+
+    /// Does nothing in an ordinary invocation.
+    pub(crate) fn move_deadline(&mut self, to: Instant) {
+        if let Some(extension) = &self.extension {
+            (self.deadline.at, *extension.deadline.lock()) = (to, to);
+        }
+    }
+}
+
+/// The future's result, or `None` at the deadline. Only the future moves that, so a change needs no wake-up.
+pub(super) async fn until<F: Future>(deadline: &Mutex<Instant>, future: F) -> Option<F::Output> {
+    let mut future = pin!(future);
+    let mut timer = pin!(tokio::time::sleep_until(Instant::now().into()));
+    poll_fn(|cx| {
+        if let Poll::Ready(output) = future.as_mut().poll(cx) {
+            return Poll::Ready(Some(output));
+        }
+        timer.as_mut().reset((*deadline.lock()).into());
+        timer.as_mut().poll(cx).map(|()| None)
+    })
+    .await
+}

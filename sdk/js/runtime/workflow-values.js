@@ -1,0 +1,57 @@
+// Converts the results and errors of steps to what the host stores, and back.
+import { host } from "orama:native";
+import { OramaError } from "./platform.js";
+import { report } from "./report.js";
+import { Response } from "./response.js";
+
+const MESSAGE_MAX = 2000;
+const DETAIL_MAX = 100;
+
+/** @param {unknown} value */
+export const json = (value) => JSON.stringify(value) ?? "null";
+
+/** @param {any} error */
+function detailsOf(error) {
+  if (!(error instanceof Error)) return {};
+  const { code } = /** @type {{ code?: unknown }} */ (error);
+  const name = error.name === "Error" ? error.constructor?.name : error.name;
+  /** @param {unknown} value */
+  const short = (value) => (typeof value === "string" ? value.slice(0, DETAIL_MAX).toWellFormed() : undefined);
+  return { name: name === "Error" ? undefined : short(name), code: typeof code === "number" ? code : short(code) };
+}
+
+/** Like `json`, but no object silently becomes `{}`. @param {unknown} result */
+export function storedResult(result) {
+  if (result instanceof Response) throw new TypeError("a step cannot store a Response: check it, and return its body");
+  const text = JSON.stringify(result, (_, value) => {
+    if (typeof value !== "object") return value;
+    if (value instanceof Map || value instanceof Set)
+      throw new TypeError(`a ${value.constructor.name} cannot be stored as JSON: convert it to an array`);
+    return value instanceof Error ? { ...value, ...detailsOf(value), message: value.message } : value;
+  });
+  return text ?? "null";
+}
+
+/** The payload of `fail`. @param {unknown} error */
+export const storedDetails = (error) => json(detailsOf(error));
+
+/**
+ * Logs an error with its stack trace, and returns its message for the run's record.
+ * @param {string} what
+ * @param {any} error
+ */
+export function logged(what, error) {
+  host.log_error(`${what}: ${report(error)}`);
+  const text = typeof error === "string" ? error : error?.message;
+  return (text && typeof text === "string" ? text : report(error)).slice(0, MESSAGE_MAX).toWellFormed();
+}
+
+/**
+ * What a failed step throws, in the first invocation as in every replay.
+ * @param {{ error: string, details?: { name?: string, code?: string | number } }} response
+ */
+export function stepError({ error, details }) {
+  const thrown = new OramaError(error, details?.code);
+  if (details?.name) Object.defineProperty(thrown, "name", { value: details.name, configurable: true, writable: true });
+  return thrown;
+}

@@ -1,0 +1,182 @@
+//! Generated workflows, each interrupted at every point by a yield, a crash, a cancellation and a retry. The guarantees
+//! are checked against the record of what their code saw and did. `ORAMA_TEST_SEED` replays the workflows.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::{StreamExt, stream};
+use orama_tests::{Node, Rng, seed, size};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::{Shop, function_with_timeout, until};
+
+const INTERRUPTIONS: [&str; 4] = ["yield", "crash", "cancel", "failure"];
+const BRANCHES: [&str; 6] = ["sequence", "try", "all", "allSettled", "race", "any"];
+
+#[derive(Debug, PartialEq, Deserialize)]
+struct Event {
+    kind: String,
+    name: String,
+    /// Of a call: the step's retries. Of a result: what the workflow received.
+    value: String,
+}
+
+fn generate(rng: &mut Rng, name: String, branch: Option<&str>, depth: u32) -> Value {
+    let ms = rng.below(4) * 10;
+    if let Some(kind) = branch {
+        let child = |n| {
+            let branch = BRANCHES.get(rng.below(12) as usize).filter(|_| depth > 0);
+            generate(rng, format!("{name}{n}"), branch.copied(), 0)
+        };
+        let children: Vec<_> = (0..2).map(child).collect();
+        return json!({"kind": kind, "name": name, "children": children});
+    }
+    match rng.below(7) {
+        0 => json!({"kind": "sleep", "name": name, "ms": ms}),
+        1 => json!({"kind": "wait", "name": name, "ms": ms}),
+        _ => json!({
+            "kind": "do", "name": name, "ms": ms, "retries": rng.below(2), "failures": rng.below(3),
+            "hangs": rng.below(5) == 0, "signals": rng.below(3) == 0,
+        }),
+    }
+}
+
+/// Each kind of branch is in a `try`, and a sleep forces a replay.
+fn program(rng: &mut Rng, branch: &str) -> Value {
+    let tried = [
+        generate(rng, "a".into(), Some(branch), 1),
+        generate(rng, "b".into(), None, 0),
+    ];
+    let children = [
+        json!({"kind": "try", "children": tried}),
+        json!({"kind": "sleep", "name": "replay", "ms": 100}),
+        generate(rng, "c".into(), None, 0),
+    ];
+    json!({"kind": "sequence", "children": children})
+}
+
+/// Runs a workflow to its end, with one retry if it fails. Returns the events, with `retry` where that happened.
+async fn record(shop: &Shop, id: &str, input: &Value) -> Vec<Event> {
+    let start = format!("/v1/functions/model/runs?id={id}");
+    shop.post(&start, &input.to_string()).await.expect(202);
+    let (path, mut retried_at) = (format!("/v1/runs/{id}"), None);
+    loop {
+        let has_ended = |details: &Value| details["run"]["ended_at"].is_string();
+        let details = until(async || shop.get(&path).await, has_ended).await;
+        let mut events: Vec<Event> = shop.0.invoke("model", id).await.expect(200).parse();
+        if details["run"]["status"] == "failed" && retried_at.is_none() {
+            retried_at = Some(events.len());
+            shop.post(&format!("{path}/retry"), "").await.expect(200);
+            continue;
+        }
+        if let Some(at) = retried_at {
+            let (kind, name, value) = ("retry".into(), String::new(), String::new());
+            events.insert(at, Event { kind, name, value });
+        }
+        return events;
+    }
+}
+
+fn of<'a>(events: &'a [Event], kind: &'a str) -> impl Iterator<Item = &'a Event> {
+    events.iter().filter(move |event| event.kind == kind)
+}
+
+/// Between two retries, each invocation sees what the earlier ones saw, as far as it gets.
+fn replay_is_deterministic(events: &[Event]) -> Result<(), String> {
+    for start in events.split(|event| event.kind == "retry") {
+        let mut longest: Vec<&Event> = Vec::new();
+        for invocation in start.split(|event| event.kind == "invocation") {
+            let is_seen = |event: &&Event| matches!(&*event.kind, "call" | "result");
+            let seen: Vec<_> = invocation.iter().filter(is_seen).collect();
+            if let Some((now, before)) = seen.iter().zip(&longest).find(|(a, b)| a != b) {
+                return Err(format!("a replay saw {now:?} instead of {before:?}"));
+            }
+            longest.extend(seen.iter().skip(longest.len()));
+        }
+    }
+    Ok(())
+}
+
+fn attempts_are_limited(events: &[Event]) -> Result<(), String> {
+    let retries =
+        of(events, "call").filter_map(|call| Some((&call.name, call.value.parse().ok()?)));
+    let retries: BTreeMap<&String, usize> = retries.collect();
+    for start in events.split(|event| event.kind == "retry") {
+        for (name, retries) in &retries {
+            let count = of(start, "effect").filter(|e| e.name == **name).count();
+            if count > retries + 1 + of(start, "crash").count() {
+                return Err(format!("{name} ran {count} times with {retries} retries"));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn nothing_starts_after_a_cancellation(events: &[Event]) -> Result<(), String> {
+    let later = events.split(|event| event.kind == "cancel").nth(1);
+    match of(later.unwrap_or_default(), "effect").next() {
+        Some(effect) => Err(format!("{} ran after the cancellation", effect.name)),
+        None => Ok(()),
+    }
+}
+
+/// A step never runs again once it has succeeded, or once a step that was called after its failure has run.
+fn settled_steps_are_not_repeated(events: &[Event]) -> Result<(), String> {
+    let (mut settled, mut failed) = (BTreeSet::new(), Vec::new());
+    let mut follows: BTreeMap<&String, Vec<&String>> = BTreeMap::new();
+    for Event { kind, name, value } in events {
+        match kind.as_str() {
+            "invocation" => failed.clear(),
+            "result" if value.starts_with("ok") => drop(settled.insert(name)),
+            "result" => failed.push(name),
+            "call" => drop(follows.entry(name).or_insert_with(|| failed.clone())),
+            "effect" if settled.contains(name) => return Err(format!("{name} was repeated")),
+            "effect" => settled.extend(&follows[name]),
+            "retry" => follows.clear(),
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn generated_workflows_keep_the_guarantees_wherever_they_are_interrupted() {
+    let mut rng = Rng::new(seed());
+    let node = Node::start().await;
+    let shop = Shop(node.tenant("shop").await);
+    let model = function_with_timeout("model", "durable-model.js", 2);
+    shop.0.deploy(model).await;
+    let run = async |(id, input): (String, Value)| {
+        let events = record(&shop, &id, &input).await;
+        let checks = [
+            replay_is_deterministic,
+            attempts_are_limited,
+            nothing_starts_after_a_cancellation,
+            settled_steps_are_not_repeated,
+        ];
+        if let Err(violation) = checks.iter().try_for_each(|check| check(&events)) {
+            let lines = events.iter().map(|event| format!("\n{event:?}"));
+            panic!("{id}: {violation}\n{input}{}", lines.collect::<String>());
+        }
+        events
+    };
+
+    let mut cases = Vec::new();
+    for (n, branch) in BRANCHES.iter().cycle().take(size(6, 36)).enumerate() {
+        let program = program(&mut rng, branch);
+        let input = json!({"program": program, "interruption": "none", "at": 0});
+        let events = run((n.to_string(), input)).await;
+        let points = of(&events, "effect").chain(of(&events, "result")).count();
+        for (at, interruption) in (1..=points).flat_map(|at| INTERRUPTIONS.map(|i| (at, i))) {
+            let input = json!({"program": program, "interruption": interruption, "at": at});
+            cases.push((format!("{n}-{interruption}-{at}"), input));
+        }
+    }
+    let records = stream::iter(cases).map(run).buffer_unordered(64);
+    let events: Vec<Event> = records.concat().await;
+    for kind in INTERRUPTIONS.into_iter().chain(["retry"]) {
+        let count = of(&events, kind).count();
+        println!("{kind}: {count}");
+        assert!(count >= 10, "only {count} runs had a {kind}");
+    }
+}
