@@ -164,15 +164,19 @@ pub enum SqlRules {
     /// Full-text tables, vector functions, entries that restore or scrub a database, and the platform's tables for
     /// timers and workflows. Since release 0.2.14.
     Search,
+    /// A restore keeps `AUTOINCREMENT` counters, and is rejected if it breaks a trigger, a view or a search index.
+    /// Since release 0.2.16.
+    CheckedRestores,
 }
 
 impl SqlRules {
     /// The newest rules that this binary knows.
-    pub const NEWEST: Self = Self::Search;
+    pub const NEWEST: Self = Self::CheckedRestores;
 
     /// The newest rules that a binary of this version knows. An unknown version gets [`Self::First`].
     pub fn known_by(version: &str) -> Self {
         match Release::of(version) {
+            release if release >= Release::CHECKED_RESTORES => Self::CheckedRestores,
             release if release >= Release::DATABASE_HISTORY => Self::Search,
             release if release >= Release::ASYNC_IO => Self::ArrayRows,
             release if release >= Release::RESULT_QUOTAS => Self::CallUsage,
@@ -420,7 +424,8 @@ mod tests {
             ("0.2.10", SqlRules::LargeSorts),
             ("0.2.12", SqlRules::CallUsage),
             ("0.2.13", SqlRules::ArrayRows),
-            ("1.0.0", SqlRules::Search),
+            ("0.2.15", SqlRules::Search),
+            ("1.0.0", SqlRules::CheckedRestores),
             ("dev", SqlRules::First),
             ("", SqlRules::First),
         ] {

@@ -133,6 +133,8 @@ impl Release {
     pub const ERASURE: Self = Self(0, 2, 14);
     /// Introduced workflows, and the options of asynchronous invocations.
     pub const WORKFLOWS: Self = Self(0, 2, 14);
+    /// Keeps `AUTOINCREMENT` counters in a restore, and rejects one that breaks triggers, views or search indexes.
+    pub const CHECKED_RESTORES: Self = Self(0, 2, 16);
 
     /// The release of a version. An unknown version counts as the first release.
     pub fn of(version: &str) -> Self {

@@ -63,6 +63,8 @@ impl Admin {
         at: Timestamp,
         tables: Vec<String>,
     ) -> Result<Timestamp, ApiError> {
+        // An older member would issue ids again.
+        self.meta.require(Release::CHECKED_RESTORES)?;
         let deadline = Instant::now() + REPLAY_TIMEOUT;
         let database = self.existing_database(namespace, deadline).await?;
         let (data, limits) = (self.cluster.data(), self.sql.limits_of(namespace));

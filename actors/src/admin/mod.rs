@@ -8,6 +8,7 @@ pub(crate) mod master_keys;
 mod members;
 pub(crate) mod namespaces;
 mod restore;
+mod restore_preview;
 mod scrub;
 mod usage;
 

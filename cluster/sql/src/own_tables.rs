@@ -312,10 +312,9 @@ impl Set {
 pub fn rules_for(sql: &str) -> (SqlRules, SqlRules) {
     if sql == COMPACT {
         (SqlRules::LargeSorts, SqlRules::LargeSorts)
-    } else if sql == crate::SCRUB
-        || sql == crate::restore::RESTORE
-        || durable_tables::NAMES.iter().any(|name| sql.contains(name))
-    {
+    } else if sql == crate::restore::RESTORE {
+        (SqlRules::Search, SqlRules::CheckedRestores)
+    } else if sql == crate::SCRUB || durable_tables::NAMES.iter().any(|name| sql.contains(name)) {
         (SqlRules::Search, SqlRules::Search)
     } else if sql.contains("_orama_call_usage") || sql.contains("_orama_anonymous_calls") {
         (SqlRules::CallUsage, SqlRules::CallUsage)
@@ -334,6 +333,7 @@ pub fn rules_for(sql: &str) -> (SqlRules, SqlRules) {
 
 /// Whether something with a reserved name is one of these.
 pub(super) fn is_one(name: &str, text: Option<&str>) -> bool {
-    let mut all = SETS.iter().flat_map(|(_, set)| set.tables);
+    let all = SETS.iter().flat_map(|(_, set)| set.tables);
+    let mut all = all.chain([&crate::restore::COUNTERS_ANCHOR]);
     all.any(|(known, made)| *known == name && text == Some(made))
 }

@@ -5,6 +5,7 @@
 //! the copies.
 
 mod checks;
+mod counters;
 mod merge;
 #[cfg(test)]
 mod tests;
@@ -19,6 +20,7 @@ use orama_proto::sql::{OpKind, Rows, SqlError, SqlOp, SqlOutcome, SqlTransaction
 use rusqlite::ffi;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::counters::ANCHOR as COUNTERS_ANCHOR;
 pub(crate) use self::merge::merge;
 use crate::{EngineFault, Query, Reader};
 

@@ -38,6 +38,8 @@ const VERSION_CALL_USAGE: u8 = 9;
 const VERSION_ARRAY_ROWS: u8 = 10;
 /// Version of transactions under [`SqlRules::Search`].
 const VERSION_SEARCH: u8 = 11;
+/// Version of transactions under [`SqlRules::CheckedRestores`].
+const VERSION_CHECKED_RESTORES: u8 = 12;
 /// Version of a reply.
 const REPLY_VERSION: u8 = 2;
 const KIND_REGISTER: u8 = 1;
@@ -72,7 +74,7 @@ pub(super) enum Command {
 pub(super) enum CommandError {
     #[error("it is shorter than a command")]
     Short,
-    #[error("it has version {0}, this binary reads {VERSION} to {VERSION_SEARCH}")]
+    #[error("it has version {0}, this binary reads {VERSION} to {VERSION_CHECKED_RESTORES}")]
     Version(u8),
     #[error("it is of the unknown kind {0}")]
     Kind(u8),
@@ -137,6 +139,7 @@ fn rules(version: u8) -> Result<SqlRules, CommandError> {
         VERSION_CALL_USAGE => SqlRules::CallUsage,
         VERSION_ARRAY_ROWS => SqlRules::ArrayRows,
         VERSION_SEARCH => SqlRules::Search,
+        VERSION_CHECKED_RESTORES => SqlRules::CheckedRestores,
         other => return Err(CommandError::Version(other)),
     })
 }
@@ -246,6 +249,7 @@ impl Stamper {
                 SqlRules::CallUsage => VERSION_CALL_USAGE,
                 SqlRules::ArrayRows => VERSION_ARRAY_ROWS,
                 SqlRules::Search => VERSION_SEARCH,
+                SqlRules::CheckedRestores => VERSION_CHECKED_RESTORES,
             };
         }
     }

@@ -157,6 +157,11 @@ fn golden_entries() {
         (9, SqlRules::CallUsage, "transaction-call-usage"),
         (10, SqlRules::ArrayRows, "transaction-array-rows"),
         (11, SqlRules::Search, "transaction-search"),
+        (
+            12,
+            SqlRules::CheckedRestores,
+            "transaction-checked-restores",
+        ),
     ] {
         let mut transaction = transaction();
         transaction.ops[0].kind = OpKind::Own;

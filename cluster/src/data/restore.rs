@@ -5,7 +5,7 @@ use std::io;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use orama_proto::sql::{DatabaseId, SqlError, SqlLimits, SqlTransaction};
+use orama_proto::sql::{DatabaseId, SqlCode, SqlError, SqlLimits, SqlTransaction};
 use orama_proto::{GroupId, NodeId, RequestId, Timestamp};
 use orama_sql::{Databases, Restore, RestoreError, RestoreFile, disk};
 
@@ -19,7 +19,6 @@ use super::{DataError, DataGroups, Expect, Inner, Replica, share_of};
 const TABLES_MAX: usize = 1000;
 /// Past copies of one database that a replica keeps for replay. Snapshots free them.
 pub(super) const FILES_MAX: usize = 32;
-const FILES_RETRY_AFTER: Duration = Duration::from_secs(15 * 60);
 /// The longest time from the rehearsal to the entry. An unused copy is kept that long.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(20 * 60);
 /// How far the leader's clock may be ahead of this node's.
@@ -67,7 +66,14 @@ impl DataGroups {
         }
         let kept = self.on_files(replica, id, Databases::restore_files).await?;
         if kept.iter().filter(|owner| *owner == id).count() >= FILES_MAX {
-            return Err(DataError::Busy(FILES_RETRY_AFTER));
+            let message = format!(
+                "the database has had {FILES_MAX} restores since its oldest Raft snapshot; nothing was restored; \
+                 try again in 15 minutes"
+            );
+            return Ok(Response::Rejected(SqlError::new(
+                SqlCode::Unavailable,
+                message,
+            )));
         }
         let copy = Arc::new(copy);
         let (bytes, sum, version) = match self.rehearse(replica, id, &copy, tables, limits).await? {

@@ -123,6 +123,7 @@ impl Audit {
             | E::Limits | E::OwnLimits | E::RequestRateLimit
             | E::ClusterStatus | E::GetRegister | E::GroupDatabases
             | E::DbQuery | E::DbFind | E::DbFindOne | E::DbSelect | E::DbSchema | E::DbStatements | E::DbHistory
+            | E::DbRestorePreview
             | E::Presence | E::Topics | E::OpenTopics | E::WhoAmI | E::Jwks | E::WalletSettings | E::ListIssuers
             | E::OpenApi | E::Health | E::Version | E::Status | E::NetworkStatus | E::Peers
             | E::Stats | E::ClusterStats | E::Warnings | E::Queues | E::OwnKeys | E::ListRuns | E::GetRun
@@ -185,6 +186,7 @@ mod tests {
             "/v1/rqlite/find",
             "/v1/rqlite/find-one",
             "/v1/rqlite/select",
+            "/v1/rqlite/history/preview",
         ];
         for route in ROUTES {
             let (audit, pattern) = (Audit::of(route.endpoint), route.pattern);

@@ -266,6 +266,17 @@ pub struct DatabaseRestoreRequest {
     pub tables: Option<Vec<String>>,
 }
 
+/// The response to `POST /v1/rqlite/history/preview`. Names are in lower case.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct DatabaseRestorePreview {
+    /// Tables that the restore drops, because they did not exist under that name at that time.
+    pub dropped: Vec<String>,
+    /// Tables outside the restore, whose rows an `ON DELETE` action of a restored table may have deleted or changed.
+    pub cascaded: Vec<String>,
+    /// Tables outside the restore that were dropped or renamed since.
+    pub missing: Vec<String>,
+}
+
 /// The response to `POST /v1/rqlite/history/restore`.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct DatabaseRestored {

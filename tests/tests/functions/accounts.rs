@@ -45,6 +45,7 @@ async fn scenarios(language: &str) {
     a_reset_unlocks_and_revokes(&app).await;
     a_password_change_needs_the_password(&app).await;
     a_deleted_user_leaves_nothing_to_the_next(&app).await;
+    a_restore_gives_no_account_away(&app).await;
     oauth::providers_sign_users_in(&app).await;
     oauth::only_the_starting_browser_finishes(&app).await;
     oauth::linking_needs_a_verified_address(&app).await;
@@ -264,6 +265,18 @@ async fn a_password_change_needs_the_password(app: &App) {
     app.renew(&before).await.expect(401);
     app.renew(&after).await.expect(200);
     assert_eq!(app.me(&after).await.json()["confirmed"], false);
+}
+
+async fn a_restore_gives_no_account_away(app: &App) {
+    let before = json!({"at": orama_proto::Timestamp::now()});
+    let reverted = app.sign_up("bob@example.com").await;
+    let restore = app
+        .tenant
+        .json(reqwest::Method::POST, "/v1/rqlite/history/restore", &before);
+    restore.await.expect(200);
+    let newcomer = app.sign_up("cyrus@example.com").await;
+    assert_ne!(app.subject(&reverted).await, app.subject(&newcomer).await);
+    app.me(&reverted).await.expect(401);
 }
 
 async fn a_deleted_user_leaves_nothing_to_the_next(app: &App) {

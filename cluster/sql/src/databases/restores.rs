@@ -9,7 +9,7 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use orama_proto::sql::{DatabaseId, SqlError};
+use orama_proto::sql::{DatabaseId, SqlError, SqlRules};
 use orama_proto::{Namespace, Timestamp};
 
 use super::{Databases, files, io_error, layout, points};
@@ -86,7 +86,7 @@ impl Databases {
     ) -> Result<(u64, u128, u32), RestoreError> {
         let unused = || SqlError::invalid("nothing was ever written to the database");
         let slot = self.table.get(id).ok_or_else(unused)?;
-        let merged = merge(&slot.path, past, tables, quota, scratch);
+        let merged = merge(&slot.path, past, tables, quota, SqlRules::NEWEST, scratch);
         if slot.gone() {
             return Err(EngineFault::Io("the database was dropped or replaced".into()).into());
         }

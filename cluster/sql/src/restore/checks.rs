@@ -1,12 +1,13 @@
 //! Rejects a restore of single tables that would leave the database inconsistent.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use orama_proto::sql::SqlError;
 use rusqlite::Connection as Sqlite;
 
 use super::RestoreError;
-use super::merge::{Names, definitions, stays_current, table_names, texts};
+use super::merge::{Names, definitions, quoted, stays_current, table_names, texts};
 use crate::connection::{Connection, Failure};
 use crate::dump::external_content;
 use crate::tokens::Tokens;
@@ -109,14 +110,7 @@ pub(super) fn triggers(
     let dropped = &table_names(then)? - &table_names(merged)?;
     for table in restored {
         for create in definitions(merged, "trigger", table)? {
-            let tokens: Vec<_> = Tokens(create.as_bytes()).collect();
-            let uses = |name: &&String| {
-                tokens.windows(2).any(|pair| {
-                    pair[0].among(&[b"into", b"update", b"from", b"join"])
-                        && pair[1].name() == Some(name.as_bytes())
-                })
-            };
-            if let Some(missing) = dropped.iter().find(uses) {
+            if let Some(missing) = dropped.iter().find(|name| uses(&create, name)) {
                 return rejected(format!(
                     "a trigger of {table:?} uses a table that no longer exists: restore table {missing:?} too"
                 ));
@@ -124,4 +118,105 @@ pub(super) fn triggers(
         }
     }
     Ok(())
+}
+
+/// Whether a statement reads or writes a table.
+fn uses(statement: &str, table: &str) -> bool {
+    let tokens: Vec<_> = Tokens(statement.as_bytes()).collect();
+    tokens.windows(2).any(|pair| {
+        pair[0].among(&[b"into", b"update", b"from", b"join"])
+            && pair[1].name() == Some(table.as_bytes())
+    })
+}
+
+/// A full-text table that triggers maintain must be restored together with the table that has those triggers.
+pub(super) fn indexes_fed_by_triggers(
+    merged: &Sqlite,
+    now: &Sqlite,
+    restored: &Names,
+) -> Result<(), RestoreError> {
+    let sql =
+        "SELECT lower(name) FROM sqlite_schema WHERE type = 'table' AND rootpage = 0 ORDER BY 1";
+    let indexes = texts(merged, sql, [])?;
+    for table in table_names(merged)? {
+        let triggers = [merged, now].map(|sqlite| definitions(sqlite, "trigger", &table));
+        let triggers = triggers.into_iter().collect::<Result<Vec<_>, _>>()?;
+        let triggers = triggers.concat().join(";").to_ascii_lowercase();
+        for index in &indexes {
+            let missing = match (restored.contains(&table), restored.contains(index)) {
+                (true, false) => index,
+                (false, true) => &table,
+                _ => continue,
+            };
+            // An index that names its content was checked with that.
+            let create = definitions(merged, "table", index)?.concat();
+            if uses(&triggers, index) && external_content(&create.to_ascii_lowercase()).is_none() {
+                return rejected(format!(
+                    "the full-text index {index:?} would not match {table:?}: restore table {missing:?} too"
+                ));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// SQLite's error for each view that cannot be read, and for each kind of write whose triggers do not compile. The keys
+/// are the table or view, and the statement's verb.
+fn failures(sqlite: &Sqlite) -> Result<BTreeMap<(String, &'static str), String>, RestoreError> {
+    let sql =
+        "SELECT DISTINCT lower(tbl_name) FROM sqlite_schema WHERE type IN ('view', 'trigger')";
+    let mut found = BTreeMap::new();
+    for name in texts(sqlite, sql, [])? {
+        if stays_current(&name) {
+            continue;
+        }
+        let table = quoted(&name);
+        let columns = "SELECT name FROM pragma_table_xinfo(?1) WHERE hidden = 0 ORDER BY cid";
+        // It fails for a broken view, and so does the first statement.
+        let columns = texts(sqlite, columns, [&name]).unwrap_or_default();
+        let sets: Vec<_> = columns.iter().map(|c| quoted(c) + " = NULL").collect();
+        for (verb, statement) in [
+            ("SELECT", format!("SELECT * FROM {table}")),
+            ("INSERT", format!("INSERT INTO {table} DEFAULT VALUES")),
+            ("UPDATE", format!("UPDATE {table} SET {}", sets.join(","))),
+            ("DELETE", format!("DELETE FROM {table}")),
+        ] {
+            match sqlite.prepare(&statement).map_err(RestoreError::from) {
+                Ok(_) => {}
+                Err(RestoreError::Rejected(error)) => {
+                    found.insert((name.clone(), verb), error.message);
+                    if columns.is_empty() {
+                        break;
+                    }
+                }
+                Err(fault) => return Err(fault),
+            }
+        }
+    }
+    Ok(found)
+}
+
+/// Views and triggers must compile, unless they were broken before.
+pub(super) fn statements_compile(
+    merged: &Sqlite,
+    now: &Sqlite,
+    then: &Sqlite,
+    restored: &Names,
+) -> Result<(), RestoreError> {
+    let mut known = failures(now)?;
+    let past = failures(then)?.into_iter();
+    known.extend(past.filter(|((name, _), _)| restored.contains(name)));
+    let mut found = failures(merged)?.into_iter();
+    let Some(((name, verb), error)) = found.find(|(key, _)| !known.contains_key(key)) else {
+        return Ok(());
+    };
+    let sql =
+        "SELECT name FROM sqlite_schema WHERE type = 'trigger' AND lower(tbl_name) = ?1 ORDER BY 1";
+    let triggers = texts(merged, sql, [&name])?.join(", ");
+    let advice = match (verb, restored.contains(&name)) {
+        ("SELECT", _) => format!("drop the view {name:?} first"),
+        (_, true) => format!("restore the tables that its triggers use too ({triggers})"),
+        (_, false) => format!("restore table {name:?} too, or first drop its trigger ({triggers})"),
+    };
+    rejected(format!("{error}, in every {verb} on {name:?}: {advice}"))
 }

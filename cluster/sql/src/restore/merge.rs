@@ -11,12 +11,12 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
-use orama_proto::sql::{SqlCode, SqlError};
+use orama_proto::sql::{SqlCode, SqlError, SqlRules};
 use rusqlite::config::DbConfig;
 use rusqlite::types::ToSqlOutput;
 use rusqlite::{Connection as Sqlite, OpenFlags, OptionalExtension};
 
-use super::{RestoreError, checks};
+use super::{RestoreError, checks, counters};
 use crate::compaction::write_compact;
 use crate::connection::PAGE_BYTES;
 use crate::{functions, raw};
@@ -38,6 +38,7 @@ pub(crate) fn merge(
     past: &Path,
     tables: &[String],
     quota: u32,
+    rules: SqlRules,
     to: &Path,
 ) -> Result<(), RestoreError> {
     raw::register()?;
@@ -64,6 +65,10 @@ pub(crate) fn merge(
          PRAGMA ignore_check_constraints=ON",
     )?;
     replace_tables(&merged, donor, &names)?;
+    let is_checked = rules >= SqlRules::CheckedRestores;
+    if is_checked {
+        counters::keep(&merged, &now)?;
+    }
     if pages(&merged)? > allowed {
         let bytes = u64::from(quota) * PAGE_BYTES;
         let message = format!("the restored database would exceed its quota of {bytes} bytes");
@@ -74,6 +79,10 @@ pub(crate) fn merge(
         checks::foreign_keys(&merged, &names)?;
         checks::full_text_indexes(&merged, &names)?;
         checks::triggers(&merged, &then, &names)?;
+        if is_checked {
+            checks::indexes_fed_by_triggers(&merged, &now, &names)?;
+            checks::statements_compile(&merged, &now, &then, &names)?;
+        }
     }
     Ok(())
 }
@@ -120,7 +129,7 @@ pub(super) fn definitions(
     texts(sqlite, sql, [kind, table])
 }
 
-fn quoted(name: &str) -> String {
+pub(super) fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
 

@@ -7,6 +7,8 @@ use orama_proto::sql::{DatabaseId, SqlCode, SqlLimits, SqlRules, Stamp};
 use orama_proto::{GroupId, Namespace, RequestId};
 use xxhash_rust::xxh3::xxh3_128;
 
+mod side_effects;
+
 use super::*;
 use crate::{Databases, DatabasesOptions, Fenced, Item, Metrics, make_readable};
 
@@ -33,6 +35,7 @@ struct Replica {
     /// Every entry so far. The first has the index 1.
     log: Vec<SqlTransaction>,
     quota: u32,
+    rules: SqlRules,
 }
 
 impl Replica {
@@ -46,6 +49,7 @@ impl Replica {
             dir,
             log: Vec::new(),
             quota: 1 << 16,
+            rules: SqlRules::NEWEST,
         }
     }
 
@@ -55,7 +59,7 @@ impl Replica {
             stamp: Stamp {
                 clock: Timestamp(1_700_000_000_000_000 + index),
                 seed: [7; 16],
-                rules: SqlRules::NEWEST,
+                rules: self.rules,
             },
             transaction,
             asked: true,

@@ -47,7 +47,14 @@ impl Writer {
         }
         let past = claim_restore_file(&self.path, &transaction.database, restore.file, item.index)?;
         let quota = transaction.limits.pages;
-        merge(&self.path, &past, &restore.tables, quota, merged)?;
+        merge(
+            &self.path,
+            &past,
+            &restore.tables,
+            quota,
+            item.stamp.rules,
+            merged,
+        )?;
         let outcome = SqlOutcome::Committed(vec![OpDone {
             kind: OpKind::Own,
             rows_affected: 0,

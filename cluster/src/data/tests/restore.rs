@@ -147,7 +147,8 @@ async fn copies_are_limited_and_a_scrub_deletes_them() {
         std::fs::write(dir.join(name), "").unwrap();
     }
     let busy = restore(&node, &id, Timestamp::now(), &[]).await;
-    let is_busy = matches!(busy, Err(HistoryError::Data(DataError::Busy(_))));
+    let is_busy =
+        matches!(&busy, Err(HistoryError::Rejected(e)) if e.message.contains("32 restores"));
     assert!(is_busy, "{busy:?}");
     let gauge = &data.0.metrics.restore_copies;
     until("they are counted", || gauge.get() == FILES_MAX as i64).await;

@@ -5,7 +5,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use orama_proto::Timestamp;
-use orama_proto::api::database::{DatabaseRestoreRequest, DatabaseRestored};
+use orama_proto::api::database::{
+    DatabaseRestorePreview, DatabaseRestoreRequest, DatabaseRestored,
+};
 use orama_proto::sql_history::{ChangeKind, DatabaseHistory};
 use reqwest::Method;
 use serde::Serialize;
@@ -63,11 +65,7 @@ pub(super) async fn restore(
     client: &Client,
     args: DbRestoreArgs,
 ) -> Result<(), CliError> {
-    let what = match args.tables.as_slice() {
-        [] => "the database".to_owned(),
-        [table] => format!("table {}", printable(table)),
-        tables => format!("tables {}", printable(&tables.join(", "))),
-    };
+    let what = described(&args.tables);
     let (at, target) = (exact(args.at), app.target()?);
     let place = match target.namespace() {
         Ok(namespace) => format!("{namespace} at {}", target.key()),
@@ -77,13 +75,14 @@ pub(super) async fn restore(
         "a restore reverts every change to {what} since {at}. Passwords and sessions that your application stores \
          there go back too: old passwords and revoked sessions become valid again."
     ));
-    let question = format!("Restore {what} of {place} to {at}?");
-    prompt::confirm_unless(app, args.yes, "--yes", &question).await?;
-
     let body = DatabaseRestoreRequest {
         at: args.at,
         tables: Some(args.tables).filter(|tables| !tables.is_empty()),
     };
+    let dropped = preview(app, client, &body).await?;
+    let question = format!("Restore {what} of {place} to {at}?");
+    prompt::confirm_unless(app, args.yes, "--yes", &question).await?;
+
     let (path, orama) = (["rqlite", "history", "restore"], app.orama());
     let sent = client.json_within(Method::POST, &path, &body, REPLAY_TIMEOUT);
     let response = sent.await.map_err(|error| match &error {
@@ -100,8 +99,69 @@ pub(super) async fn restore(
     for table in &restored.tables {
         undo.push_str(&table_flag(table));
     }
-    app.out
-        .line(format!("Restored {what} to {at}.\nTo undo this: {undo}"))
+    let mut kept = restored.tables.clone();
+    kept.retain(|table| !dropped.contains(&table.to_ascii_lowercase()));
+    if !kept.is_empty() || restored.tables.is_empty() {
+        app.out
+            .line(format!("Restored {} to {at}.", described(&kept)))?;
+    }
+    if !dropped.is_empty() {
+        let dropped = described(&dropped);
+        app.out
+            .line(format!("Dropped {dropped}, which did not exist at {at}."))?;
+    }
+    app.out.line(format!("To undo this: {undo}"))
+}
+
+fn described(tables: &[String]) -> String {
+    match tables {
+        [] => "the database".to_owned(),
+        [table] => format!("table {}", printable(table)),
+        tables => format!("tables {}", printable(&tables.join(", "))),
+    }
+}
+
+/// Warns of a restore's side effects, and returns the tables that it drops.
+async fn preview(
+    app: &mut App,
+    client: &Client,
+    body: &DatabaseRestoreRequest,
+) -> Result<Vec<String>, CliError> {
+    let path = ["rqlite", "history", "preview"];
+    let preview = match client
+        .json_within(Method::POST, &path, body, REPLAY_TIMEOUT)
+        .await
+    {
+        Ok(response) => response.parse()?,
+        // Nodes before 0.2.16 have no preview.
+        Err(CliError::Api(failure)) if failure.code == "NOT_FOUND" => {
+            DatabaseRestorePreview::default()
+        }
+        Err(error) => return Err(error),
+    };
+    if !preview.dropped.is_empty() {
+        let mut warning = format!(
+            "this drops {}, which did not exist at that time",
+            described(&preview.dropped)
+        );
+        if !preview.missing.is_empty() {
+            let missing = described(&preview.missing);
+            warning += &format!(". After a rename, add the old name; gone since then: {missing}");
+        }
+        app.out.warn(warning);
+    }
+    if !preview.cascaded.is_empty() {
+        let flags: String = preview
+            .cascaded
+            .iter()
+            .map(|table| table_flag(table))
+            .collect();
+        app.out.warn(format_args!(
+            "a delete may have cascaded to {}; to restore those rows too, add{flags}",
+            described(&preview.cascaded)
+        ));
+    }
+    Ok(preview.dropped)
 }
 
 /// Sends a statement that reads the database as of `at`.

@@ -49,9 +49,16 @@ export function recovery(view) {
  */
 async function restore(view, label, at, name) {
   const what = name === null ? "All tables return" : "The table returns";
+  const body = name === null ? { at } : { at, tables: [name] };
+  // The restore itself reports an error.
+  const preview = await view.api.post("/v1/rqlite/history/preview", {}, body).catch(() => undefined);
+  /** @type {(start: string, tables?: string[]) => Child} */
+  const listed = (start, tables) => !!tables?.length && notice("warn", `${start}: ${tables.join(", ")}.`);
   const consequence = h(
     "div.stack",
     h("p", `${what} to the state of `, moment(at), ". Later changes are undone. You can undo this restore."),
+    listed("These tables did not exist at that time, and are dropped", preview?.dropped),
+    listed("A delete may have cascaded to tables that are not restored", preview?.cascaded),
     notice(
       "warn",
       "Passwords and sessions that your application stores there go back too, so revoked ones work again. ",
@@ -60,7 +67,6 @@ async function restore(view, label, at, name) {
   );
   let undo = "";
   const action = async () => {
-    const body = name === null ? { at } : { at, tables: [name] };
     undo = (await view.api.post("/v1/rqlite/history/restore", {}, body)).undo_at;
   };
   if (await confirm(label, name ?? namespace(), consequence, action)) view.go(here({ undo, restored: name }));

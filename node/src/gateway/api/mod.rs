@@ -330,6 +330,7 @@ endpoints! { |api, call|
     DbHistory => api.db_history(&call).await,
     DbQueryPast => api.db_query_past(call).await,
     DbExportPast => api.db_export_past(&call).await,
+    DbRestorePreview => api.db_restore_preview(call).await,
     DbRestore => api.db_restore(call).await,
     DbScrub => api.db_scrub(&call).await,
 

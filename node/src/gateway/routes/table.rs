@@ -10,10 +10,10 @@ use orama_proto::api::cache::{
     CacheKeysRequest, CachePutRequest, CacheResults, CacheScanRequest,
 };
 use orama_proto::api::database::{
-    Committed, CreateTableRequest, DatabaseList, DatabaseRestoreRequest, DatabaseRestored,
-    DatabaseScrubbed, Done, DropTableRequest, Executed, FindRequest, Items, PastQueryRequest,
-    RolledBack, SelectRequest, SqlExecRequest, SqlQueryRequest, StatementList, Tables,
-    TransactionRequest,
+    Committed, CreateTableRequest, DatabaseList, DatabaseRestorePreview, DatabaseRestoreRequest,
+    DatabaseRestored, DatabaseScrubbed, Done, DropTableRequest, Executed, FindRequest, Items,
+    PastQueryRequest, RolledBack, SelectRequest, SqlExecRequest, SqlQueryRequest, StatementList,
+    Tables, TransactionRequest,
 };
 use orama_proto::api::events::{
     AddTriggerRequest, AddTriggerResponse, DeadLetter, DeadLetterChoice, DeadLetterList,
@@ -35,7 +35,9 @@ use orama_proto::api::storage::{
 };
 use orama_proto::api::usage::UsageReport;
 use orama_proto::api::warnings::WarningList;
-use orama_proto::api::workflows::{RetryRunRequest, RunDetails, RunList, RunStarted, WorkflowRun};
+use orama_proto::api::workflows::{
+    RetryRunRequest, RunDetails, RunList, RunRetried, RunStarted, WorkflowRun,
+};
 use orama_proto::api::{
     ActorList, ClusterStatus, CreateKeyRequest, CreateKeyResponse, CreateNamespaceRequest,
     CreateNamespaceResponse, CreateTokenRequest, DeployForm, DeployResponse, DrainRequest,
@@ -306,7 +308,7 @@ pub(crate) const ROUTES: &[Route] = &[
         .returns("Cancels a run. Finished steps are not undone.", &[(200, json::<WorkflowRun>)]),
     on(POST, "/v1/runs/{run}/retry", Owner, Endpoint::RetryRun)
         .takes(json::<RetryRunRequest>)
-        .returns("Continues a failed run, or moves a run to another version. The body is optional.", &[(200, json::<WorkflowRun>)]),
+        .returns("Continues a failed run, or moves a run to another version. The body is optional.", &[(200, json::<RunRetried>)]),
 
     on(POST, "/v1/pubsub/publish", Topic(Scope::Publish), Endpoint::Publish)
         .takes(json::<PublishRequest>)
@@ -564,6 +566,9 @@ pub(crate) const ROUTES: &[Route] = &[
     on(GET, "/v1/rqlite/history/export", Owner, Endpoint::DbExportPast)
         .with(&[query("at", "Required. The time, with a time zone, such as `2026-01-31T18:00:00Z`.")])
         .returns("Downloads the database as of an earlier time, as an SQLite file.", &[(200, database)]),
+    on(POST, "/v1/rqlite/history/preview", Owner, Endpoint::DbRestorePreview)
+        .takes(json::<DatabaseRestoreRequest>)
+        .returns("Names the tables that a restore would drop, and those that it should perhaps include.", &[(200, json::<DatabaseRestorePreview>)]),
     on(POST, "/v1/rqlite/history/restore", Owner, Endpoint::DbRestore)
         .takes(json::<DatabaseRestoreRequest>)
         .returns("Atomically restores the database, or some of its tables, to an earlier time.", &[(200, json::<DatabaseRestored>)]),

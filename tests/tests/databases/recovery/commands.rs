@@ -110,7 +110,16 @@ async fn a_restore_brings_back_the_schema_and_keeps_foreign_keys() {
     let undo_at = restore(&shop, at, &[]).await;
     assert_eq!(contents(&shop).await, before);
     restore(&shop, undo_at, &[]).await;
-    assert_eq!(contents(&shop).await, migrated);
+    // The dropped table keeps its counter.
+    let undone = contents(&shop).await;
+    let counter = undone
+        .lines()
+        .find(|line| line.starts_with("sqlite_sequence"));
+    let counter = counter.filter(|line| line.contains("orders") && line.contains("200"));
+    assert_eq!(
+        undone.replace(&format!("{}\n", counter.expect(&undone)), ""),
+        migrated
+    );
 
     // One table comes back with its index and trigger, which does not fire. The other tables stay current.
     restore(&shop, at, &["orders"]).await;

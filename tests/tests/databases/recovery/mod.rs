@@ -3,6 +3,7 @@
 mod commands;
 mod faults;
 mod model;
+mod side_effects;
 
 use std::time::{Duration, Instant};
 

@@ -44,6 +44,17 @@ impl Api {
         Ok(database_file(export, &namespace))
     }
 
+    pub(in crate::gateway::api) async fn db_restore_preview(
+        &self,
+        mut call: Call,
+    ) -> Result<HttpResponse, ApiError> {
+        let (body, _share) = self.sql_body(&mut call).await?;
+        let (at, tables) = bodies::restore(&body)?;
+        let (admin, namespace) = (self.platform.admin(), call.namespace()?);
+        let preview = admin.preview_restore((&namespace, &call.request_id), at, &tables);
+        respond::ok(&preview.await?)
+    }
+
     pub(in crate::gateway::api) async fn db_restore(
         &self,
         mut call: Call,

@@ -1,0 +1,84 @@
+//! Compares a database's past and current schema, to show what a restore would do besides reverting rows.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use orama_cluster::SqlQuery;
+use orama_proto::api::database::DatabaseRestorePreview;
+use orama_proto::sql::{ReadOptions, Rows, SqlError};
+use orama_proto::{ApiError, Namespace, RequestId, Timestamp};
+use serde::Deserialize;
+
+use super::Admin;
+use crate::database::{SqlCaller, api_error, read_rows};
+use crate::errors::internal;
+
+const SCHEMA_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A table, once for each parent whose deletes change its rows.
+#[derive(Deserialize)]
+struct Table {
+    name: String,
+    parent: Option<String>,
+}
+
+fn schema_query() -> SqlQuery {
+    let sql = r#"SELECT lower(t.name) AS name, lower(k."table") AS parent FROM sqlite_schema AS t
+        LEFT JOIN pragma_foreign_key_list(t.name) AS k ON k.on_delete IN ('CASCADE', 'SET NULL', 'SET DEFAULT')
+        WHERE t.type = 'table' AND t.name NOT GLOB 'sqlite_*' AND t.name NOT GLOB '_orama_*'
+        AND t.name <> 'orama_wallet_sessions' AND NOT EXISTS (SELECT 1 FROM sqlite_schema AS v
+        WHERE v.type = 'table' AND v.sql LIKE 'CREATE VIRTUAL%' AND t.name IN
+        (v.name || '_data', v.name || '_idx', v.name || '_content', v.name || '_docsize', v.name || '_config'))"#;
+    SqlQuery {
+        sql: sql.to_owned(),
+        args: Vec::new(),
+    }
+}
+
+fn tables(rows: Result<Rows, SqlError>) -> Result<Vec<Table>, ApiError> {
+    let tables = rows.and_then(|rows| read_rows(&rows));
+    tables.map_err(|error| api_error(&error))
+}
+
+impl Admin {
+    /// The effects of restoring `named`, or without any the whole database.
+    pub async fn preview_restore(
+        &self,
+        (namespace, request_id): (&Namespace, &RequestId),
+        at: Timestamp,
+        named: &[String],
+    ) -> Result<DatabaseRestorePreview, ApiError> {
+        let then = tables(self.query_at(namespace, at, schema_query()).await?)?;
+        let caller = SqlCaller {
+            namespace,
+            request_id,
+            fence: None,
+        };
+        let (read, deadline) = (ReadOptions::default(), Instant::now() + SCHEMA_TIMEOUT);
+        let now = self.sql.query(caller, vec![schema_query()], read, deadline);
+        let mut now = now.await.map_err(|error| api_error(&error))?;
+        let now = tables(now.results.pop().ok_or_else(internal)?)?;
+        Ok(compare(&then, &now, named))
+    }
+}
+
+fn compare(then: &[Table], now: &[Table], named: &[String]) -> DatabaseRestorePreview {
+    let names = |tables: &[Table]| tables.iter().map(|table| table.name.clone()).collect();
+    let (past, current): (BTreeSet<String>, BTreeSet<String>) = (names(then), names(now));
+    let restored: BTreeSet<String> = match named {
+        [] => &past | &current,
+        _ => named.iter().map(|name| name.to_ascii_lowercase()).collect(),
+    };
+    let mut reached = restored.clone();
+    while let Some(child) = then.iter().find(|table| {
+        let has_parent = |parent| reached.contains(parent);
+        !reached.contains(&table.name) && table.parent.as_ref().is_some_and(has_parent)
+    }) {
+        reached.insert(child.name.clone());
+    }
+    DatabaseRestorePreview {
+        dropped: (&(&current - &past) & &restored).into_iter().collect(),
+        cascaded: (&reached - &restored).into_iter().collect(),
+        missing: (&(&past - &current) - &restored).into_iter().collect(),
+    }
+}

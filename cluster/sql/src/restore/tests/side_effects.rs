@@ -1,0 +1,98 @@
+//! A restore issues no id twice, and breaks no trigger, view or search index.
+
+use std::collections::BTreeSet;
+
+use super::*;
+
+fn create(table: &str) -> String {
+    format!("CREATE TABLE IF NOT EXISTS {table}(id INTEGER PRIMARY KEY AUTOINCREMENT)")
+}
+
+fn next_id(db: &mut Replica, table: &str) -> String {
+    db.write(&[
+        &create(table),
+        &format!("INSERT INTO {table} DEFAULT VALUES"),
+    ]);
+    db.value(&format!("SELECT max(id) FROM {table}"))
+}
+
+proptest::proptest! {
+    #![proptest_config(proptest::test_runner::Config::with_cases(12))]
+    #[test]
+    fn no_id_is_issued_twice(actions in proptest::collection::vec((0..7, 0..2_usize, 0..99_usize), 10..30)) {
+        let mut db = Replica::new();
+        db.write(&["CREATE TABLE plain(a)"]);
+        let (mut copies, mut issued) = (vec![db.copy()], BTreeSet::new());
+        for (action, table, copy) in actions {
+            let (table, past) = (["Users", "orders"][table], copies[copy % copies.len()].clone());
+            match action {
+                0 => drop(db.restore(&past, &[]).unwrap()),
+                // It is rejected if the table has never existed.
+                1 => drop(db.restore(&past, &[table])),
+                2 => db.run(OpKind::Own, &[crate::COMPACT]),
+                _ => assert!(issued.insert((table, next_id(&mut db, table))), "{table}: {issued:?}"),
+            }
+            copies.push(db.copy());
+        }
+    }
+}
+
+#[test]
+fn ids_issued_under_a_later_name_count_and_older_entries_replay_as_before() {
+    for (rules, next) in [(SqlRules::Search, "2"), (SqlRules::CheckedRestores, "3")] {
+        let mut db = Replica::new();
+        db.rules = rules;
+        next_id(&mut db, "users");
+        let past = db.copy();
+        db.write(&["ALTER TABLE users RENAME TO members"]);
+        assert_eq!(next_id(&mut db, "members"), "2");
+        db.restore(&past, &[]).unwrap();
+        assert_eq!(next_id(&mut db, "users"), next);
+    }
+}
+
+#[test]
+fn a_table_restore_must_not_break_a_trigger_or_a_view() {
+    let mut db = Replica::new();
+    db.write(&[
+        "CREATE TABLE users(id)",
+        "CREATE TABLE orders(user)",
+        "CREATE TABLE gone(a)",
+        "CREATE VIEW broken AS SELECT a FROM gone, users",
+        "DROP TABLE gone",
+    ]);
+    let past = db.copy();
+    db.write(&[
+        "ALTER TABLE users ADD spent",
+        "CREATE TRIGGER counted AFTER UPDATE OF user ON orders BEGIN UPDATE users SET spent = 1; END",
+        "CREATE VIEW spending AS SELECT spent FROM users",
+    ]);
+    let advice = r#"restore table "orders" too, or first drop its trigger (counted)"#;
+    db.rejects(&past, &["users"], advice);
+    db.rejects(&past, &["users", "orders"], r#"drop the view "spending""#);
+    db.write(&["DROP VIEW spending"]);
+    let with_trigger = db.copy();
+    db.restore(&past, &["users", "orders"]).unwrap();
+    db.rejects(
+        &with_trigger,
+        &["orders"],
+        "tables that its triggers use too (counted)",
+    );
+    db.write(&["UPDATE orders SET user = 1"]);
+}
+
+#[test]
+fn an_index_that_triggers_maintain_is_restored_with_their_table() {
+    let mut db = Replica::new();
+    db.write(&[
+        "CREATE TABLE posts(body)",
+        "CREATE VIRTUAL TABLE search USING fts5(body, content = '')",
+        "CREATE TRIGGER added AFTER INSERT ON posts BEGIN INSERT INTO Search(rowid, body) VALUES (new.rowid, new.body); END",
+    ]);
+    let past = db.copy();
+    db.write(&["INSERT INTO posts VALUES ('red fox')"]);
+    db.rejects(&past, &["posts"], "restore table \"search\" too");
+    db.rejects(&past, &["search"], "restore table \"posts\" too");
+    db.restore(&past, &["posts", "search"]).unwrap();
+    assert_eq!(db.value("SELECT count(*) FROM search('red')"), "0");
+}

@@ -1,0 +1,106 @@
+//! What a restore must not do to ids, and what its preview says.
+
+use orama_proto::ErrorCode;
+use orama_tests::cluster::{Cluster, Options};
+use orama_tests::{Node, Orama, older_release, orama_binary};
+
+use super::*;
+
+const USERS: &str = "CREATE TABLE users(id INTEGER PRIMARY KEY AUTOINCREMENT)";
+const SIGN_UP: &str = "INSERT INTO users DEFAULT VALUES";
+const LAST_ID: &str = "SELECT max(id) FROM users";
+
+#[tokio::test]
+async fn the_preview_names_dropped_tables_and_those_that_a_cascade_reaches() {
+    let node = Node::start().await;
+    let shop = node.tenant("shop").await;
+    let orama = Orama::of(&shop);
+    let schema = [
+        USERS,
+        "CREATE TABLE Orders(id INTEGER PRIMARY KEY, user REFERENCES users ON DELETE CASCADE)",
+        "CREATE TABLE items(parent REFERENCES orders ON DELETE SET NULL)",
+        "CREATE TABLE reviews(user REFERENCES users)",
+        "CREATE TABLE notes(text)",
+    ];
+    let at = write(&shop, &schema).await.to_string();
+    let later = [
+        "ALTER TABLE notes RENAME TO memos",
+        "CREATE VIRTUAL TABLE search USING fts5(text)",
+    ];
+    write(&shop, &later).await;
+    let whole = post(&shop, "/v1/rqlite/history/preview", &json!({"at": at})).await;
+    let expected = json!({"dropped": ["memos", "search"], "cascaded": [], "missing": []});
+    assert_eq!(whole.expect(200).json(), expected);
+
+    let restore = async |table| {
+        let args = ["db", "restore", "--at", &at, "--table", table, "--yes"];
+        orama.run(&args).await.expect_code(0).all()
+    };
+    let said = restore("users").await;
+    assert!(said.contains("add --table items --table orders"), "{said}");
+    let said = restore("memos").await;
+    for words in [
+        "this drops table memos",
+        "then: table notes",
+        "Dropped table memos",
+    ] {
+        assert!(said.contains(words), "{said}");
+    }
+    assert!(!said.contains("Restored"), "{said}");
+}
+
+#[tokio::test]
+async fn counters_of_dropped_tables_survive_a_scrub_and_stay_out_of_exports() {
+    let node = Node::start().await;
+    let shop = node.tenant("shop").await;
+    let orama = Orama::of(&shop);
+    let at = write(&shop, &["CREATE TABLE notes(text)"]).await;
+    write(&shop, &[USERS, SIGN_UP, SIGN_UP]).await;
+    restore(&shop, at, &[]).await;
+    orama.ok(&["db", "scrub", "--yes"]).await;
+    orama.ok(&["db", "export", "all.sql"]).await;
+    let exported = std::fs::read_to_string(orama.home().join("all.sql")).unwrap();
+    assert!(!exported.contains("_orama_"), "{exported}");
+    write(&shop, &[USERS, SIGN_UP]).await;
+    assert_eq!(value(&shop, LAST_ID).await, 3);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs release 0.2.14; `./check --full` runs it"]
+async fn restores_keep_counters_once_the_last_older_member_is_upgraded() {
+    let options = Options {
+        program: Some(older_release("0.2.14")),
+        ..Options::default()
+    };
+    let mut cluster = Cluster::start(3, options).await;
+    cluster.converged(THREE).await;
+    let shop = cluster.node(0).tenant("shop").await;
+    let at = write(&shop, &[USERS, SIGN_UP]).await;
+    for upgraded in 0..3 {
+        // An older node restores under the older rules, on all replicas.
+        let old = cluster.node(2).tenant_of(&shop);
+        write(&old, &[SIGN_UP]).await;
+        assert_eq!(value(&old, LAST_ID).await, 2);
+        restore(&old, at, &[]).await;
+        cluster.replicas_equal(2, "shop", 3, false).await;
+
+        cluster.kill(upgraded);
+        let node = cluster.node_mut(upgraded);
+        node.reconfigure(|builder| builder.binary(orama_binary()));
+        cluster.start_node(upgraded).await;
+        cluster.converged(THREE).await;
+        if upgraded < 2 {
+            let early = try_restore(&cluster.node(upgraded).tenant_of(&shop), at, &[]).await;
+            early.expect_error(ErrorCode::ServiceUnavailable, &["older release"]);
+        }
+    }
+    let shop = cluster.node(0).tenant_of(&shop);
+    write(&shop, &[SIGN_UP]).await;
+    until("all members know the upgrade", async || {
+        try_restore(&shop, at, &[]).await.status == 200
+    })
+    .await;
+    write(&shop, &[SIGN_UP]).await;
+    assert_eq!(value(&shop, LAST_ID).await, 3);
+    cluster.replicas_equal(0, "shop", 3, true).await;
+}
