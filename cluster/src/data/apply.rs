@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::{Duration, Instant};
 
-use orama_proto::sql::{DatabaseId, OpKind, SqlTransaction, Stamp};
+use orama_proto::sql::{DatabaseId, OpKind, SqlOp, SqlTransaction, Stamp};
 use parking_lot::Mutex;
 
 use super::command::{Command, Reply};
@@ -230,15 +230,15 @@ fn costs(waiting: &[Waiting], applied: &[Applied], whole: Duration) -> Vec<(Shap
     costs
 }
 
-/// The time of the new entries that have a tenant's statements. Only the leader is asked for replies, so neither
+/// The time of the new entries, except compactions. Only the leader is asked for replies, so neither
 /// other replicas nor a replay bill an entry again.
 fn billed(waiting: &[Waiting], applied: &[Applied], costs: &[(Shape, Duration)]) -> Duration {
     let fresh = waiting.iter().zip(applied);
     let fresh = fresh.filter(|(_, applied)| applied.outcome.is_some());
-    let of_tenant = |w: &Waiting| w.transaction.ops.iter().any(|op| op.kind != OpKind::Own);
+    let compacts = |op: &SqlOp| op.kind == OpKind::Own && op.sql == orama_sql::COMPACT;
     let billed = fresh
         .zip(costs)
-        .filter(|((w, _), _)| w.asked && of_tenant(w));
+        .filter(|((w, _), _)| w.asked && !w.transaction.ops.iter().any(compacts));
     billed.map(|(_, (_, took))| *took).sum()
 }
 

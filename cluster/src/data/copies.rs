@@ -372,6 +372,7 @@ impl DataGroups {
                 DataError::Unavailable(group)
             };
             let copy = groups.0.copies.place(Some(room)).map_err(|e| failed(&e))?;
+            let began = Instant::now();
             let backup = databases.backup(&id, copy.path()).map_err(|e| {
                 keeper.noticed(&id);
                 failed(&e)
@@ -382,6 +383,7 @@ impl DataGroups {
             match copy_for {
                 CopyFor::Client => {
                     backup.bytes = make_plain(copy.path()).map_err(|e| failed(&e))?;
+                    groups.bill(&id, began);
                 }
                 CopyFor::Backup => {
                     backup.bytes = make_readable(copy.path()).map_err(|e| failed(&e))?;

@@ -88,7 +88,7 @@ impl DataGroups {
         })
     }
 
-    /// Runs blocking work for a database on a thread with SQLite's stack size.
+    /// Runs blocking work for a database on a thread with SQLite's stack size, and bills its time.
     pub(super) async fn on_files<T: Send + 'static>(
         &self,
         replica: &Replica,
@@ -98,7 +98,14 @@ impl DataGroups {
         let group = replica.keeper.group;
         let unavailable = || DataError::Unavailable(group);
         let databases = replica.keeper.databases().ok_or_else(unavailable)?;
-        let done = self.0.threads.run(move || work(&databases)).await;
+        let (groups, id) = (self.clone(), database.clone());
+        let billed = move || {
+            let began = Instant::now();
+            let result = work(&databases);
+            groups.bill(&id, began);
+            result
+        };
+        let done = self.0.threads.run(billed).await;
         done.ok_or_else(unavailable)?.map_err(|error| {
             tracing::warn!(%group, %database, %error, "cannot use the history of a database");
             match error.kind() {

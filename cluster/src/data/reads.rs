@@ -242,9 +242,7 @@ impl DataGroups {
         let began = Instant::now();
         let deadline = deadline.min(began + INLINE_TIMEOUT);
         let results = databases.read_inline(of.database, queries, deadline)?;
-        if let Some(listener) = self.0.sql_time.get() {
-            listener(of.database, began.elapsed());
-        }
+        self.bill(of.database, began);
         Some(results.into_iter().map(Ok).collect())
     }
 
@@ -283,7 +281,7 @@ impl DataGroups {
             let bytes = limits::SQL_RESULT_MAX_BYTES;
             let began = Instant::now();
             let read = databases.read(&id, &queries, rows, bytes, deadline, &cancelled);
-            if let Some(listener) = sql_time.get().filter(|_| !own) {
+            if let Some(listener) = sql_time.get() {
                 listener(&id, began.elapsed());
             }
             read

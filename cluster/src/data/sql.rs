@@ -152,10 +152,17 @@ impl DataGroups {
         let _ = self.0.own_writes.set(Box::new(listener));
     }
 
-    /// Calls the listener with the time for which SQLite ran a tenant's statements on this node: queries on the
+    /// Calls the listener with the time for which SQLite worked on a database on this node: queries on the
     /// replica that runs them, transactions on the leader. It must not block. Only the first listener is registered.
     pub fn on_sql_time(&self, listener: impl Fn(&DatabaseId, Duration) + Send + Sync + 'static) {
         let _ = self.0.sql_time.set(Box::new(listener));
+    }
+
+    /// Reports the time since `began` to that listener.
+    pub(super) fn bill(&self, database: &DatabaseId, began: Instant) {
+        if let Some(listener) = self.0.sql_time.get() {
+            listener(database, began.elapsed());
+        }
     }
 
     /// The data groups that this node leads now, as far as it knows.

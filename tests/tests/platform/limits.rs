@@ -300,6 +300,19 @@ async fn over_concurrency_cpu_or_sql_time_requests_are_rejected_and_events_wait(
     .await;
     events_wait("sql").await;
 
+    // Queries of the past and exports count too.
+    let past = json!({"at": orama_proto::Timestamp::now(), "sql": count}).to_string();
+    for (method, path, body) in [
+        (Method::POST, "/v1/rqlite/history/query", past.as_str()),
+        (Method::GET, "/v1/rqlite/export", ""),
+        (Method::GET, "/v1/runs", ""),
+    ] {
+        set(&node, json!({"sql": "1ms/h"})).await.expect(200);
+        let is_limited = async || shop.call(method.clone(), path, body).await.status == 429;
+        until(path, is_limited).await;
+        set(&node, json!({"sql": "default"})).await.expect(200);
+    }
+
     // A backlog passes through one slot, and no event needs a second attempt.
     set(&node, json!({"concurrency": "1"})).await.expect(200);
     for queued in futures::future::join_all((0..10).map(|_| enqueue(&shop))).await {

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_tenants_statement_is_reported_once_and_the_platforms_never() {
+async fn the_statements_of_a_tenant_and_of_the_platform_are_reported_once() {
     let (_sites, nodes) = three().await;
     settled(&nodes[0], 3).await;
     let all: Vec<&Cluster> = nodes.iter().collect();
@@ -35,7 +35,7 @@ async fn a_tenants_statement_is_reported_once_and_the_platforms_never() {
         own.await.unwrap();
     }
     let reports = reports.lock().clone();
-    assert_eq!(reports.len(), 1 + all.len(), "{reports:?}");
+    assert_eq!(reports.len(), 2 * (1 + all.len()), "{reports:?}");
     assert!(
         reports
             .iter()

@@ -24,7 +24,7 @@ enum Kind {
     Report,
     /// A tenant needs it to find and fix the cause of a flood.
     Management,
-    /// It runs the tenant's SQL.
+    /// It uses the tenant's database. Routes that cancel or delete work are not among them, so that they stay open.
     Sql,
     Other,
 }
@@ -67,7 +67,20 @@ fn kind(endpoint: Endpoint) -> Kind {
         | E::DbExport
         | E::DbQueryPast
         | E::DbExportPast
+        | E::DbRestorePreview
         | E::DbRestore
+        | E::DbHistory
+        | E::DbSchema
+        | E::ListRuns
+        | E::GetRun
+        | E::SignalRun
+        | E::RetryRun
+        | E::DeadLetters
+        | E::DeadLetter
+        | E::RetryDeadLetters
+        | E::RetryChosenDeadLetters
+        | E::ListFiles
+        | E::PushDevices
         | E::DbScrub
         | E::HostCall => Kind::Sql,
         _ => Kind::Other,
