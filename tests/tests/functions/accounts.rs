@@ -269,12 +269,12 @@ async fn a_password_change_needs_the_password(app: &App) {
 
 async fn a_restore_gives_no_account_away(app: &App) {
     let before = json!({"at": orama_proto::Timestamp::now()});
-    let reverted = app.sign_up("bob@example.com").await;
+    let reverted = app.sign_up("reverted@example.com").await;
     let restore = app
         .tenant
         .json(reqwest::Method::POST, "/v1/rqlite/history/restore", &before);
     restore.await.expect(200);
-    let newcomer = app.sign_up("cyrus@example.com").await;
+    let newcomer = app.sign_up("newcomer@example.com").await;
     assert_ne!(app.subject(&reverted).await, app.subject(&newcomer).await);
     app.me(&reverted).await.expect(401);
 }

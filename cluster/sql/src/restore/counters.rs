@@ -47,6 +47,14 @@ pub(super) fn keep(merged: &Sqlite, now: &Sqlite) -> rusqlite::Result<()> {
     if needs_anchor && !after.contains(ANCHOR.0) {
         merged.execute(ANCHOR.1, [])?;
     }
+    // A rename to a dropped table's name leaves two rows, and SQLite uses the first. So dropped tables come last.
+    for (name, counter) in present {
+        if !after.contains(&name) {
+            wanted.entry(name).or_insert(counter);
+        }
+    }
+    let mut wanted = Vec::from_iter(wanted);
+    wanted.sort_by_key(|(name, _)| !after.contains(name));
     for (name, (spelling, id)) in wanted {
         merged.execute(
             "DELETE FROM sqlite_sequence WHERE lower(name) = ?1",

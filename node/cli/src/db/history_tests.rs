@@ -63,7 +63,8 @@ async fn the_undo_command_names_the_gateway_and_quotes_tables() {
     let flag = format!("--table={name}");
     let words = ["db", "restore", "--at", AT, "--table=a", &flag, "--yes"];
     let body = json!({"at": AT, "tables": ["a", name], "undo_at": AT}).to_string();
-    let done = ran(&words, vec![(200, &body)]).await;
+    let preview = (200, r#"{"dropped":[],"cascaded":[],"missing":[]}"#);
+    let done = ran(&words, vec![preview, (200, &body)]).await;
     done.result.unwrap();
     let undo = format!(" db restore --at {AT} --table a --table='-it'\\''s $HOME'\n");
     assert!(done.out.ends_with(&undo), "{}", done.out);
@@ -71,7 +72,7 @@ async fn the_undo_command_names_the_gateway_and_quotes_tables() {
 
     for retryable in [true, false] {
         let body = json!({"error": {"message": "no", "retryable": retryable}}).to_string();
-        let failed = ran(&words, vec![(503, &body)]).await;
+        let failed = ran(&words, vec![preview, (503, &body)]).await;
         let error = failed.result.unwrap_err().to_string();
         assert_eq!(error.contains("db history"), !retryable, "{error}");
     }

@@ -325,7 +325,8 @@ async fn going_back_needs_no_number_and_deleting_names_what_answers_then() {
     assert!(back.asked[1].contains(r#"{"version":2}"#));
     let deleted = r#"{"message":"Function deleted successfully"}"#;
     for (version, is_said) in [("f@4", true), ("f@1", false)] {
-        let answers = vec![(200, &versions[..]), (200, deleted)];
+        let no_runs = (200, r#"{"runs":[]}"#);
+        let answers = vec![(200, &versions[..]), no_runs, no_runs, (200, deleted)];
         let said = ran(&["function", "delete", version, "-f"], answers).await;
         let next = "Now version 2 is live.";
         assert_eq!(said.out.contains(next), is_said, "{}", said.out);

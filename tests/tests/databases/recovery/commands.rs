@@ -112,14 +112,16 @@ async fn a_restore_brings_back_the_schema_and_keeps_foreign_keys() {
     restore(&shop, undo_at, &[]).await;
     // The dropped table keeps its counter.
     let undone = contents(&shop).await;
-    let counter = undone
-        .lines()
-        .find(|line| line.starts_with("sqlite_sequence"));
-    let counter = counter.filter(|line| line.contains("orders") && line.contains("200"));
-    assert_eq!(
-        undone.replace(&format!("{}\n", counter.expect(&undone)), ""),
-        migrated
+    let is_other = |line: &&str| !line.starts_with("sqlite_sequence");
+    assert!(
+        undone
+            .lines()
+            .filter(is_other)
+            .eq(migrated.lines().filter(is_other)),
+        "{undone}"
     );
+    let counter = "SELECT seq FROM sqlite_sequence WHERE name = 'orders'";
+    assert_eq!(value(&shop, counter).await, 200);
 
     // One table comes back with its index and trigger, which does not fire. The other tables stay current.
     restore(&shop, at, &["orders"]).await;

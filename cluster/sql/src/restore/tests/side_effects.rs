@@ -48,6 +48,13 @@ fn ids_issued_under_a_later_name_count_and_older_entries_replay_as_before() {
         assert_eq!(next_id(&mut db, "members"), "2");
         db.restore(&past, &[]).unwrap();
         assert_eq!(next_id(&mut db, "users"), next);
+        if rules == SqlRules::CheckedRestores {
+            db.write(&["DELETE FROM users", "ALTER TABLE users RENAME TO members"]);
+            assert_eq!(next_id(&mut db, "members"), "4");
+            db.restore(&past, &[]).unwrap();
+            db.write(&["ALTER TABLE users RENAME TO members"]);
+            assert_eq!(next_id(&mut db, "members"), "5");
+        }
     }
 }
 
