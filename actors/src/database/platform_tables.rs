@@ -93,20 +93,15 @@ impl Sql {
             .await
     }
 
-    /// Commits a transaction in exactly this database, and not in a later one of the same name. With `spare`,
-    /// this works also when the tenant has used up its space.
+    /// Commits a transaction in exactly this database, and not in a later one of the same name.
     pub(crate) async fn execute_in(
         &self,
         database: &DatabaseId,
         request_id: &RequestId,
         ops: Vec<SqlOp>,
-        spare: bool,
+        headroom: Headroom,
         deadline: Instant,
     ) -> Result<Written, SqlError> {
-        let headroom = match spare {
-            true => Headroom::Platform,
-            false => Headroom::None,
-        };
         let limits = self.limits_with(&database.namespace, headroom);
         let transaction = SqlTransaction {
             database: database.clone(),

@@ -21,7 +21,7 @@ use super::publish::Publisher;
 use super::queue::{self, blob, in_entries, integer, text};
 use super::serve::HandledEvent;
 use super::{Events, Inner};
-use crate::database::{check_epoch, is_superseded, platform_op};
+use crate::database::{Headroom, check_epoch, is_superseded, platform_op};
 use crate::invoke::Completed;
 use crate::invoke::worker::{pause_before, random_share};
 use crate::log_limiter::LogLimiter;
@@ -225,9 +225,13 @@ impl Inner {
         let (mut is_full, mut tries) = (false, 0);
         loop {
             let checked = epoch.map(check_epoch).into_iter().chain(ops.clone());
+            let headroom = match is_full {
+                true => Headroom::Platform,
+                false => Headroom::None,
+            };
             let noted = self
                 .queue
-                .note(database, &request_id, checked.collect(), is_full);
+                .note(database, &request_id, checked.collect(), headroom);
             let (error, rolled_back) = match noted.await {
                 Ok(None) => return true,
                 Ok(Some(error)) if is_superseded(&error) => {

@@ -345,17 +345,18 @@ impl Queue {
         committed(written.await?)
     }
 
-    /// Records something in a database. With `spare`, this works also when the tenant has used up its space.
-    /// Returns the reason of a rollback.
+    /// Records something in a database. Returns the reason of a rollback.
     pub(super) async fn note(
         &self,
         database: &DatabaseId,
         request_id: &RequestId,
         ops: Vec<SqlOp>,
-        spare: bool,
+        headroom: Headroom,
     ) -> Result<Option<SqlError>, SqlError> {
         let until = Instant::now() + DATABASE_TIMEOUT;
-        let noted = self.sql.execute_in(database, request_id, ops, spare, until);
+        let noted = self
+            .sql
+            .execute_in(database, request_id, ops, headroom, until);
         Ok(committed(noted.await?).err())
     }
 
@@ -366,7 +367,7 @@ impl Queue {
         request_id: &RequestId,
         ops: Vec<SqlOp>,
     ) -> Result<(), SqlError> {
-        self.note(database, request_id, ops, true)
+        self.note(database, request_id, ops, Headroom::Platform)
             .await?
             .map_or(Ok(()), Err)
     }

@@ -12,6 +12,7 @@ use tokio::sync::Mutex;
 
 use super::queue::{self, text};
 use super::{Inner, Schedule};
+use crate::database::Headroom;
 use crate::log_limiter::LogLimiter;
 
 /// A time that passed while leaders changed still gets its run within this time. Later it counts as missed.
@@ -182,7 +183,9 @@ impl Inner {
             born: space.created_at,
         };
         // Works also in a full database, because the function may be the one that cleans it up.
-        let noted = self.queue.note(&database, &request_id, ops, true);
+        let noted = self
+            .queue
+            .note(&database, &request_id, ops, Headroom::Platform);
         if let Some(error) = noted.await? {
             return Err(error);
         }

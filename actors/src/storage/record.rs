@@ -132,7 +132,9 @@ impl Inner {
     /// Records which nodes have files, also when the database is full: a copy that is not recorded is deleted.
     pub(super) async fn note(&self, of: &DatabaseId, ops: Vec<SqlOp>) -> Result<(), StorageError> {
         let (request_id, until) = (RequestId::random(), Instant::now() + DATABASE_TIMEOUT);
-        let noted = self.sql.execute_in(of, &request_id, ops, true, until);
+        let noted = self
+            .sql
+            .execute_in(of, &request_id, ops, Headroom::Platform, until);
         match noted.await.map_err(StorageError::Record)?.outcome {
             SqlOutcome::Committed(_) => Ok(()),
             SqlOutcome::RolledBack { error, .. } => Err(StorageError::Record(error)),

@@ -158,9 +158,14 @@ async fn warn_of_runs(app: &mut App, client: &Client, name: &str) {
         has_more |= next.is_some();
     }
     if count > 0 || has_more {
-        let (orama, or_more) = (app.orama(), if has_more { " or more" } else { "" });
+        let orama = app.orama();
+        let fails = match (count, has_more) {
+            (0, _) => "may fail".to_owned(),
+            (_, true) => format!("fails {count} or more"),
+            (_, false) => format!("fails {count}"),
+        };
         app.out.warn(format_args!(
-            "deleting {name} fails {count}{or_more} unfinished workflow run(s); \
+            "deleting {name} {fails} unfinished workflow run(s); \
              `{orama} workflow retry ID --version N` continues one on another version"
         ));
     }
