@@ -1,8 +1,11 @@
 //! What peers greet each other with stays what it is.
 
-use orama_proto::ClusterId;
+use orama_proto::{ClusterId, NodeId, Timestamp};
 
 use super::hello::{Greeting, Hello};
+use super::link_health::Report;
+use super::relay::{Hop, unwrap, wrap};
+use super::{LinkState, Service};
 use crate::golden::{Golden, has_every_variant};
 
 #[test]
@@ -23,6 +26,32 @@ fn golden_greetings() {
     for (sample, greeting) in greetings {
         golden.holds(sample, &greeting.encode().unwrap(), |bytes| {
             Greeting::decode(bytes).unwrap().encode().unwrap()
+        });
+    }
+}
+
+#[test]
+fn golden_probes() {
+    let mut golden = Golden::open("probes");
+    let state = LinkState {
+        is_up: true,
+        is_degraded: false,
+        accepts_relays: true,
+    };
+    let report = Report {
+        links: [(NodeId(7), state)].into(),
+        clock: Timestamp(1_800_000_000_000_000),
+        has_lagged: true,
+        padding: vec![0; 2],
+    };
+    golden.holds("report", &report.encode().unwrap(), |bytes| {
+        Report::decode(bytes).unwrap().encode().unwrap()
+    });
+    for (sample, hop) in [("to-relay", Hop::ToRelay), ("to-target", Hop::ToTarget)] {
+        let envelope = wrap(hop, Service::Raft, NodeId(7), b"body");
+        golden.holds(sample, &envelope, |bytes| {
+            let (hop, service, node, body) = unwrap(&bytes.to_vec().into()).unwrap();
+            wrap(hop, service, node, &body).to_vec()
         });
     }
 }

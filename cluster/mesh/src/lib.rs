@@ -20,11 +20,13 @@ mod hello;
 mod key;
 mod lane;
 mod link;
+mod link_health;
 mod link_table;
 mod link_task;
 mod log_limiter;
 mod metrics;
 mod redial;
+mod relay;
 mod secrets;
 mod shared;
 #[cfg(test)]
@@ -32,6 +34,7 @@ mod tests;
 mod transport;
 mod types;
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
@@ -43,6 +46,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::timeout_at;
 
 use link::End;
+use link_health::Route;
 use metrics::Metrics;
 use redial::Redialler;
 use shared::Shared;
@@ -55,6 +59,7 @@ pub const FOREIGN: &str = "the peer belongs to another cluster";
 
 pub use counters::{Counters, LATER};
 pub use key::NodeKey;
+pub use link_health::{LinkState, LinkStates};
 pub use secrets::ClusterSecrets;
 pub use types::{
     BoxFuture, CallError, Declined, Handler, Incoming, Lane, MeshError, MeshOptions, Peer, Service,
@@ -62,9 +67,6 @@ pub use types::{
 
 /// Commands that may wait for the swarm's task.
 const COMMANDS: usize = 256;
-/// Links that are tried for one call: each further one only when the call
-/// was not written to the one before.
-const TRIES: usize = 3;
 
 /// Handle of the mesh. Cheap to clone; the mesh ends when it is shut down.
 #[derive(Clone)]
@@ -102,6 +104,7 @@ impl Mesh {
         let mut driver = Driver::new(swarm, Arc::clone(&shared), received, gossip_work);
         driver.listen(&listen).await?;
         tokio::spawn(driver.run());
+        tokio::spawn(link_health::monitor(Arc::clone(&shared)));
         tracing::info!(node = %shared.id, addresses = ?shared.addresses(), "the mesh is listening");
         Ok(Self { shared })
     }
@@ -185,15 +188,47 @@ impl Mesh {
             .peer(node)
             .ok_or_else(|| format!("the link to {address} broke"))
     }
-    /// Peers with a link now, by id.
+    /// Peers with a link of their own now, by id.
     pub fn peers(&self) -> Vec<Peer> {
         self.shared.links.peers()
     }
-    /// Whether there is a link to the node now.
+    /// Whether calls can be sent to the node now, on its own link or through a relay.
     pub fn linked(&self, node: NodeId) -> bool {
-        self.shared.links.is_linked(node)
+        match self.shared.health.route(node) {
+            Some(Route::Relayed { .. }) => true,
+            Some(Route::Blocked) => false,
+            _ => self.shared.links.is_linked(node),
+        }
     }
-    /// Announces every change of [`Mesh::peers`].
+    /// Like [`Self::linked`], but false a second after the link has fallen silent, and not only when it ends.
+    pub fn is_responsive(&self, node: NodeId) -> bool {
+        self.shared.health.route(node) != Some(Route::Stalled) && self.linked(node)
+    }
+    /// Whether calls reach the node over links that neither flap nor lose packets. Prefer such a node.
+    pub fn is_healthy(&self, node: NodeId) -> bool {
+        match self.shared.health.route(node) {
+            None => self.shared.links.is_linked(node),
+            Some(Route::Relayed { is_healthy, .. }) => is_healthy,
+            Some(_) => false,
+        }
+    }
+    /// Whether the node's own link has had no outage for about half a minute.
+    pub fn is_stable(&self, node: NodeId) -> bool {
+        self.shared.health.is_stable(node)
+    }
+    /// This node's view of its links.
+    pub fn link_states(&self) -> LinkStates {
+        self.shared.health.states()
+    }
+    /// The peers' views of their links, as of their last probes.
+    pub fn link_states_of_peers(&self) -> BTreeMap<NodeId, Arc<LinkStates>> {
+        self.shared.health.reports()
+    }
+    /// How far the peers' clocks are ahead of this node's. A step of this node's clock shows at once.
+    pub fn clocks_ahead_ms(&self) -> BTreeMap<NodeId, i64> {
+        self.shared.health.clocks_ahead_ms()
+    }
+    /// Announces every change of [`Mesh::peers`] and [`Mesh::linked`].
     pub fn changes(&self) -> watch::Receiver<u64> {
         self.shared.links.changes()
     }
@@ -226,16 +261,20 @@ impl Mesh {
         if bytes > limit {
             return Err(CallError::TooLarge { bytes, limit });
         }
-        for _ in 0..TRIES {
-            let Some(link) = self.shared.links.best(to) else {
-                break;
-            };
-            match link.call(lane, service, body.clone(), deadline).await {
-                Err(CallError::NotSent(_)) => {}
-                done => return done,
+        let shared = &self.shared;
+        match shared.health.route(to) {
+            Some(Route::Blocked) => Err(CallError::NotSent(to)),
+            Some(Route::Relayed { relay, .. }) if relay::fits(lane, &body) => {
+                let call = relay::call(shared, [relay, to], lane, service, body, deadline);
+                // Boxed, so that direct calls do not carry its state.
+                Box::pin(call).await
+            }
+            _ => {
+                shared
+                    .call_directly(to, lane, service, body, deadline)
+                    .await
             }
         }
-        Err(CallError::NotSent(to))
     }
 
     /// Closes every link and stops listening.

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use libp2p::Multiaddr;
@@ -118,7 +118,9 @@ pub(super) struct Link {
     /// Counts the reads from the peer.
     heard: AtomicU64,
     retired: AtomicBool,
-    pinging: AtomicBool,
+    /// When the probe that is in flight was sent.
+    probe: Mutex<Option<Instant>>,
+    has_passed_probe: AtomicBool,
     /// Why it is going to end: counts more than who closes it first.
     verdict: Mutex<Option<End>>,
 }
@@ -151,7 +153,8 @@ impl Link {
             state: watch::Sender::new(State::Introducing),
             heard: AtomicU64::new(0),
             retired: AtomicBool::new(false),
-            pinging: AtomicBool::new(false),
+            probe: Mutex::default(),
+            has_passed_probe: AtomicBool::new(false),
             verdict: Mutex::default(),
         })
     }
@@ -306,12 +309,27 @@ impl Link {
         !self.is_idle() || self.servers.iter().any(|server| server.is_busy())
     }
 
-    /// Claims the one ping that may be on its way; false when it is.
-    pub(super) fn begin_ping(&self) -> bool {
-        !self.pinging.swap(true, Ordering::Relaxed)
+    /// Whether a snapshot or a file may be filling the connection.
+    pub(super) fn is_transferring(&self) -> bool {
+        self.client(Lane::Bulk).is_busy() || self.server(Lane::Bulk).is_busy()
     }
-    pub(super) fn end_ping(&self) {
-        self.pinging.store(false, Ordering::Relaxed);
+
+    /// Claims the one probe that may be in flight; false when it is.
+    pub(super) fn begin_probe(&self) -> bool {
+        let mut probe = self.probe.lock();
+        let is_free = probe.is_none();
+        probe.get_or_insert_with(Instant::now);
+        is_free
+    }
+    pub(super) fn end_probe(&self) {
+        *self.probe.lock() = None;
+        self.has_passed_probe.store(true, Ordering::Relaxed);
+    }
+    pub(super) fn probe_age(&self) -> Option<Duration> {
+        self.probe.lock().map(|sent| sent.elapsed())
+    }
+    pub(super) fn has_passed_probe(&self) -> bool {
+        self.has_passed_probe.load(Ordering::Relaxed)
     }
 
     pub(super) fn note_heard(&self) {

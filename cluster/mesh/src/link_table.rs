@@ -139,8 +139,12 @@ impl LinkTable {
         self.best(node)?.peer()
     }
 
+    pub(super) fn nodes(&self) -> Vec<NodeId> {
+        self.table.read().linked.keys().copied().collect()
+    }
+
     pub(super) fn peers(&self) -> Vec<Peer> {
-        let mut nodes: Vec<NodeId> = self.table.read().linked.keys().copied().collect();
+        let mut nodes = self.nodes();
         nodes.sort();
         nodes.into_iter().filter_map(|id| self.peer(id)).collect()
     }

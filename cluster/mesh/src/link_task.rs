@@ -16,18 +16,18 @@ use super::lane::Failure;
 use super::link::{End, Link};
 use super::shared::Shared;
 use super::transport::{Command, Direction, Opened};
-use super::{BoxFuture, Declined, Incoming, Lane, Service};
+use super::{BoxFuture, Declined, Incoming, Lane, Service, link_health, relay};
 
 /// How often the peer is asked whether it is there.
-const PING_INTERVAL: Duration = Duration::from_millis(500);
+const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 /// Ticks without a byte from the peer after which it is taken for dead. Ticks instead of time,
 /// because a node that was itself stopped for a while has seen few of them.
 const SILENT_TICKS: u32 = 6;
 /// Ticks without an answer from a peer that is heard: nothing reaches it, or it
 /// has far too much to send.
 const UNANSWERED_TICKS: u32 = 20;
-/// How long a ping may take; beyond it the link has ended.
-const PING_TIMEOUT: Duration = Duration::from_secs(12);
+/// How long a request to retire a link may take; beyond it the link has ended.
+const RETIRE_TIMEOUT: Duration = Duration::from_secs(12);
 /// How long an introduction may take.
 const INTRODUCTION_TIMEOUT: Duration = Duration::from_secs(5);
 /// Ticks for which a link must have been surplus before it is ended.
@@ -44,6 +44,9 @@ pub(super) async fn run(link: Arc<Link>, mut streams: mpsc::Receiver<Opened>, sh
     };
     tasks.abort_all();
     shared.metrics.ended(end.reason);
+    if !end.wanted {
+        shared.health.note_end(&link);
+    }
     let last = shared.links.remove(&link);
     let name = link.peer().map(|peer| peer.name).unwrap_or_default();
     let (node, address, why) = (link.node, &link.address, &end.text);
@@ -64,10 +67,10 @@ async fn drive(
     shared: &Arc<Shared>,
     tasks: &mut JoinSet<()>,
 ) {
-    let mut tick = interval(PING_INTERVAL);
+    let mut tick = interval(PROBE_INTERVAL);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let introduce_by = Instant::now() + INTRODUCTION_TIMEOUT;
-    let mut health = Health::default();
+    let (mut health, mut is_introduced) = (Health::default(), false);
     loop {
         tokio::select! {
             opened = streams.recv() => match opened {
@@ -85,6 +88,10 @@ async fn drive(
                 None => return link.end(End::closed()),
             },
             () = shared.closed() => return link.end(End::shutdown()),
+            _ = link.introduced(), if !is_introduced => {
+                is_introduced = true;
+                tick.reset_immediately();
+            }
             _ = tick.tick() => {
                 if !link.is_introduced() {
                     if Instant::now() >= introduce_by {
@@ -95,8 +102,8 @@ async fn drive(
                 if health.is_dead(link) {
                     return link.end(End::silent());
                 }
-                if link.begin_ping() {
-                    tasks.spawn(ping(Arc::clone(link)));
+                if link.begin_probe() {
+                    tasks.spawn(link_health::probe(Arc::clone(link), Arc::clone(shared)));
                 }
                 if health.is_surplus(link, shared) {
                     link.retire();
@@ -191,6 +198,8 @@ fn serve_on(
         let dispatch = |service, incoming| match service {
             Service::Hello => (lane == Lane::Heartbeat).then(|| greeted(&from, &of, &incoming)),
             _ if !from.knows_peer() => None,
+            Service::Links => Some(of.health.respond(&incoming.body)),
+            Service::Relay => relay::serve(&of, lane, incoming),
             _ => of.dispatch(service, incoming),
         };
         let heard = || from.note_heard();
@@ -234,7 +243,7 @@ async fn introduce(link: Arc<Link>, shared: Arc<Shared>) {
             Ok(_) => link.advance(&shared, |progress| progress.greeted = true),
             Err(Failure::Declined(why)) => return condemn(&link, End::wrong("refused", why)),
             Err(Failure::Busy | Failure::Deadline) if link.is_introduced() => {
-                sleep(PING_INTERVAL).await;
+                sleep(PROBE_INTERVAL).await;
                 continue;
             }
             Err(_) => return,
@@ -327,15 +336,6 @@ fn condemn(link: &Arc<Link>, why: End) {
     });
 }
 
-async fn ping(link: Arc<Link>) {
-    if let Ok(bytes) = Greeting::Ping.encode() {
-        let deadline = Instant::now() + PING_TIMEOUT;
-        let client = link.client(Lane::Heartbeat);
-        let _ = client.call(Service::Hello, bytes.into(), deadline).await;
-    }
-    link.end_ping();
-}
-
 /// Ends a surplus link once neither side has a call on it.
 async fn retire(link: Arc<Link>) {
     let Ok(bytes) = Greeting::Retire.encode() else {
@@ -343,12 +343,12 @@ async fn retire(link: Arc<Link>) {
     };
     let bytes = Bytes::from(bytes);
     loop {
-        let deadline = Instant::now() + PING_TIMEOUT;
+        let deadline = Instant::now() + RETIRE_TIMEOUT;
         let client = link.client(Lane::Heartbeat);
         let answer = client.call(Service::Hello, bytes.clone(), deadline).await;
         if answer.is_ok_and(|idle| idle[..] == [1]) && link.is_idle() {
             return link.end(End::surplus());
         }
-        sleep(PING_INTERVAL).await;
+        sleep(PROBE_INTERVAL).await;
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Instant;
 
 use bytes::Bytes;
 use libp2p::Multiaddr;
@@ -12,12 +13,16 @@ use tokio::sync::{mpsc, watch};
 use super::addresses;
 use super::gossip::GossipEnds;
 use super::hello::Hello;
+use super::link_health::LinkHealth;
 use super::link_table::LinkTable;
 use super::log_limiter::LogLimiter;
 use super::metrics::Metrics;
 use super::redial::Redialler;
 use super::transport::Command;
-use super::types::{BoxFuture, Declined, Handler, Incoming, Service};
+use super::types::{BoxFuture, CallError, Declined, Handler, Incoming, Lane, Service};
+
+/// Links that are tried for one call: each further one only when the call was not written to the one before.
+const TRIES: usize = 3;
 
 pub(super) struct Shared {
     pub(super) id: NodeId,
@@ -30,6 +35,7 @@ pub(super) struct Shared {
     hello: watch::Sender<Arc<Hello>>,
     services: RwLock<HashMap<Service, Arc<dyn Handler>>>,
     pub(super) links: LinkTable,
+    pub(super) health: LinkHealth,
     pub(super) kept: Mutex<HashMap<NodeId, Redialler>>,
     pub(super) commands: mpsc::Sender<Command>,
     pub(super) gossip: GossipEnds,
@@ -64,6 +70,7 @@ impl Shared {
             hello: watch::Sender::new(Arc::new(hello.bounded())),
             services: RwLock::default(),
             links: LinkTable::new(metrics.clone()),
+            health: LinkHealth::new(),
             kept: Mutex::default(),
             commands,
             gossip,
@@ -145,6 +152,27 @@ impl Shared {
     ) -> Option<BoxFuture<'static, Result<Bytes, Declined>>> {
         let handler = self.services.read().get(&service).cloned()?;
         Some(handler.call(incoming))
+    }
+
+    /// Calls a peer on its own link.
+    pub(super) async fn call_directly(
+        &self,
+        to: NodeId,
+        lane: Lane,
+        service: Service,
+        body: Bytes,
+        deadline: Instant,
+    ) -> Result<Bytes, CallError> {
+        for _ in 0..TRIES {
+            let Some(link) = self.links.best(to) else {
+                break;
+            };
+            match link.call(lane, service, body.clone(), deadline).await {
+                Err(CallError::NotSent(_)) => {}
+                done => return done,
+            }
+        }
+        Err(CallError::NotSent(to))
     }
 
     pub(super) fn close(&self) {

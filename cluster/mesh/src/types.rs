@@ -120,10 +120,14 @@ pub enum Service {
     Quotas = 18,
     /// A node's samples of the last hour.
     Stats = 19,
+    /// Probes of a link; the mesh uses it itself.
+    Links = 20,
+    /// A call through a third node; the mesh uses it itself.
+    Relay = 21,
 }
 
 impl Service {
-    pub(super) const ALL: [Self; 19] = [
+    pub(super) const ALL: [Self; 21] = [
         Self::Hello,
         Self::Raft,
         Self::Group,
@@ -143,6 +147,8 @@ impl Service {
         Self::Usage,
         Self::Quotas,
         Self::Stats,
+        Self::Links,
+        Self::Relay,
     ];
     /// The service with this number on the wire.
     pub(super) fn from_wire(number: u8) -> Option<Self> {
@@ -170,6 +176,8 @@ impl Service {
             Self::Stats => "stats",
             Self::RateLimit => "rate_limit",
             Self::Usage => "usage",
+            Self::Links => "links",
+            Self::Relay => "relay",
         }
     }
 }
@@ -177,7 +185,7 @@ impl Service {
 /// A call as the handler gets it.
 #[derive(Debug)]
 pub struct Incoming {
-    /// Who calls; proven by admission and its key.
+    /// Who calls; proven by admission and its key, or named by the node that relayed the call.
     pub from: NodeId,
     /// When the caller stops waiting.
     pub deadline: Instant,

@@ -150,7 +150,7 @@ impl Client {
     pub fn is_busy(&self) -> bool {
         let calls = self.calls.lock();
         let mut pending = calls.pending.values();
-        pending.any(|call| call.service != Service::Hello)
+        pending.any(|call| !matches!(call.service, Service::Hello | Service::Links))
     }
 
     /// The number of answers so far.

@@ -124,3 +124,70 @@ async fn a_cut_of_one_direction_ends_the_link_on_both_sides() {
         b.linked(&a).await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn calls_go_through_a_third_node_while_a_link_is_cut() {
+    let (a, b, wire) = wired().await;
+    let relay = start().await;
+    // Not through the wire, which `b` advertises.
+    b.keep(&relay);
+    relay.linked(&b).await;
+    for (node, other) in [(&relay, &a), (&a, &relay)] {
+        node.keep(other);
+    }
+    relay.mesh.keep(b.id, &[]);
+    wire.swallow(true, true);
+    let is_relayed =
+        |mesh: &Mesh| mesh.peers().iter().all(|peer| peer.id != b.id) && mesh.is_healthy(b.id);
+    a.until("relayed", is_relayed).await;
+
+    let whoami = |incoming: Incoming| async move {
+        match &incoming.body[..] {
+            b"decline" => Err(Declined("no".into())),
+            _ => Ok(Bytes::from(incoming.from.to_string())),
+        }
+    };
+    assert_eq!(
+        a.call(&b, Lane::Calls, "").await,
+        Err(CallError::Busy(b.id))
+    );
+    b.mesh.serve(Service::Invoke, Arc::new(Serve(whoami)));
+    for lane in Lane::ALL {
+        assert_eq!(a.call(&b, lane, "").await.unwrap(), a.id.to_string());
+    }
+    let (node, why) = (b.id, "no".to_owned());
+    let declined = a.call(&b, Lane::Calls, "decline").await;
+    assert_eq!(declined, Err(CallError::Declined { node, why }));
+
+    // A cancellation reaches the target.
+    let gate = Gate::serve(&b.mesh);
+    tokio::select! {
+        _ = a.call(&b, Lane::Calls, "") => panic!("the gate is closed"),
+        began = gate.next() => assert_eq!(began, "began"),
+    }
+    assert_eq!(gate.next().await, "dropped");
+
+    // A call that the target has seen is never reported as unsent.
+    let stop = async {
+        assert_eq!(gate.next().await, "began");
+        b.mesh.shutdown().await;
+    };
+    let (lost, ()) = tokio::join!(a.call(&b, Lane::Calls, ""), stop);
+    assert_eq!(lost, Err(CallError::Lost(b.id)));
+    a.unlinked(&b).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_is_not_kept_cannot_speak_for_another() {
+    let (stranger, b) = pair().await;
+    b.mesh.serve(Service::Invoke, echo());
+    let forged = relay::wrap(relay::Hop::ToTarget, Service::Invoke, NodeId(7), b"x");
+    let call = || {
+        stranger
+            .mesh
+            .call(b.id, Lane::Calls, Service::Relay, forged.clone(), soon())
+    };
+    assert_eq!(call().await, Err(CallError::Busy(b.id)));
+    b.keep(&stranger);
+    assert_eq!(call().await.unwrap(), "x");
+}

@@ -1,0 +1,364 @@
+//! Judges each link by its probes, and chooses the route to each peer. All callers share this view.
+
+use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use orama_proto::{NodeId, Timestamp, record};
+use parking_lot::{Mutex, RwLock};
+use serde::{Deserialize, Serialize};
+
+use super::link::Link;
+use super::shared::Shared;
+use super::{Declined, Lane, Service};
+
+const VERSION: u8 = 1;
+/// How often routes are chosen.
+const TICK: Duration = Duration::from_millis(100);
+/// A tick that is this late shows that the process lacks CPU. Slow probes then say nothing about the network.
+const LAG_MIN: Duration = Duration::from_millis(60);
+/// Just below the least delay of a TCP retransmission on Linux.
+const RETRANSMISSION_DELAY: Duration = Duration::from_millis(180);
+/// A link whose probe is this late is down.
+const STALL_DELAY: Duration = Duration::from_secs(1);
+/// How long a probe may take; beyond it the link has ended.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(12);
+/// A node has this long to connect before its link is reported as down.
+const CONNECT_GRACE: Duration = Duration::from_secs(2);
+/// More than a jumbo frame, so that a link which drops large packets does not pass.
+const PADDING_BYTES: usize = 10_000;
+/// The usual round trip is the shortest of this many.
+const ROUND_TRIPS_KEPT: usize = 6;
+
+// Flap damping, as in BGP. A slow probe adds 1 to a link's penalty, and 40 good ones (20 s) halve it.
+const OUTAGE_PENALTY: f32 = 5.0;
+const DEGRADED_FROM: f32 = 7.0;
+const STABLE_BELOW: f32 = 2.0;
+const PENALTY_MAX: f32 = 14.0;
+const DECAY: f32 = 0.983;
+
+/// One end's view of a link.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LinkState {
+    /// Its probes get responses.
+    pub is_up: bool,
+    /// It flaps or loses packets, or did so recently.
+    pub is_degraded: bool,
+    /// The peer's release accepts relayed calls.
+    pub accepts_relays: bool,
+}
+
+/// A node's links, by peer. Links that are still connecting are missing.
+pub type LinkStates = BTreeMap<NodeId, LinkState>;
+
+/// The response to a probe.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Report {
+    pub(super) links: LinkStates,
+    pub(super) clock: Timestamp,
+    pub(super) has_lagged: bool,
+    pub(super) padding: Vec<u8>,
+}
+
+impl Report {
+    pub(super) fn encode(&self) -> Result<Vec<u8>, record::RecordError> {
+        record::encode(VERSION, self)
+    }
+
+    pub(super) fn decode(bytes: &[u8]) -> Result<Self, record::RecordError> {
+        record::decode(VERSION, bytes)
+    }
+}
+
+/// How calls reach a peer whose link is not healthy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Route {
+    Relayed {
+        relay: NodeId,
+        is_healthy: bool,
+    },
+    /// There is no better way than the degraded link.
+    Degraded,
+    /// The link is missing or its probe is late, and there is no other way.
+    Stalled,
+    /// The link has failed recently. It is not used before a probe has passed.
+    Blocked,
+}
+
+/// What is known about the link to one peer. It outlives connections.
+struct PeerHealth {
+    penalty: f32,
+    is_degraded: bool,
+    is_up: bool,
+    round_trips: VecDeque<Duration>,
+    /// When the link was last up, and when it was last healthy.
+    up_at: Instant,
+    healthy_at: Instant,
+    /// The peer's own links, and when it was asked for them.
+    report: Option<(Instant, Arc<LinkStates>)>,
+    /// The peer's clock at an instant.
+    clock: Option<(Instant, Timestamp)>,
+}
+
+impl PeerHealth {
+    fn new(now: Instant) -> Self {
+        Self {
+            penalty: 0.0,
+            is_degraded: false,
+            is_up: false,
+            round_trips: VecDeque::new(),
+            up_at: now,
+            healthy_at: now,
+            report: None,
+            clock: None,
+        }
+    }
+
+    fn usual_round_trip(&self) -> Duration {
+        self.round_trips.iter().min().copied().unwrap_or_default()
+    }
+
+    fn is_stall(&self, waited: Duration) -> bool {
+        waited >= self.usual_round_trip() + STALL_DELAY
+    }
+
+    fn set_penalty(&mut self, penalty: f32) {
+        self.penalty = penalty.min(PENALTY_MAX);
+        self.is_degraded =
+            penalty >= DEGRADED_FROM || (self.is_degraded && penalty >= STABLE_BELOW);
+    }
+
+    /// Counts a probe. With an excuse, something else than the network may have delayed it.
+    fn note_probe(&mut self, took: Duration, has_excuse: bool) {
+        let usual = self.usual_round_trip();
+        if self.round_trips.is_empty() || took < usual + usual / 4 + RETRANSMISSION_DELAY {
+            self.set_penalty(self.penalty * DECAY);
+        } else if !has_excuse {
+            let is_outage = self.is_stall(took);
+            self.set_penalty(self.penalty + if is_outage { OUTAGE_PENALTY } else { 1.0 });
+        }
+        self.round_trips.truncate(ROUND_TRIPS_KEPT - 1);
+        self.round_trips.push_front(took);
+    }
+
+    fn is_stable(&self) -> bool {
+        self.penalty < STABLE_BELOW
+    }
+}
+
+/// The route to `to`, unless its link is healthy or there is nothing to choose.
+fn choose_route(me: NodeId, to: NodeId, peers: &HashMap<NodeId, PeerHealth>) -> Option<Route> {
+    let direct = peers.get(&to)?;
+    if direct.is_up && !direct.is_degraded {
+        return None;
+    }
+    let relays = peers.iter().filter_map(|(relay, first)| {
+        let (asked, links) = first.report.as_ref()?;
+        let second = links.get(&to)?;
+        // An earlier report may list a node that has died since.
+        let is_current = *asked > direct.healthy_at;
+        let works = is_current && first.is_up && second.is_up && second.accepts_relays;
+        let degraded = u8::from(first.is_degraded) + u8::from(second.is_degraded);
+        // Different pairs of nodes prefer different relays.
+        works.then_some((degraded, relay.0 ^ me.0 ^ to.0, *relay))
+    });
+    Some(match relays.min() {
+        Some((degraded, _, relay)) if degraded == 0 || !direct.is_up => Route::Relayed {
+            relay,
+            is_healthy: degraded == 0,
+        },
+        _ if direct.is_up => Route::Degraded,
+        _ if direct.is_stable() => Route::Stalled,
+        _ => Route::Blocked,
+    })
+}
+
+pub(super) struct LinkHealth {
+    peers: Mutex<HashMap<NodeId, PeerHealth>>,
+    /// Empty on a healthy network.
+    routes: RwLock<HashMap<NodeId, Route>>,
+    /// The last tick, and the last tick that was late.
+    ticks: Mutex<(Instant, Option<Instant>)>,
+}
+
+impl LinkHealth {
+    pub(super) fn new() -> Self {
+        Self {
+            peers: Mutex::default(),
+            routes: RwLock::default(),
+            ticks: Mutex::new((Instant::now(), None)),
+        }
+    }
+
+    pub(super) fn route(&self, to: NodeId) -> Option<Route> {
+        self.routes.read().get(&to).copied()
+    }
+
+    pub(super) fn is_stable(&self, node: NodeId) -> bool {
+        let peers = self.peers.lock();
+        peers.get(&node).is_none_or(PeerHealth::is_stable)
+    }
+
+    pub(super) fn states(&self) -> LinkStates {
+        let peers = self.peers.lock();
+        let states = peers.iter().filter_map(|(node, peer)| {
+            let state = LinkState {
+                is_up: peer.is_up,
+                is_degraded: peer.is_degraded,
+                accepts_relays: peer.report.is_some(),
+            };
+            let is_known = peer.is_up || peer.is_degraded || peer.up_at.elapsed() >= CONNECT_GRACE;
+            is_known.then_some((*node, state))
+        });
+        states.collect()
+    }
+
+    /// The last reports of the peers whose links are up.
+    pub(super) fn reports(&self) -> BTreeMap<NodeId, Arc<LinkStates>> {
+        let peers = self.peers.lock();
+        let up = peers.iter().filter(|(_, peer)| peer.is_up);
+        up.filter_map(|(node, peer)| Some((*node, Arc::clone(&peer.report.as_ref()?.1))))
+            .collect()
+    }
+
+    pub(super) fn clocks_ahead_ms(&self) -> BTreeMap<NodeId, i64> {
+        let (peers, now) = (self.peers.lock(), Timestamp::now());
+        let up = peers.iter().filter(|(_, peer)| peer.is_up);
+        let ahead = up.filter_map(|(node, peer)| {
+            let (at, clock) = peer.clock?;
+            let theirs = clock.0.saturating_add(at.elapsed().as_micros() as u64);
+            Some((*node, theirs.wrapping_sub(now.0).cast_signed() / 1_000))
+        });
+        ahead.collect()
+    }
+
+    fn has_lagged_within(&self, time: Duration) -> bool {
+        let (last, late) = *self.ticks.lock();
+        last.elapsed() >= TICK + LAG_MIN || late.is_some_and(|at| at.elapsed() <= time)
+    }
+
+    /// Counts an outage if a link has ended while its probe was late. A peer that restarts closes its link instead.
+    pub(super) fn note_end(&self, link: &Link) {
+        let Some(waited) = link.probe_age() else {
+            return;
+        };
+        // This process may have been suspended.
+        let was_running = !self.has_lagged_within(TICK);
+        if let Some(peer) = self.peers.lock().get_mut(&link.node)
+            && peer.is_stall(waited)
+            && was_running
+        {
+            peer.set_penalty(peer.penalty + OUTAGE_PENALTY);
+        }
+    }
+
+    /// Serves a probe. The response is as large as the request.
+    pub(super) fn respond(&self, request: &[u8]) -> Result<Bytes, Declined> {
+        let report = Report {
+            links: self.states(),
+            clock: Timestamp::now(),
+            has_lagged: self.has_lagged_within(STALL_DELAY),
+            padding: vec![0; request.len().min(PADDING_BYTES)],
+        };
+        let encoded = report.encode().map_err(|e| Declined(e.to_string()));
+        encoded.map(Bytes::from)
+    }
+
+    /// Updates the state of each link, and the routes to kept nodes. Returns whether a route has changed.
+    fn update(&self, shared: &Shared) -> bool {
+        let now = Instant::now();
+        let kept: Vec<NodeId> = shared.kept.lock().keys().copied().collect();
+        let was_suspended = self.has_lagged_within(TICK);
+        let mut peers = self.peers.lock();
+        let nodes = [shared.links.nodes(), kept.clone()].concat();
+        peers.retain(|node, _| nodes.contains(node));
+        for node in nodes {
+            let peer = peers.entry(node).or_insert_with(|| PeerHealth::new(now));
+            peer.is_up = shared.links.best(node).is_some_and(|link| {
+                let is_late = link.probe_age().is_some_and(|age| peer.is_stall(age));
+                let is_stalled = is_late && !(was_suspended && peer.is_up);
+                !is_stalled && (link.has_passed_probe() || peer.is_stable())
+            });
+            if peer.is_up {
+                peer.up_at = now;
+            }
+            if peer.is_up && !peer.is_degraded {
+                peer.healthy_at = now;
+            }
+        }
+        let route = |to: NodeId| Some((to, choose_route(shared.id, to, &peers)?));
+        let routes: HashMap<NodeId, Route> = kept.into_iter().filter_map(route).collect();
+        let has_changed = *self.routes.read() != routes;
+        if has_changed {
+            let before = std::mem::replace(&mut *self.routes.write(), routes.clone());
+            for (node, route) in routes {
+                let was_relayed = matches!(before.get(&node), Some(Route::Relayed { .. }));
+                if let (Route::Relayed { relay, .. }, false) = (route, was_relayed) {
+                    tracing::info!(%node, %relay, "calls to a node are relayed through another");
+                }
+            }
+        }
+        has_changed
+    }
+}
+
+/// Keeps the routes current until the mesh is shut down.
+pub(super) async fn monitor(shared: Arc<Shared>) {
+    let mut changes = shared.links.changes();
+    loop {
+        tokio::select! {
+            () = tokio::time::sleep(TICK) => {}
+            _ = changes.changed() => {}
+            () = shared.closed() => return,
+        }
+        {
+            let (mut ticks, now) = (shared.health.ticks.lock(), Instant::now());
+            let is_late = now - ticks.0 >= TICK + LAG_MIN;
+            *ticks = (now, is_late.then_some(now).or(ticks.1));
+        }
+        if shared.health.update(&shared) {
+            shared.links.changed();
+        }
+    }
+}
+
+/// Sends one probe. A release without probes responds with `Busy`, which proves the link as well.
+pub(super) async fn probe(link: Arc<Link>, shared: Arc<Shared>) {
+    let (health, asked) = (&shared.health, Instant::now());
+    let padding = match health.is_stable(link.node) {
+        true => Bytes::new(),
+        false => vec![0; PADDING_BYTES].into(),
+    };
+    let was_transferring = link.is_transferring();
+    let response = link.call(
+        Lane::Heartbeat,
+        Service::Links,
+        padding,
+        asked + PROBE_TIMEOUT,
+    );
+    let response = response.await;
+    if link.has_ended() {
+        return;
+    }
+    let took = asked.elapsed();
+    let report = response.ok().and_then(|bytes| Report::decode(&bytes).ok());
+    let has_excuse = report.as_ref().is_some_and(|report| report.has_lagged)
+        || health.has_lagged_within(took)
+        || was_transferring
+        || link.is_transferring();
+    if let Some(peer) = health.peers.lock().get_mut(&link.node) {
+        peer.note_probe(took, has_excuse);
+        if let Some(report) = report {
+            peer.report = Some((asked, Arc::new(report.links)));
+            if !peer.is_stall(took) {
+                peer.clock = Some((asked + took / 2, report.clock));
+            }
+        }
+    }
+    link.end_probe();
+}
+
+#[cfg(test)]
+#[path = "link_health_tests.rs"]
+mod tests;

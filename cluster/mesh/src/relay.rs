@@ -1,0 +1,131 @@
+//! Calls through a third node, for peers whose own link is down or degraded.
+//!
+//! A call makes two hops at most, and is sent once. The caller learns whether it may have been handled, as with a
+//! direct call.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use bytes::{BufMut, Bytes, BytesMut};
+use orama_proto::NodeId;
+
+use super::shared::Shared;
+use super::{BoxFuture, CallError, Declined, Incoming, Lane, Service};
+
+/// The hop, the service and a node.
+const HEADER_BYTES: usize = 10;
+
+// The first byte of a relay's response. If the target declines, so does the relay.
+const DONE: u8 = 0;
+const NOT_SENT: u8 = 1;
+const BUSY: u8 = 2;
+const DEADLINE: u8 = 3;
+const LOST: u8 = 4;
+
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Hop {
+    /// The header names the target.
+    ToRelay = 0,
+    /// The header names the caller.
+    ToTarget = 1,
+}
+
+pub(super) fn wrap(hop: Hop, service: Service, node: NodeId, body: &[u8]) -> Bytes {
+    let mut bytes = BytesMut::with_capacity(HEADER_BYTES + body.len());
+    bytes.put_slice(&[hop as u8, service as u8]);
+    bytes.put_u64_le(node.0);
+    bytes.put_slice(body);
+    bytes.freeze()
+}
+
+pub(super) fn unwrap(bytes: &Bytes) -> Option<(Hop, Service, NodeId, Bytes)> {
+    let [hop, service, node @ ..] = *bytes.first_chunk::<HEADER_BYTES>()?;
+    let hop = *[Hop::ToRelay, Hop::ToTarget].get(usize::from(hop))?;
+    let (service, node) = (Service::from_wire(service)?, u64::from_le_bytes(node));
+    Some((hop, service, NodeId(node), bytes.slice(HEADER_BYTES..)))
+}
+
+pub(super) fn fits(lane: Lane, body: &[u8]) -> bool {
+    body.len() + HEADER_BYTES <= lane.frame_max()
+}
+
+pub(super) async fn call(
+    shared: &Shared,
+    [relay, to]: [NodeId; 2],
+    lane: Lane,
+    service: Service,
+    body: Bytes,
+    deadline: Instant,
+) -> Result<Bytes, CallError> {
+    let request = wrap(Hop::ToRelay, service, to, &body);
+    let response = shared.call_directly(relay, lane, Service::Relay, request, deadline);
+    let response = match response.await {
+        Ok(response) => response,
+        Err(CallError::Declined { why, .. }) => return Err(CallError::Declined { node: to, why }),
+        Err(error) => outcome(&error),
+    };
+    match response.first().copied() {
+        Some(DONE) => Ok(response.slice(1..)),
+        Some(NOT_SENT) => Err(CallError::NotSent(to)),
+        Some(BUSY) => Err(CallError::Busy(to)),
+        Some(DEADLINE) => Err(CallError::Deadline(to)),
+        _ => Err(CallError::Lost(to)),
+    }
+}
+
+fn outcome(error: &CallError) -> Bytes {
+    Bytes::from_static(match error {
+        CallError::Busy(_) => &[BUSY],
+        CallError::Deadline(_) => &[DEADLINE],
+        _ if error.maybe_handled() => &[LOST],
+        _ => &[NOT_SENT],
+    })
+}
+
+/// Serves either hop. `None` tells the caller that nothing was done.
+pub(super) fn serve(
+    shared: &Arc<Shared>,
+    lane: Lane,
+    incoming: Incoming,
+) -> Option<BoxFuture<'static, Result<Bytes, Declined>>> {
+    let Incoming { from, deadline, .. } = incoming;
+    let (hop, service, node, body) = unwrap(&incoming.body)?;
+    // A node that was removed from the cluster may still know its secret, and must not speak for a member.
+    if !shared.kept.lock().contains_key(&from) {
+        return None;
+    }
+    if let Hop::ToTarget = hop {
+        let from = node;
+        return shared.dispatch(
+            service,
+            Incoming {
+                from,
+                deadline,
+                body,
+            },
+        );
+    }
+    let shared = Arc::clone(shared);
+    Some(Box::pin(async move {
+        let request = wrap(Hop::ToTarget, service, from, &body);
+        let response = shared.call_directly(node, lane, Service::Relay, request, deadline);
+        match response.await {
+            Ok(response) => Ok([&[DONE], &response[..]].concat().into()),
+            Err(CallError::Declined { why, .. }) => Err(Declined(why)),
+            Err(error) => Ok(outcome(&error)),
+        }
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    proptest::proptest! {
+        #[test]
+        fn any_bytes_are_rejected_or_wrapped_again(hop in 0u8..3, service in 0u8..24, rest: Vec<u8>) {
+            let bytes = [&[hop, service], &rest[..]].concat().into();
+            if let Some((hop, service, node, body)) = super::unwrap(&bytes) {
+                assert_eq!(super::wrap(hop, service, node, &body), bytes);
+            }
+        }
+    }
+}
