@@ -18,6 +18,9 @@ cluster:
   dataGroups: 4
   # Time until the replicas of an unreachable node are recreated on other members.
   replaceAfter: 5m
+  # true takes a pod out of the Service while it cannot reach a quorum. If the whole cluster loses its quorum, the
+  # Service then has no endpoints, and functions that need no database are unreachable too.
+  readyNeedsQuorum: false
   # true allows starting from `replicas: 0` with several members fewer than before. Use it only if those members had
   # already left the cluster. Otherwise two of them may hold two of the three replicas of a database, which is then
   # lost.

@@ -35,6 +35,7 @@ pub use meta::{MetaOptions, MetaStore, NamespaceEntry, OpenError, ProposeError};
 pub use orama_mesh::{
     self as mesh, CallError, Counters, Declined, Handler, Incoming, LATER, Lane, Mesh, Service,
 };
+pub use orama_raft::{HEARTBEAT_DEFAULT, HEARTBEAT_MAX};
 pub use orama_sql::HistoryOptions;
 pub use orama_sql::disk::{free_bytes, has_space_for_bulk};
 pub use orama_sql::{

@@ -30,12 +30,12 @@ use crate::{Timestamp, Topic};
 pub use access::{
     CreateKeyRequest, CreateKeyResponse, CreateNamespaceRequest, CreateNamespaceResponse,
     CreateTokenRequest, KeyInfo, KeyList, MasterKeyStatus, NamespaceInfo, NamespaceList,
-    NamespaceState, NamespaceUsage, RestoredKeys, RestoredModule, RestoredNamespace, TokenResponse,
-    UsageList, WhoAmI,
+    NamespaceState, NamespaceUsage, RestoredKeys, RestoredModule, RestoredNamespace, Revocation,
+    TokenResponse, UsageList, WhoAmI,
 };
 pub use cluster::{
     ActorInfo, ActorList, ClusterGroup, ClusterNode, ClusterStatus, DrainRequest, LeaveResponse,
-    RegisterValue, TransferRequest,
+    NetworkProblems, RegisterValue, TransferRequest,
 };
 
 /// The multipart form of `POST /v1/functions`. Its fields take precedence over the same fields in `metadata`.

@@ -117,6 +117,8 @@ pub const LOGS_TEXT_MAX_BYTES: usize = KIB;
 pub const MEMBERS_MAX: usize = 64;
 /// Most workers of a cluster: each has a link to every other node.
 pub const WORKERS_MAX: usize = 64;
+/// A larger clock skew is not explained by network delay, and starts to affect token validation.
+pub const CLOCK_SKEW_MAX_MS: u64 = 5_000;
 /// Most data groups of a cluster.
 pub const DATA_GROUPS_MAX: usize = 256;
 /// Most replicas of a data group.

@@ -135,6 +135,10 @@ impl Release {
     pub const WORKFLOWS: Self = Self(0, 2, 14);
     /// Keeps `AUTOINCREMENT` counters in a restore, and rejects one that breaks triggers, views or search indexes.
     pub const CHECKED_RESTORES: Self = Self(0, 2, 16);
+    /// Reports the health of its links.
+    pub const LINK_HEALTH: Self = Self(0, 2, 17);
+    /// Adds data groups to a running cluster, and records the group of each new namespace.
+    pub const ADDED_GROUPS: Self = Self(0, 2, 17);
 
     /// The release of a version. An unknown version counts as the first release.
     pub fn of(version: &str) -> Self {

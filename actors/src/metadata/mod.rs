@@ -120,6 +120,20 @@ impl Metadata {
         self.visibility.settle().await;
     }
 
+    /// The names of the members and workers that do not confirm that they have applied everything that this node has.
+    pub async fn unconfirmed_nodes(&self) -> Vec<String> {
+        let (topology, index) = (self.store.topology(), self.store.applied_index());
+        let deadline = Instant::now() + CONFIRM_TIMEOUT;
+        let lagging = topology.everyone().map(|node| async move {
+            let has_applied = self.applied_on(node.id, index, deadline).await;
+            (!has_applied).then(|| node.name.clone())
+        });
+        let lagging = futures::future::join_all(lagging).await;
+        let mut names = Vec::from_iter(lagging.into_iter().flatten());
+        names.sort();
+        names
+    }
+
     /// Whether a member has applied the metadata up to `index` by the deadline.
     pub(crate) async fn applied_on(&self, member: NodeId, index: u64, deadline: Instant) -> bool {
         self.visibility.applied_on(member, index, deadline).await

@@ -150,6 +150,9 @@ impl Visibility {
 
     /// Whether a member applies the metadata up to `index` before the deadline.
     pub(super) async fn applied_on(&self, member: NodeId, index: u64, deadline: Instant) -> bool {
+        if member == self.cluster.node_id() {
+            return self.cluster.meta().applied_index() >= index;
+        }
         let Some(mesh) = self.cluster.mesh() else {
             return false;
         };

@@ -174,7 +174,7 @@ spec:
         failureThreshold: 6
       readinessProbe:
         httpGet:
-          path: /readyz
+          path: {{ (.Values.cluster).readyNeedsQuorum | default false | ternary "/quorumz" "/readyz" }}
           port: metrics
         periodSeconds: 1
         timeoutSeconds: 2

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::link::Link;
 use super::shared::Shared;
-use super::{Declined, Lane, Service};
+use super::{BoxFuture, Declined, Lane, Service};
 
 const VERSION: u8 = 1;
 /// How often routes are chosen.
@@ -254,7 +254,7 @@ impl LinkHealth {
     }
 
     /// Serves a probe. The response is as large as the request.
-    pub(super) fn respond(&self, request: &[u8]) -> Result<Bytes, Declined> {
+    pub(super) fn respond(&self, request: &[u8]) -> BoxFuture<'static, Result<Bytes, Declined>> {
         let report = Report {
             links: self.states(),
             clock: Timestamp::now(),
@@ -262,7 +262,7 @@ impl LinkHealth {
             padding: vec![0; request.len().min(PADDING_BYTES)],
         };
         let encoded = report.encode().map_err(|e| Declined(e.to_string()));
-        encoded.map(Bytes::from)
+        Box::pin(std::future::ready(encoded.map(Bytes::from)))
     }
 
     /// Updates the state of each link, and the routes to kept nodes. Returns whether a route has changed.
@@ -275,6 +275,7 @@ impl LinkHealth {
         peers.retain(|node, _| nodes.contains(node));
         for node in nodes {
             let peer = peers.entry(node).or_insert_with(|| PeerHealth::new(now));
+            let was_healthy = peer.is_up && !peer.is_degraded;
             peer.is_up = shared.links.best(node).is_some_and(|link| {
                 let is_late = link.probe_age().is_some_and(|age| peer.is_stall(age));
                 let is_stalled = is_late && !(was_suspended && peer.is_up);
@@ -283,7 +284,7 @@ impl LinkHealth {
             if peer.is_up {
                 peer.up_at = now;
             }
-            if peer.is_up && !peer.is_degraded {
+            if was_healthy {
                 peer.healthy_at = now;
             }
         }

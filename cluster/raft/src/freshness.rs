@@ -9,7 +9,8 @@ use openraft::{Instant as _, ServerState};
 use parking_lot::Mutex;
 
 use super::disk_machine::QueueKey;
-use super::group::{Group, LEASE};
+use super::group::Group;
+use super::timing::LEASE;
 
 /// What this replica learned from the leader's last message.
 #[derive(Debug, Default)]

@@ -27,10 +27,12 @@ use super::log::GroupLog;
 use super::machine::{GroupMachine, Published};
 use super::metrics::Metrics;
 use super::network::Network;
+use super::quorum_contact::QuorumContact;
 use super::read::Readers;
 use super::receive::Incoming;
 use super::recover::{Recovered, Storage};
 use super::snapshot::SnapshotStore;
+use super::timing::Timing;
 use super::types::{Position, RaftEntry, Types};
 use super::watch::Observer;
 use orama_sql::disk;
@@ -39,19 +41,6 @@ use orama_sql::disk;
 pub const ENTRY_MAX_BYTES: usize = 1 << 20;
 /// Proposals that openraft queues; further ones wait.
 const QUEUE: u64 = 4096;
-/// How often a leader tells its followers that it is there.
-const HEARTBEAT_MILLIS: u64 = 150;
-/// A follower that heard nothing waits for the leader's lease, which openraft makes
-/// as long as the largest timeout, and then for a timeout of its own: an election
-/// begins 1.15 to 1.5 s after the leader was last heard, five heartbeats at least
-/// must go missing, and writes go on within 2 s.
-const ELECTION_MILLIS: std::ops::Range<u64> = 400..750;
-/// The lease: how long a leader may act after a majority answered it, and how long a follower keeps
-/// to its leader.
-pub(super) const LEASE: Duration = Duration::from_millis(ELECTION_MILLIS.end);
-/// How long a leader sends nothing after its lease ran out, before it tries again. An election fits into
-/// it.
-const SILENCE_MILLIS: u64 = 1600;
 
 /// Settings of a group.
 #[derive(Debug, Clone)]
@@ -60,6 +49,8 @@ pub struct GroupOptions {
     pub snapshot_every: u64,
     /// Opening fails when the group has no leader after this long.
     pub ready_within: Duration,
+    /// The interval of a leader's heartbeats. The other timeouts follow from it.
+    pub heartbeat: Duration,
 }
 
 /// A group cannot be opened.
@@ -203,6 +194,8 @@ pub(super) struct Inner {
     pub(super) reads_confirmed: IntCounter,
     pub(super) read_rounds: IntCounter,
     pub(super) heard: LeaderContact,
+    pub(super) quorum: QuorumContact,
+    pub(super) timing: Timing,
     pub(super) incoming: Incoming,
     pub(super) snapshots: Arc<SnapshotStore>,
     pub(super) views: watch::Sender<u64>,
@@ -244,11 +237,14 @@ fn config(id: GroupId, options: &GroupOptions, keeps: bool) -> Result<Arc<Config
         true => SnapshotPolicy::Never,
         false => SnapshotPolicy::LogsSinceLast(options.snapshot_every.max(1)),
     };
+    let timing = Timing::new(options.heartbeat);
+    let millis = |time: Duration| time.as_millis() as u64;
+    let [election_timeout_min, election_timeout_max] = timing.election().map(millis);
     Config {
         cluster_name: id.to_string(),
-        heartbeat_interval: HEARTBEAT_MILLIS,
-        election_timeout_min: ELECTION_MILLIS.start,
-        election_timeout_max: ELECTION_MILLIS.end,
+        heartbeat_interval: millis(timing.heartbeat),
+        election_timeout_min,
+        election_timeout_max,
         enable_pre_vote: Some(true),
         // A restarted leader stands for election like everybody else: its first
         // entry then commits whatever its log holds. Restoring leadership
@@ -256,7 +252,7 @@ fn config(id: GroupId, options: &GroupOptions, keeps: bool) -> Result<Arc<Config
         enable_leader_restore: Some(false),
         // A leader that nobody answers falls silent, so that those who still hear
         // it elect another one.
-        quorum_loss_probe_interval: Some(SILENCE_MILLIS),
+        quorum_loss_probe_interval: Some(millis(timing.silence())),
         // A replica whose disk lost what it had synced is brought up to date
         // again; openraft's other answer is a panic of the leader.
         allow_log_reversion: Some(true),
@@ -381,6 +377,8 @@ impl Group {
             reads_confirmed,
             read_rounds,
             heard: LeaderContact::default(),
+            quorum: QuorumContact::new(),
+            timing: Timing::new(options.heartbeat),
             incoming,
             snapshots: recovered.snapshots,
             views: watch::Sender::new(0),

@@ -1,4 +1,4 @@
-//! The transport that a group needs: a single RPC method. The mesh implements it in production. Tests use a
+//! The transport that a group needs: RPCs, and which nodes respond. The mesh implements it in production. Tests use a
 //! transport that drops, delays and partitions.
 
 use std::sync::Arc;
@@ -19,6 +19,11 @@ pub trait Link: Send + Sync + 'static {
         body: Bytes,
         deadline: Instant,
     ) -> BoxFuture<'static, Result<Bytes, CallError>>;
+
+    /// See [`Mesh::is_responsive`].
+    fn is_responsive(&self, _node: NodeId) -> bool {
+        true
+    }
 }
 
 impl Link for Mesh {
@@ -32,6 +37,10 @@ impl Link for Mesh {
     ) -> BoxFuture<'static, Result<Bytes, CallError>> {
         let mesh = self.clone();
         Box::pin(async move { Self::call(&mesh, to, lane, service, body, deadline).await })
+    }
+
+    fn is_responsive(&self, node: NodeId) -> bool {
+        Self::is_responsive(self, node)
     }
 }
 

@@ -96,6 +96,9 @@ impl Group {
         let mut pause = RETRY_DELAY_FIRST;
         let full_until = Instant::now() + FULL_TIMEOUT;
         loop {
+            if self.rejects_calls().await {
+                return Err(ProposeFault::NoLeader);
+            }
             let tried = match self.propose_here(&command, until).await {
                 Attempt::Elsewhere(Some(leader)) if leader != self.inner.shared.node => {
                     self.propose_there(leader, &command, until).await

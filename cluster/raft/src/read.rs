@@ -23,19 +23,18 @@ use std::time::{Duration, Instant};
 
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{LinearizableReadError, RaftError};
-use openraft::{RaftMetrics, ReadPolicy, ServerState};
+use openraft::{LinearizerOption, RaftMetrics, ReadPolicy, ServerState};
 use orama_proto::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::disk_machine::QueueKey;
 use super::group::{Group, ReadFault};
+use super::timing::LEASE;
 use super::types::{RaftMembers, Types, VoteRecord};
 use super::wire::{GroupRequest, GroupResponse};
 use orama_mesh::CallError;
 
-/// How long one question to the leader may take before it is asked again.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_DELAY_FIRST: Duration = Duration::from_millis(5);
 const RETRY_DELAY_MAX: Duration = Duration::from_millis(50);
 
@@ -189,6 +188,9 @@ impl Group {
                 let why = self.stopped("it was shut down").to_string();
                 return Err(ReadFault::Stopped(why));
             }
+            if self.rejects_calls().await {
+                return Err(ReadFault::NoLeader);
+            }
             let (mut round, begin) = self.readers(confirmation).join();
             if begin {
                 self.ask_rounds(confirmation);
@@ -219,7 +221,7 @@ impl Group {
         let group = self.clone();
         tokio::spawn(async move {
             while let Some(round) = group.readers(confirmation).begin() {
-                let deadline = Instant::now() + REQUEST_TIMEOUT;
+                let deadline = Instant::now() + group.inner.timing.read_index();
                 let asked = group.ask_index(confirmation, deadline);
                 let asked = tokio::time::timeout_at(deadline.into(), asked);
                 group.inner.read_rounds.inc();
@@ -229,6 +231,14 @@ impl Group {
                 });
             }
         });
+    }
+
+    /// Whether one request for a read index succeeds.
+    pub(super) async fn is_confirmed_by_quorum(&self) -> bool {
+        let deadline = Instant::now() + self.inner.timing.read_index();
+        let asked = self.ask_index(ReadConfirmation::Majority, deadline);
+        let asked = tokio::time::timeout_at(deadline.into(), asked).await;
+        matches!(asked, Ok(Some(_)))
     }
 
     async fn ask_index(&self, confirmation: ReadConfirmation, deadline: Instant) -> Option<u64> {
@@ -273,8 +283,9 @@ impl Group {
     async fn index_here(&self, confirmation: ReadConfirmation) -> Result<u64, Option<NodeId>> {
         let raft = &self.inner.raft;
         let policy = match confirmation {
-            ReadConfirmation::Majority => ReadPolicy::ReadIndex,
-            ReadConfirmation::Leader => ReadPolicy::LeaseRead,
+            ReadConfirmation::Majority => ReadPolicy::ReadIndex.into(),
+            // openraft's own lease grows with the timing, which other voters may not share.
+            ReadConfirmation::Leader => LinearizerOption::new(Some(LEASE), true),
         };
         match raft.get_read_linearizer(policy).await {
             Ok(linearizer) => Ok(linearizer.read_log_id().index()),

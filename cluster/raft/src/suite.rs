@@ -86,6 +86,7 @@ async fn a_first_start_that_ended_before_the_election_is_taken_up() {
     let options = GroupOptions {
         snapshot_every: 100,
         ready_within: std::time::Duration::from_secs(10),
+        heartbeat: crate::HEARTBEAT_DEFAULT,
     };
     let groups = Groups::over(&paths, NodeId(7), None, metrics())
         .await

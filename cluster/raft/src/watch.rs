@@ -22,7 +22,7 @@ use super::types::{Position, Types};
 /// A snapshot is made after this many bytes of commands too: large ones would
 /// otherwise leave a log that takes seconds to verify at the next start.
 const SNAPSHOT_BYTES: u64 = 64 << 20;
-/// How often a disk machine is asked whether a snapshot is due.
+/// How often a disk machine is asked whether a snapshot is due, and the contact with a quorum is checked.
 const DUE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The part of a group's state whose changes are announced.
@@ -122,6 +122,7 @@ impl Observer {
                     },
                     _ = looks.tick() => {
                         let Some(inner) = inner.upgrade() else { return };
+                        Group { inner: Arc::clone(&inner) }.check_quorum_contact();
                         if observer.is_half_changed(&changes.borrow_watched()) {
                             tokio::spawn(async move { Group { inner }.end_change().await });
                         } else if keeps && is_due(&inner).await {

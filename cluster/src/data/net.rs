@@ -367,8 +367,8 @@ impl DataGroups {
         Err(fallback)
     }
 
-    /// Linked nodes that are to hold a replica; where one begins differs from
-    /// call to call, so that no replica gets all the questions.
+    /// Linked nodes that are to hold a replica, the healthy ones first. Their order differs from call to call, so that
+    /// no replica gets all the questions.
     pub(crate) fn others_with(&self, group: GroupId) -> Vec<NodeId> {
         let topology = self.0.meta.topology();
         let replicas = topology.groups.get(&group).map(|p| p.replicas.clone());
@@ -378,6 +378,7 @@ impl DataGroups {
             let turn = &self.0.turn;
             let at = turn.fetch_add(1, std::sync::atomic::Ordering::Relaxed) % nodes.len();
             nodes.rotate_left(at);
+            nodes.sort_by_key(|n| self.0.mesh.as_ref().is_some_and(|m| !m.is_healthy(*n)));
         }
         nodes
     }

@@ -35,7 +35,7 @@ impl Files {
         mut holders: Vec<NodeId>,
     ) -> Result<OpenFile, FileError> {
         let here = self.0.cluster.node_id();
-        holders.sort_by_key(|node| *node != here);
+        holders.sort_by_key(|node| (*node != here, !self.0.cluster.is_healthy(*node)));
         for node in &holders {
             let index = match *node == here {
                 true => self.stored(of, id).await.map(|file| file.index.clone()),

@@ -99,6 +99,11 @@ impl LeaderEnv for ClusterEnv {
         node == self.inner.node || mesh.is_some_and(|mesh| mesh.linked(node))
     }
 
+    fn is_slow(&self, node: NodeId) -> bool {
+        let mesh = self.inner.mesh.as_ref();
+        node != self.inner.node && mesh.is_some_and(|mesh| !mesh.is_healthy(node))
+    }
+
     fn tell(&self, notices: Vec<Notice>) {
         let tell = self.inner.notices.read();
         let Some(tell) = &*tell else {

@@ -64,6 +64,8 @@ pub(super) trait LeaderEnv: Send + Sync {
     fn now(&self) -> Timestamp;
     /// Whether there is a link to a node, member of the group or not.
     fn reaches(&self, node: NodeId) -> bool;
+    /// Whether the links to a node flap or lose packets.
+    fn is_slow(&self, node: NodeId) -> bool;
     /// Sends notices to the topic's subscribers.
     fn tell(&self, notices: Vec<Notice>);
     fn members(&self) -> Members;
@@ -286,12 +288,18 @@ impl<S: LeaderEnv> Leader<'_, S> {
         let now = Instant::now();
         self.resting.retain(|_, until| *until > now);
         for node in &members {
-            if !self.holders.contains(node) && !self.resting.contains_key(node) {
+            let is_resting = self.resting.contains_key(node);
+            if !self.holders.contains(node) && !is_resting && !self.is_left_out(*node) {
                 self.making.entry(*node).or_default();
             }
         }
         let missing = members.difference(&self.holders).count();
         self.local.set_holders(&self.holders, missing);
+    }
+
+    /// Every change waits for every holder, so a slow node is none while there is a second one without it.
+    fn is_left_out(&self, node: NodeId) -> bool {
+        self.env.is_slow(node) && self.others().iter().any(|other| !self.env.is_slow(*other))
     }
 
     /// Notes which nodes cannot be reached although clients of theirs own something.
@@ -315,7 +323,8 @@ impl<S: LeaderEnv> Leader<'_, S> {
         let answers = join_all(answers).await;
         let mut failed = BTreeSet::new();
         for (node, answer) in others.into_iter().zip(answers) {
-            if !matches!(answer?, Some(Response::At(Some(their))) if their == at) {
+            let is_current = matches!(answer?, Some(Response::At(Some(their))) if their == at);
+            if !is_current || self.is_left_out(node) {
                 failed.insert(node);
             }
         }

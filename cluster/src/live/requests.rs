@@ -216,6 +216,22 @@ impl Inner {
         self.data.others_with(group).first().copied()
     }
 
+    /// Whether this node has been without a quorum of the group for longer than an election takes.
+    async fn is_cut_off(&self, group: GroupId) -> bool {
+        if let Some(replica) = self.groups.get(group) {
+            return replica.rejects_calls().await;
+        }
+        // Without a replica, the metadata group shows for how long this node has been cut off.
+        match self
+            .groups
+            .get(GroupId::META)
+            .filter(|meta| meta.is_cut_off())
+        {
+            Some(meta) => self.data.others_with(group).len() < 2 && meta.rejects_calls().await,
+            None => false,
+        }
+    }
+
     /// Asks the leader of a group, wherever it is. A change is sent again only when it was
     /// certainly not made.
     async fn ask(
@@ -230,6 +246,9 @@ impl Inner {
         let changes = matches!(kind, RequestKind::Decide(_));
         let mut hint = None;
         loop {
+            if self.is_cut_off(group).await {
+                return Err(LiveError::Unavailable);
+            }
             let leader = match hint.take() {
                 Some(node) => Some(node),
                 None => self.leader_of(group),

@@ -195,6 +195,10 @@ impl LeaderEnv for SimulatedEnv {
     fn reaches(&self, node: NodeId) -> bool {
         self.world.reaches(self.node, node.0 as usize)
     }
+    fn is_slow(&self, node: NodeId) -> bool {
+        // It changes with the faults, and differs from leader to leader.
+        !self.world.reaches((self.node + 1) % NODES, node.0 as usize)
+    }
     fn tell(&self, _: Vec<Notice>) {}
     fn now(&self) -> Timestamp {
         Timestamp(1)

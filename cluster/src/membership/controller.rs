@@ -14,7 +14,7 @@ use super::locations::{self, Locations};
 use super::placement::{Action, ClusterView, plan};
 use super::quorum::{Step, Wanted};
 use super::wire::{Request, Response};
-use super::{replicas, status, workers};
+use super::{network_health, replicas, status, workers};
 use orama_raft::Group;
 
 /// How often the cluster is checked when no change is announced.
@@ -82,6 +82,7 @@ async fn look(core: &Core, since: Instant, moved: &mut BTreeMap<GroupId, Instant
         groups: &groups,
         linked: &linked,
         gone: &gone,
+        unfit: &network_health::unfit_for_more(core, &topology),
         locations: &locations,
         resting: &moved.keys().copied().collect(),
         replicas: core.options.replicas,
@@ -137,7 +138,7 @@ async fn follow_members(
         hold: &hold,
         linked: &core.everyone_linked(topology),
         gone,
-        active: &in_state(&[NodeState::Active]),
+        active: &network_health::may_lead(core, topology),
         locations,
         voters_max: core.options.voters_max,
     };

@@ -74,6 +74,10 @@ pub(super) struct Core {
     pub(super) stop: watch::Sender<bool>,
     /// The topology named this node at some time.
     pub(super) was_member: AtomicBool,
+    /// This worker was removed, and has to join again.
+    pub(super) must_rejoin: AtomicBool,
+    /// When the last successful confirmation of the metadata began. Only kept with `max_staleness`.
+    pub(super) confirmed_at: Mutex<Instant>,
     /// The check that is made before this node is removed.
     pub(super) before_leaving: OnceLock<MayLeave>,
     tasks: Mutex<Vec<JoinHandle<()>>>,
@@ -118,6 +122,8 @@ impl Core {
             turned_out: OnceLock::new(),
             stop: watch::Sender::new(false),
             was_member: AtomicBool::new(false),
+            must_rejoin: AtomicBool::new(false),
+            confirmed_at: Mutex::new(Instant::now()),
             before_leaving: OnceLock::new(),
             tasks: Mutex::default(),
             book: Mutex::default(),
@@ -174,8 +180,8 @@ impl Core {
     pub(super) fn everyone_linked(&self, topology: &Topology) -> BTreeSet<NodeId> {
         let mut linked = BTreeSet::from([self.node]);
         if let Some(mesh) = &self.mesh {
-            let peers = mesh.peers().into_iter().map(|p| p.id);
-            linked.extend(peers.filter(|n| topology.knows(*n) && !self.starts.is_refused(*n)));
+            let nodes = topology.everyone().map(|node| node.id);
+            linked.extend(nodes.filter(|n| mesh.linked(*n) && !self.starts.is_refused(*n)));
         }
         linked
     }
@@ -362,7 +368,10 @@ impl Core {
 
     /// The cluster does not know this node any more.
     pub(super) fn mark_removed(&self) {
-        self.turn_out(REMOVED);
+        match self.options.worker {
+            true => self.must_rejoin.store(true, Ordering::Relaxed),
+            false => self.turn_out(REMOVED),
+        }
     }
 
     /// This node may not stay in the cluster.

@@ -65,6 +65,7 @@ fn golden_messages_of_members() {
         ("work", work),
         ("location", Request::Location),
         ("erasure", Request::ErasureOverdue),
+        ("network", Request::Network),
     ];
     has_every_variant(asks.iter().map(|(_, it)| it));
     for (sample, request) in asks {
@@ -128,6 +129,21 @@ fn golden_messages_of_members() {
             Response::Health {
                 free_bytes: Some(300),
                 now: Timestamp(5),
+            },
+        ),
+        (
+            "links",
+            Response::Network {
+                links: [(
+                    NodeId(7),
+                    orama_mesh::LinkState {
+                        is_up: true,
+                        is_degraded: true,
+                        accepts_relays: false,
+                    },
+                )]
+                .into(),
+                raft_heartbeat_ms: 150,
             },
         ),
         ("overdue", Response::ErasureOverdue(vec!["log".into()])),

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 
 use super::core::Core;
 use super::wire::{MemberStatus, Request, Response};
-use crate::meta::ProposeError;
+use crate::meta::{MetaStore, ProposeError};
 use orama_mesh::Mesh;
 
 /// How often links and addresses are checked when no change is announced.
@@ -113,19 +113,22 @@ fn keep(core: &Core, mesh: &Mesh, topology: &Topology, kept: &mut BTreeMap<NodeI
             .collect();
         for node in gone {
             kept.remove(&node);
-            tokio::spawn(let_go(mesh.clone(), node));
+            tokio::spawn(let_go(mesh.clone(), core.meta.clone(), node));
         }
     }
 }
 
 /// Closes the links of a removed node once no calls are in flight on them: the two nodes may be
 /// running invocations for each other.
-async fn let_go(mesh: Mesh, node: NodeId) {
+async fn let_go(mesh: Mesh, meta: MetaStore, node: NodeId) {
     let until = Instant::now() + CLOSE_LINKS_TIMEOUT;
     while mesh.is_busy(node) && Instant::now() < until {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    mesh.forget(node);
+    // A worker may have joined again.
+    if !meta.topology().knows(node) {
+        mesh.forget(node);
+    }
 }
 
 /// Exchanges known addresses with the linked members.

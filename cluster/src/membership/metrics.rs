@@ -14,6 +14,8 @@ pub(super) struct Metrics {
     pub(super) voters: IntGauge,
     epoch: IntGauge,
     pub(super) leaderless: IntGauge,
+    pub(super) unstable: IntGauge,
+    pub(super) link_states: IntGaugeVec,
     pub(super) metadata_differ: IntGauge,
     pub(super) clocks_apart: Gauge,
     pub(super) actions: Counters,
@@ -32,6 +34,14 @@ impl Metrics {
             &["cluster_id", "state"],
         )?;
         registry.register(Box::new(members.clone()))?;
+        let link_states = IntGaugeVec::new(
+            Opts::new(
+                "orama_cluster_link_state",
+                "The link to each other node: 0 healthy, 1 degraded, 2 down.",
+            ),
+            &["peer"],
+        )?;
+        registry.register(Box::new(link_states.clone()))?;
         let clocks_apart = Gauge::new(
             "orama_cluster_clocks_apart_seconds",
             "Clock skew between members, as measured by the metadata leader.",
@@ -47,8 +57,13 @@ impl Metrics {
             )?,
             leaderless: gauge(
                 "orama_cluster_groups_without_leader",
-                "Raft groups with a replica on this node and no known leader.",
+                "Raft groups with a replica on this node, whose leader is unknown, silent or without a quorum.",
             )?,
+            unstable: gauge(
+                "orama_cluster_node_unstable",
+                "1 while most of this node's links to members flap or lose packets.",
+            )?,
+            link_states,
             metadata_differ: gauge(
                 "orama_cluster_metadata_differ",
                 "Members whose metadata has diverged from this node's. Reported by the metadata leader.",

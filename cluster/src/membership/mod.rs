@@ -16,6 +16,7 @@ mod join;
 mod link_maintenance;
 mod locations;
 mod metrics;
+mod network_health;
 mod networked;
 mod operations;
 mod placement;
@@ -30,6 +31,7 @@ mod seed_search;
 mod seeds;
 mod server;
 mod single_node;
+mod staleness;
 mod start;
 mod starts;
 mod status;
@@ -94,6 +96,10 @@ pub struct ClusterOptions {
     pub voters_max: usize,
     /// A voter or replica whose node is out of contact for this long is replaced when another can take its place.
     pub replace_after: Duration,
+    /// The interval of Raft's heartbeats, from which its other timeouts follow.
+    pub raft_heartbeat: Duration,
+    /// The metadata counts as stale when no quorum has confirmed it for this long.
+    pub max_staleness: Option<Duration>,
     /// A snapshot is made after this many entries.
     pub snapshot_every: u64,
     /// How much history each database keeps for point-in-time recovery.
@@ -118,6 +124,8 @@ impl Default for ClusterOptions {
             replicas: 3,
             voters_max: 5,
             replace_after: Duration::from_secs(300),
+            raft_heartbeat: orama_raft::HEARTBEAT_DEFAULT,
+            max_staleness: None,
             snapshot_every: 5_000,
             database_history: crate::HistoryOptions::default(),
             erasure_deadline: Erasure::DEFAULT_DEADLINE,
@@ -270,6 +278,14 @@ impl Cluster {
         let topology = self.topology();
         let linked = topology.everyone().filter(|node| mesh.linked(node.id));
         linked.cloned().collect()
+    }
+    /// Whether calls reach a node over links that neither flap nor lose packets. True for this node.
+    pub fn is_healthy(&self, node: NodeId) -> bool {
+        node == self.core.node || self.mesh().is_some_and(|mesh| mesh.is_healthy(node))
+    }
+    /// The members whose clocks disagree with most others, perhaps including this node.
+    pub fn wrong_clocks(&self) -> std::collections::BTreeSet<NodeId> {
+        network_health::wrong_clocks(&self.core)
     }
     /// Whether this node is a worker, which holds no data.
     pub fn is_worker(&self) -> bool {

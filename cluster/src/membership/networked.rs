@@ -14,7 +14,8 @@ use super::seed_search::SeedSearch;
 use super::server::{MembershipHandler, MembershipServer, State};
 use super::start::{Opened, draw, storage};
 use super::{
-    Cluster, ClusterError, LinkOptions, controller, health, join, link_maintenance, replicas,
+    Cluster, ClusterError, LinkOptions, controller, health, join, link_maintenance, network_health,
+    replicas, staleness, workers,
 };
 use crate::meta::ConfirmError;
 use orama_mesh::{Mesh, Service};
@@ -147,6 +148,11 @@ async fn become_member(
     ));
     core.spawn(controller::run(Arc::clone(core)));
     core.spawn(health::run(Arc::clone(core)));
+    core.spawn(network_health::run(Arc::clone(core), mesh.clone()));
+    core.spawn(staleness::run(Arc::clone(core)));
+    if core.options.worker {
+        core.spawn(workers::stay(Arc::clone(core), mesh.clone()));
+    }
     core.spawn(replicas::run(Arc::clone(core)));
     core.spawn(core.pubsub.clone().run());
     core.spawn(core.live.clone().run());

@@ -28,6 +28,8 @@ pub(super) struct ClusterView<'a> {
     pub(super) linked: &'a BTreeSet<NodeId>,
     /// Members out of contact for so long that they are replaced.
     pub(super) gone: &'a BTreeSet<NodeId>,
+    /// Members that are given no leadership, because of their links or clocks.
+    pub(super) unfit: &'a BTreeSet<NodeId>,
     pub(super) locations: &'a Locations,
     /// Groups whose leader was moved recently.
     pub(super) resting: &'a BTreeSet<GroupId>,
@@ -292,7 +294,7 @@ impl ClusterView<'_> {
             .topology
             .nodes
             .keys()
-            .filter(|n| self.eligible(**n))
+            .filter(|n| self.eligible(**n) && !self.unfit.contains(n))
             .map(|n| (*n, 0))
             .collect();
         for view in self.groups.values() {
@@ -307,7 +309,7 @@ impl ClusterView<'_> {
             if self.resting.contains(group) || !self.settled(*group, placement) {
                 continue;
             }
-            // A leader that drains hands over by itself.
+            // A leader that drains or is unstable hands over by itself.
             let Some((from, has)) = view.leader.and_then(|n| Some((n, *leads.get(&n)?))) else {
                 continue;
             };

@@ -17,6 +17,7 @@ struct World {
     linked: BTreeSet<NodeId>,
     gone: BTreeSet<NodeId>,
     locations: Locations,
+    unfit: BTreeSet<NodeId>,
     resting: BTreeSet<GroupId>,
     complete: bool,
 }
@@ -34,6 +35,7 @@ impl World {
             linked: BTreeSet::new(),
             gone: BTreeSet::new(),
             locations: Locations::new(),
+            unfit: BTreeSet::new(),
             resting: BTreeSet::new(),
             complete: true,
         };
@@ -91,6 +93,7 @@ impl World {
             groups: &self.groups,
             linked: &self.linked,
             gone: &self.gone,
+            unfit: &self.unfit,
             locations: &self.locations,
             resting: &self.resting,
             replicas: 3,
@@ -367,6 +370,9 @@ fn leaders_rest_after_a_move() {
         panic!("{first:?}")
     };
     assert_eq!(from, NodeId(1));
+    world.unfit = [NodeId(2), NodeId(3)].into();
+    assert!(world.plan().is_empty());
+    world.unfit.clear();
     world.resting.insert(group);
     let next = world.plan();
     assert!(matches!(next[..], [Action::Lead { group: other, .. }] if other != group));

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use orama_proto::topology::{NodeState, Placement, Topology};
+use orama_proto::topology::{Placement, Topology};
 use orama_proto::{GroupId, NodeId};
 
 use super::core::Core;
 use super::locations::Locations;
 use super::quorum::{Step, Wanted};
-use super::{controller, status};
+use super::{controller, network_health, status};
 use crate::meta::ProposeError;
 use orama_raft::{Begin, Group, GroupView, OpenFault};
 
@@ -144,11 +144,7 @@ async fn follow(core: &Core) -> bool {
     let topology = core.meta.topology();
     let linked = core.linked(&topology);
     let gone = core.gone(&topology, None);
-    let nodes = topology.nodes.values();
-    let active: BTreeSet<NodeId> = nodes
-        .filter(|m| m.state == NodeState::Active)
-        .map(|m| m.id)
-        .collect();
+    let active = network_health::may_lead(core, &topology);
     let steps = topology.groups.iter().filter(|(_, p)| p.formed);
     let steps = steps.filter_map(|(id, placement)| {
         let group = core.groups.get(*id)?;
@@ -242,10 +238,10 @@ async fn drop_copies(core: &Core) -> bool {
 }
 
 fn count_leaderless(core: &Core) {
-    let groups = (1..=core.meta.topology().data_groups).map(GroupId);
-    let copies = groups.filter_map(|g| core.groups.get(g));
+    let topology = core.meta.topology();
+    let copies = named(&topology, core.node).filter_map(|(group, _)| core.groups.get(group));
     let copies = copies.chain([core.meta_group.clone()]);
-    let count = copies.filter(|g| g.view().leader.is_none()).count();
+    let count = copies.filter(|g| !g.has_leader()).count();
     core.metrics
         .leaderless
         .set(i64::try_from(count).unwrap_or(i64::MAX));

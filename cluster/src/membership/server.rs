@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use super::bootstrap::Fresh;
 use super::core::Core;
 use super::wire::{self, Known, MemberStatus, Phase, Request, Response};
-use super::{join, status, workers};
+use super::{join, network_health, status, workers};
 use orama_mesh::{BoxFuture, Declined, Handler, Incoming, Mesh};
 use orama_sql::disk::free_bytes;
 
@@ -141,6 +141,7 @@ impl MembershipServer {
             (Request::ErasureOverdue, Some(core)) => {
                 Ok(Response::ErasureOverdue(core.erasure.overdue()))
             }
+            (Request::Network, Some(core)) => Ok(network_health::own(&core, &self.mesh)),
             (Request::Health, Some(core)) => Ok(Response::Health {
                 free_bytes: free_bytes(&core.disk),
                 now: Timestamp::now(),

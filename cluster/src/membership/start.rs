@@ -71,6 +71,7 @@ impl Opened {
         let group_options = GroupOptions {
             snapshot_every: self.options.snapshot_every,
             ready_within: self.options.ready_within,
+            heartbeat: self.options.raft_heartbeat,
         };
         let machine = Arc::<MetaMachine>::default();
         let shared = Arc::clone(&machine) as Arc<dyn orama_raft::Machine>;

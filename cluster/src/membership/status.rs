@@ -9,7 +9,7 @@ use orama_proto::{GroupId, NodeId};
 
 use super::core::Core;
 use super::wire::{Request, Response, View};
-use super::{erasure, health, locations};
+use super::{erasure, health, locations, network_health};
 use orama_raft::GroupView;
 
 /// How long members may take to report their groups.
@@ -98,11 +98,12 @@ pub(super) async fn status(core: &Core, deadline: Instant) -> ClusterStatus {
     let within = deadline.saturating_duration_since(Instant::now());
     let within = within.min(REQUEST_TIMEOUT);
     let asked = core.meta.topology();
-    let ((views, silent), mut healths, mut locations, mut overdue) = tokio::join!(
+    let ((views, silent), mut healths, mut locations, mut overdue, network) = tokio::join!(
         gather(core, within),
         health::ask(core, within),
         locations::gather(core, &asked, within),
-        erasure::gather(core, &asked, within)
+        erasure::gather(core, &asked, within),
+        network_health::problems(core, &asked, within)
     );
     let mut best = best(views);
     let topology = core.meta.topology();
@@ -182,5 +183,6 @@ pub(super) async fn status(core: &Core, deadline: Instant) -> ClusterStatus {
         workers,
         groups: groups.collect(),
         silent,
+        network,
     }
 }

@@ -9,7 +9,7 @@ use orama_proto::topology::{NodeState, Release};
 use super::core::Core;
 use super::server::MembershipServer;
 use super::wire::Request;
-use super::{quorum, replicas};
+use super::{network_health, quorum, replicas};
 
 pub(super) async fn shutdown(core: &Core, server: Option<&MembershipServer>) {
     core.stop_tasks().await;
@@ -46,6 +46,7 @@ pub(super) async fn hand_over_all(core: &Core) {
     if linked.len() < 2 {
         return;
     }
+    let fit = network_health::may_lead(core, &topology);
     let ids = (0..=topology.data_groups).map(GroupId);
     let moves = ids.filter_map(|id| {
         let group = replicas::running(core, id)?;
@@ -55,7 +56,7 @@ pub(super) async fn hand_over_all(core: &Core) {
         });
         let heir = heirs.min_by_key(|n| {
             let state = topology.nodes.get(n).map(|m| m.state);
-            (state != Some(NodeState::Active), **n)
+            (state != Some(NodeState::Active), !fit.contains(n), **n)
         })?;
         let heir = *heir;
         (view.leader == Some(core.node)).then_some(async move {

@@ -10,6 +10,7 @@ use orama_proto::{GroupId, NodeId, Timestamp, limits, record};
 use serde::{Deserialize, Serialize};
 
 use super::starts::Start;
+use orama_mesh::LinkStates;
 use orama_raft::GroupView;
 
 /// Version of [`Request`] and [`Response`].
@@ -93,6 +94,8 @@ pub(super) enum Request {
     Location,
     /// Asks which of the node's stores are past the erasure deadline. Since release 0.2.14.
     ErasureOverdue,
+    /// Asks for the node's view of its links, and its Raft timing. Since release 0.2.17.
+    Network,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -125,6 +128,10 @@ pub(super) enum Response {
     MetadataHash(Option<u128>),
     Location(Location),
     ErasureOverdue(Vec<String>),
+    Network {
+        links: LinkStates,
+        raft_heartbeat_ms: u64,
+    },
 }
 
 /// [`GroupView`] on the wire.

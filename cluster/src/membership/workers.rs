@@ -1,24 +1,28 @@
 //! Workers: nodes that run functions and hold no data. They follow the metadata as learners that never vote.
 //!
 //! The `meta` leader admits them, and removes them when they announce their shutdown or stay silent too long. A
-//! restarted worker has a new id, so it inherits nothing from its earlier run.
+//! restarted worker has a new id, so it inherits nothing from its earlier run. One that was only cut off joins again.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
 
 use orama_proto::command::MetaCommand;
 use orama_proto::topology::{Member, NodeState, Release, Topology};
 use orama_proto::{NodeId, Timestamp};
 
 use super::ClusterError;
-use super::core::Core;
-use super::join::{compatible, joined, leads};
+use super::core::{Core, REMOVED};
+use super::join::{self, compatible, joined, leads};
 use super::wire::Response;
 use crate::meta::ProposeError;
-use orama_mesh::Peer;
+use crate::pubsub::REMOVED_PUBLISHER_KEPT;
+use orama_mesh::{Mesh, Peer};
 
 /// How long a worker may be out of contact before it is forgotten.
 const FORGET_AFTER: Duration = Duration::from_secs(30);
+/// How often a worker checks whether it was removed.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Refuses to wait for members that do not know workers.
 ///
@@ -84,6 +88,27 @@ fn refusal(topology: &Topology, from: NodeId, worker: &Member) -> Option<String>
         ));
     }
     None
+}
+
+/// Runs on a worker, and joins again after the leader has removed it.
+pub(super) async fn stay(core: Arc<Core>, mesh: Mesh) {
+    let mut followed_at = Instant::now();
+    loop {
+        tokio::time::sleep(CHECK_INTERVAL).await;
+        if !core.must_rejoin.swap(false, Ordering::Relaxed) {
+            if core.meta_group.has_leader() {
+                followed_at = Instant::now();
+            }
+            continue;
+        }
+        tracing::info!("this worker was removed while it was unreachable; it joins again");
+        // Later, the other nodes would deliver its old messages again. It needs a new id then.
+        let deadline = followed_at + REMOVED_PUBLISHER_KEPT / 2;
+        let joined = tokio::time::timeout_at(deadline.into(), join::request(&core, &mesh, false));
+        if Instant::now() >= deadline || !matches!(joined.await, Ok(Ok(_))) {
+            return core.turn_out(REMOVED);
+        }
+    }
 }
 
 /// Forgets workers that were out of contact for too long. Answers whether there were any.

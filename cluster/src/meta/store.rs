@@ -65,6 +65,7 @@ impl MetaStore {
         let options = GroupOptions {
             snapshot_every: options.snapshot_every,
             ready_within: options.ready_within,
+            heartbeat: orama_raft::HEARTBEAT_DEFAULT,
         };
         let shared = Backend::Pairs(Arc::clone(&machine) as Arc<dyn Machine>);
         let groups = Groups::open(paths, node, None, metrics)
@@ -161,6 +162,11 @@ impl MetaStore {
                 ReadFault::NoLeader => ConfirmError::NoLeader,
                 ReadFault::Stopped(why) => ConfirmError::Stopped(why),
             })
+    }
+
+    /// Whether this node has been without a quorum for longer than an election takes.
+    pub fn is_cut_off(&self) -> bool {
+        self.group.is_cut_off()
     }
 
     /// Members and placement of groups: local memory.

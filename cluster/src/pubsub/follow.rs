@@ -34,6 +34,8 @@ const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(5);
 const FOLLOW_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a bucket without subscribers is still followed, in case it gets one again.
 const UNFOLLOW_DELAY: Duration = Duration::from_secs(30);
+/// How long the positions of a removed node are kept. A worker that was cut off may join again.
+pub(crate) const REMOVED_PUBLISHER_KEPT: Duration = Duration::from_secs(3600);
 
 pub(super) enum Command {
     /// Follow a bucket, and answer once every node's position in it is known.
@@ -64,6 +66,7 @@ struct Publisher {
     asking: bool,
     /// Whether a frame of another run came, so that the node may have restarted.
     doubted: bool,
+    removed_at: Option<Instant>,
 }
 
 struct Line {
@@ -362,7 +365,11 @@ impl Follower {
     fn look_around(&mut self) {
         let members = self.network.members();
         let topology = self.network.meta.topology();
-        self.publishers.retain(|node, _| topology.knows(*node));
+        self.publishers.retain(|node, publisher| {
+            let since = publisher.removed_at.unwrap_or_else(Instant::now);
+            publisher.removed_at = (!topology.knows(*node)).then_some(since);
+            topology.knows(*node) || since.elapsed() < REMOVED_PUBLISHER_KEPT
+        });
         for node in &members {
             let publisher = self.publishers.entry(*node).or_default();
             let known = |bucket| !publisher.doubted && publisher.buckets.contains_key(bucket);

@@ -32,6 +32,7 @@ use orama_mesh::Mesh;
 use subscribers::Subscribers;
 use waiting::{Held, Waiting};
 
+pub(crate) use follow::REMOVED_PUBLISHER_KEPT;
 pub use mailbox::{SUBSCRIBER_BYTES, SUBSCRIBER_MESSAGES};
 pub use waiting::NODE_BYTES;
 

@@ -219,6 +219,14 @@ setting_args! {
         /// [default: 5m]
         #[arg(long, value_name = "TIME")]
         replace_after,
+        /// Interval of Raft heartbeats, 150ms to 750ms; election timeouts grow with it. Use the same value on all
+        /// nodes, at least 1.5 times the round trip between them [env: ORAMA_RAFT_HEARTBEAT] [default: 150ms]
+        #[arg(long, value_name = "TIME")]
+        raft_heartbeat,
+        /// Reject tenants' credentials with 503 after this long without a quorum, since they may have been revoked
+        /// [env: ORAMA_MAX_CREDENTIAL_STALENESS] [default: off]
+        #[arg(long, value_name = "TIME")]
+        max_credential_staleness,
         /// Erase deleted namespaces and scrubbed rows from this node's files within this time
         /// [env: ORAMA_ERASURE_DEADLINE] [default: 1h]
         #[arg(long, value_name = "TIME")]

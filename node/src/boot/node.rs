@@ -204,6 +204,8 @@ fn cluster_options(config: &mut Config) -> ClusterOptions {
         database_history: config.database_history,
         data_groups: config.data_groups,
         replace_after: config.replace_after,
+        raft_heartbeat: config.raft_heartbeat,
+        max_staleness: config.max_credential_staleness,
         erasure_deadline: config.erasure_deadline,
         live_bytes: config.cache_memory,
         ..ClusterOptions::default()
@@ -242,6 +244,7 @@ async fn start(mut config: Config, watched: Option<PathBuf>) -> anyhow::Result<R
         .await
         .map_err(plain)?;
     health.set_waiting("it is opening its storage");
+    health.watch_quorum(cluster.meta().clone());
     let (node_id, removed) = (cluster.node_id(), cluster.removed());
     let mesh = cluster.mesh().map(|mesh| mesh.addresses());
     let blobs = BlobStore::open(&dir.blobs(), &registry)

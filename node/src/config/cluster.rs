@@ -3,9 +3,11 @@
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
+use std::time::Duration;
 
+use orama_cli::quantities::parse_duration;
 use orama_cluster::mesh::ClusterSecrets;
-use orama_cluster::{LinkOptions, Seed};
+use orama_cluster::{HEARTBEAT_DEFAULT, HEARTBEAT_MAX, LinkOptions, Seed};
 use orama_proto::topology::Location;
 
 use super::layers::{FoundValue, Layers};
@@ -189,4 +191,27 @@ fn is_address(text: &str, told: bool) -> bool {
         _ => false,
     };
     host_fits && port.parse().is_ok_and(|port: u16| !told || port != 0)
+}
+
+pub(super) fn raft_heartbeat(layers: &Layers<'_>) -> Result<Duration, ConfigError> {
+    let Some(found) = layers.find("raft_heartbeat") else {
+        return Ok(HEARTBEAT_DEFAULT);
+    };
+    parse_duration(&found.text)
+        .filter(|time| (HEARTBEAT_DEFAULT..=HEARTBEAT_MAX).contains(time))
+        .ok_or_else(|| found.wrong("must be a duration from 150ms to 750ms"))
+}
+
+pub(super) fn max_credential_staleness(
+    layers: &Layers<'_>,
+) -> Result<Option<Duration>, ConfigError> {
+    let found = layers.find("max_credential_staleness");
+    let Some(found) = found.filter(|found| found.text != "off") else {
+        return Ok(None);
+    };
+    // A shorter time would reject requests during an ordinary election.
+    parse_duration(&found.text)
+        .filter(|time| (5..=24 * 3600).contains(&time.as_secs()))
+        .map(Some)
+        .ok_or_else(|| found.wrong("must be off, or a duration from 5s to 24h such as 1m"))
 }

@@ -116,6 +116,10 @@ pub struct Config {
     pub data_groups: u32,
     /// The replicas of a member are replaced after it was out of contact for this long.
     pub replace_after: Duration,
+    /// The interval of Raft's heartbeats.
+    pub raft_heartbeat: Duration,
+    /// Tenants' credentials are rejected after this long without a quorum.
+    pub max_credential_staleness: Option<Duration>,
     /// How long deleted data may stay in this node's files.
     pub erasure_deadline: Duration,
     /// Most bytes of a namespace's SQL database.
@@ -251,6 +255,8 @@ impl Config {
             // At most 256, so the cast keeps the number.
             data_groups: number(&layers, "data_groups", 4, 1, DATA_GROUPS_MAX)? as u32,
             replace_after: at_least_a_second(&layers, "replace_after", 300)?,
+            raft_heartbeat: cluster::raft_heartbeat(&layers)?,
+            max_credential_staleness: cluster::max_credential_staleness(&layers)?,
             erasure_deadline: at_least_a_second(&layers, "erasure_deadline", 3600)?,
             database_max_bytes: database_max_bytes(&layers)?,
             database_history: database_history(&layers)?,

@@ -1,8 +1,9 @@
 //! The node's readiness: starting, ready, draining or removed. The gateway and the metrics server share it.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
+use orama_cluster::MetaStore;
 use orama_proto::Timestamp;
 use parking_lot::RwLock;
 
@@ -16,11 +17,11 @@ enum State {
 }
 
 /// The readiness of a node, and the time of its start. Cheap to clone.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct Health(Arc<Inner>);
 
-#[derive(Debug)]
 struct Inner {
+    meta: OnceLock<MetaStore>,
     state: RwLock<State>,
     started_at: Timestamp,
     since: Instant,
@@ -29,6 +30,7 @@ struct Inner {
 impl Health {
     pub fn starting() -> Self {
         Self(Arc::new(Inner {
+            meta: OnceLock::new(),
             state: RwLock::new(State::Starting("it is opening its storage")),
             started_at: Timestamp::now(),
             since: Instant::now(),
@@ -58,6 +60,13 @@ impl Health {
     /// Whether requests should be sent here.
     pub fn is_ready(&self) -> bool {
         self.state() == State::Ready
+    }
+    pub fn watch_quorum(&self, meta: MetaStore) {
+        self.0.meta.get_or_init(|| meta);
+    }
+    /// Whether the node has been without a quorum for longer than an election takes.
+    pub fn is_cut_off(&self) -> bool {
+        self.0.meta.get().is_some_and(MetaStore::is_cut_off)
     }
     /// Whether the node is about to stop.
     pub fn is_draining(&self) -> bool {

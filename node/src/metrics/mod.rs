@@ -1,4 +1,4 @@
-//! Serves `/metrics`, `/livez` and `/readyz` on an address of their own, so that probes do not wait behind
+//! Serves `/metrics`, `/livez`, `/readyz` and `/quorumz` on an address of their own, so that probes do not wait behind
 //! requests of tenants, and tenants cannot read them.
 
 mod process;
@@ -118,10 +118,14 @@ impl State {
                 self.probed.notify_one();
                 HttpResponse::Ok().json(serde_json::json!({"status": "ok"}))
             }
-            "/readyz" if self.health.is_ready() => {
+            "/quorumz" if self.health.is_cut_off() => refused(ApiError::new(
+                ErrorCode::ServiceUnavailable,
+                "the node cannot reach a quorum of its cluster",
+            )),
+            "/readyz" | "/quorumz" if self.health.is_ready() => {
                 HttpResponse::Ok().json(serde_json::json!({"status": "ok"}))
             }
-            "/readyz" => refused(ApiError::new(
+            "/readyz" | "/quorumz" => refused(ApiError::new(
                 ErrorCode::ServiceUnavailable,
                 self.health.description(),
             )),
@@ -179,8 +183,12 @@ mod tests {
     fn readiness_follows_the_node() {
         let state = state();
         assert_eq!((get(&state, "/livez"), get(&state, "/readyz")), (200, 503));
+        assert_eq!(get(&state, "/quorumz"), 503);
         state.health.set_ready();
-        assert_eq!(get(&state, "/readyz"), 200);
+        assert_eq!(
+            (get(&state, "/readyz"), get(&state, "/quorumz")),
+            (200, 200)
+        );
         state.health.set_draining();
         assert_eq!((get(&state, "/livez"), get(&state, "/readyz")), (200, 503));
         assert_eq!(get(&state, "/other"), 404);

@@ -44,6 +44,17 @@ pub struct NamespaceInfo {
     pub suspended: bool,
 }
 
+/// The response to a change that takes access away.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct Revocation {
+    /// A human-readable message, which names the unconfirmed nodes too.
+    pub message: String,
+    /// The nodes that did not confirm the change, by name. If they are running, they may grant access until they
+    /// reconnect.
+    #[serde(default)]
+    pub unconfirmed_nodes: Vec<String>,
+}
+
 /// The response to `GET /v1/admin/usage`.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct UsageList {

@@ -1,5 +1,7 @@
 //! Request and response bodies for a cluster's nodes, actors and Raft groups.
 
+use std::collections::BTreeMap;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -45,6 +47,22 @@ pub struct ClusterStatus {
     pub groups: Vec<ClusterGroup>,
     /// The members that did not respond in time, by name. The data shown for them may be stale.
     pub silent: Vec<String>,
+    /// The problems of the network between reachable nodes.
+    #[serde(default)]
+    pub network: NetworkProblems,
+}
+
+/// The problems of the network between the nodes of a cluster. Nodes are named.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct NetworkProblems {
+    /// The pairs of nodes that have no working link. Their calls go through a third node, if there is one.
+    pub links_down: Vec<[String; 2]>,
+    /// The pairs of nodes whose link flaps or loses packets, or did so within the last minute.
+    pub links_degraded: Vec<[String; 2]>,
+    /// The nodes most of whose links to members are degraded. They give up their leaderships.
+    pub unstable: Vec<String>,
+    /// Each member's Raft heartbeat interval in milliseconds, if these differ.
+    pub raft_heartbeats_ms: BTreeMap<String, u64>,
 }
 
 /// A member of the cluster.

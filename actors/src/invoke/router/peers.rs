@@ -70,8 +70,8 @@ impl Peers for Members {
                 id: member.id,
                 is_worker: topology.workers.contains_key(&member.id),
                 reads_cpu_load: Release::of(&member.version) >= Release::CPU_LOAD,
+                active: member.state == NodeState::Active && self.mesh.is_healthy(member.id),
                 name: member.name,
-                active: member.state == NodeState::Active,
             })
             .collect()
     }

@@ -102,6 +102,7 @@ fn options(snapshot_every: u64) -> GroupOptions {
     GroupOptions {
         snapshot_every,
         ready_within: Duration::from_secs(PATIENCE_SECS),
+        heartbeat: crate::HEARTBEAT_DEFAULT,
     }
 }
 

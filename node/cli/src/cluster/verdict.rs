@@ -1,13 +1,11 @@
 //! Summarises cluster health in one sentence and lists the problems, worst first.
 
 use orama_proto::api::{ClusterGroup, ClusterNode, ClusterStatus};
+use orama_proto::limits::CLOCK_SKEW_MAX_MS;
 use orama_proto::topology::Release;
 use orama_sql::disk::RESERVED_BYTES;
 
 use super::view::{name_of, unreachable};
-
-/// A larger clock skew is not explained by network delay, and starts to affect token validation.
-const CLOCKS_APART_MAX_MS: i64 = 5_000;
 
 /// The kind of a problem or note, which decides its advice. Names are those of nodes.
 #[derive(Debug, PartialEq, Eq)]
@@ -15,6 +13,8 @@ pub(super) enum Cause {
     NoLeader,
     Unreachable(String),
     AtRisk,
+    Network,
+    Timing,
     Disk,
     MetadataDiffers,
     Clocks,
@@ -53,6 +53,7 @@ impl Verdict {
             problems.push((text, Cause::Unreachable(first.name.clone())));
         }
         problems.extend(at_risk(status).map(|text| (text, Cause::AtRisk)));
+        problems.extend(network(status).map(|text| (text, Cause::Network)));
         let full = nodes.iter().filter(|n| !has_room(n));
         let full = full.map(|n| format!("{} is out of disk space and rejects writes", n.name));
         problems.extend(full.map(|text| (text, Cause::Disk)));
@@ -87,6 +88,7 @@ impl Verdict {
             notes.push((text, Cause::Versions));
         }
         notes.extend(not_erasing(status).map(|text| (text, Cause::Versions)));
+        notes.extend(mixed_timing(status).map(|text| (text, Cause::Timing)));
         let healthy = if status.cluster_id.is_empty() {
             "This node runs standalone, and every group has a leader".to_owned()
         } else {
@@ -118,6 +120,44 @@ impl Verdict {
     pub(super) fn into_problem(self) -> Option<String> {
         self.problems.into_iter().next().map(|(text, _)| text)
     }
+}
+
+/// Unstable nodes, and the bad links between other nodes.
+fn network(status: &ClusterStatus) -> impl Iterator<Item = String> {
+    let unstable = &status.network.unstable;
+    let nodes = unstable.iter().map(|name| {
+        format!("{name} has an unstable network: most of its links flap or lose packets")
+    });
+    let links = |pairs: &[[String; 2]], state: &str| {
+        let pairs = pairs
+            .iter()
+            .filter(|pair| !pair.iter().any(|name| unstable.contains(name)));
+        let pairs = Vec::from_iter(pairs.map(|[a, b]| format!("{a} <-> {b}")));
+        let names = list(pairs.iter().map(String::as_str));
+        match pairs.len() {
+            0 => None,
+            1 => Some(format!("the link {names} is {state}")),
+            _ => Some(format!("the links {names} are {state}")),
+        }
+    };
+    nodes
+        .chain(links(&status.network.links_down, "down"))
+        .chain(links(
+            &status.network.links_degraded,
+            "flapping or losing packets",
+        ))
+}
+
+fn mixed_timing(status: &ClusterStatus) -> Option<String> {
+    let heartbeats = status.network.raft_heartbeats_ms.iter();
+    let (least, most) = (
+        heartbeats.clone().min_by_key(|it| it.1)?,
+        heartbeats.max_by_key(|it| it.1)?,
+    );
+    Some(format!(
+        "--raft-heartbeat is {} ms on {}, but {} ms on {}",
+        least.1, least.0, most.1, most.0
+    ))
 }
 
 /// The members and workers that still hold deleted data after the deadline.
@@ -186,7 +226,7 @@ fn wrong_clocks(status: &ClusterStatus) -> Option<String> {
     let ahead = || status.nodes.iter().filter_map(|n| n.clock_ahead_ms);
     let apart = ahead().max()? - ahead().min()?;
     let seconds = apart / 1_000;
-    (apart > CLOCKS_APART_MAX_MS).then(|| {
+    (apart.unsigned_abs() > CLOCK_SKEW_MAX_MS).then(|| {
         format!("node clocks differ by {seconds} s, so tokens may be rejected: synchronise them with NTP")
     })
 }

@@ -45,7 +45,7 @@ fn three() -> ClusterStatus {
         nodes: (1..=3).map(|n| node(n, "active")).collect(),
         workers: Vec::new(),
         groups: vec![group(0, Some(1)), group(1, Some(2)), group(2, Some(3))],
-        silent: Vec::new(),
+        ..ClusterStatus::default()
     }
 }
 
@@ -253,4 +253,21 @@ fn warnings_add_commands_low_disk_space_and_old_backups() {
             "Note: n1 is draining. orama cluster drain n1 --undo",
         ]
     );
+}
+
+#[test]
+fn bad_links_and_unstable_nodes_are_named() {
+    let pair = |a: &str, b: &str| [a.to_owned(), b.to_owned()];
+    let mut status = three();
+    status.network.links_down = vec![pair("n1", "n2")];
+    assert_eq!(lines(&status), ["PROBLEM: the link n1 <-> n2 is down."]);
+    status.network.unstable = vec!["n3".into()];
+    status.network.links_degraded = vec![pair("n1", "n3"), pair("n2", "n3")];
+    status.network.raft_heartbeats_ms = [("n1".into(), 450), ("n2".into(), 150)].into();
+    let expected = [
+        "PROBLEM: n3 has an unstable network: most of its links flap or lose packets.",
+        "Also: the link n1 <-> n2 is down.",
+        "Note: --raft-heartbeat is 150 ms on n2, but 450 ms on n1.",
+    ];
+    assert_eq!(lines(&status), expected);
 }

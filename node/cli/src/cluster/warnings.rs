@@ -103,6 +103,14 @@ fn remedy(cause: &Cause) -> (&'static str, Option<String>) {
             "Do not stop or upgrade another node until the missing ones are back or replaced. This waits for that.",
             orama("cluster status --wait"),
         ),
+        Cause::Network => (
+            "Check the firewall, the MTU and packet loss between these nodes. Meanwhile calls take other paths.",
+            None,
+        ),
+        Cause::Timing => (
+            "Give all members the same value, and restart them one at a time.",
+            None,
+        ),
         Cause::Disk => (
             "Expand the disk, or delete data. This lists the disk usage of each namespace.",
             orama("namespace usage"),

@@ -6,6 +6,7 @@ use orama_proto::api::node::ConsoleLink;
 use orama_proto::api::{
     ActorList, CreateKeyRequest, CreateKeyResponse, CreateNamespaceRequest,
     CreateNamespaceResponse, CreateTokenRequest, KeyInfo, KeyList, Message, NamespaceList,
+    Revocation,
 };
 use orama_proto::limits::JSON_BODY_MAX_BYTES;
 use orama_proto::{ApiError, KeyLimits, Namespace, Scope, Timestamp};
@@ -61,7 +62,7 @@ impl Api {
             .admin()
             .delete_namespace(&call.request_id, &namespace)
             .await?;
-        message("Namespace deleted")
+        self.revoked("Namespace deleted").await
     }
 
     pub(super) async fn list_keys(&self, call: &Call) -> Result<HttpResponse, ApiError> {
@@ -128,7 +129,23 @@ impl Api {
             .auth()
             .revoke_key(&call.request_id, &namespace, call.capture(1))
             .await?;
-        message("API key revoked")
+        self.revoked("API key revoked").await
+    }
+
+    /// The response to a change that takes access away. It names the nodes that may not know of it.
+    pub(super) async fn revoked(&self, text: &str) -> Result<HttpResponse, ApiError> {
+        let unconfirmed_nodes = self.platform.meta().unconfirmed_nodes().await;
+        let message = match unconfirmed_nodes.is_empty() {
+            true => text.to_owned(),
+            false => format!(
+                "{text}. Not confirmed by {}: a node that is cut off may grant access until it reconnects",
+                unconfirmed_nodes.join(", ")
+            ),
+        };
+        respond::ok(&Revocation {
+            message,
+            unconfirmed_nodes,
+        })
     }
 
     pub(super) async fn create_token(&self, call: Call) -> Result<HttpResponse, ApiError> {

@@ -88,9 +88,24 @@ impl Api {
     }
 }
 
+impl Api {
+    /// Rejects a tenant's credential if this node may have missed its revocation for too long.
+    fn unless_stale(&self, principal: Principal) -> Result<Principal, ApiError> {
+        if principal.namespace().is_some() && self.platform.cluster().is_stale() {
+            let text =
+                "this node is cut off from its cluster and cannot verify credentials; try again";
+            return Err(ApiError::new(
+                orama_proto::ErrorCode::ServiceUnavailable,
+                text,
+            ));
+        }
+        Ok(principal)
+    }
+}
+
 impl Backend for Api {
     fn authenticate(&self, credential: &str) -> Result<Principal, ApiError> {
-        self.platform.auth().authenticate(credential)
+        self.unless_stale(self.platform.auth().authenticate(credential)?)
     }
 
     async fn authenticate_confirmed(
@@ -98,10 +113,8 @@ impl Backend for Api {
         credential: &str,
         namespace: Option<&Namespace>,
     ) -> Result<Principal, ApiError> {
-        self.platform
-            .auth()
-            .authenticate_in(namespace, credential)
-            .await
+        let principal = self.platform.auth().authenticate_in(namespace, credential);
+        self.unless_stale(principal.await?)
     }
 
     fn domain(&self, name: &str) -> Option<Namespace> {

@@ -155,10 +155,13 @@ impl Api {
         admin
             .set_suspended(&call.request_id, &namespace, suspended)
             .await?;
-        message(&match suspended {
-            true => format!("Namespace \"{namespace}\" suspended"),
-            false => format!("Namespace \"{namespace}\" is no longer suspended"),
-        })
+        match suspended {
+            true => {
+                self.revoked(&format!("Namespace \"{namespace}\" suspended"))
+                    .await
+            }
+            false => message(&format!("Namespace \"{namespace}\" is no longer suspended")),
+        }
     }
 
     pub(super) async fn own_limits(&self, call: &Call) -> Result<HttpResponse, ApiError> {

@@ -44,8 +44,8 @@ use orama_proto::api::{
     EnabledResponse, FunctionList, KeyList, LeaveResponse, LogsDeleted, LogsPage, LogsResponse,
     MasterKeyStatus, Message, ModuleStored, NamespaceList, PresenceList, PublishTogetherRequest,
     PublishTogetherResponse, RegisterValue, RestoredKeys, RestoredModule, RestoredNamespace,
-    RollbackRequest, RollbackResponse, SecretList, SecretResponse, SetSecretRequest, TokenResponse,
-    TopicList, TransferRequest, UsageList, VersionList, WhoAmI,
+    Revocation, RollbackRequest, RollbackResponse, SecretList, SecretResponse, SetSecretRequest,
+    TokenResponse, TopicList, TransferRequest, UsageList, VersionList, WhoAmI,
 };
 use orama_proto::audit::AuditPage;
 use orama_proto::function::FunctionInfo;
@@ -404,13 +404,13 @@ pub(crate) const ROUTES: &[Route] = &[
         .takes(json::<CreateNamespaceRequest>)
         .returns("Creates a namespace and its first API key.", &[(201, json::<CreateNamespaceResponse>)]),
     on(DELETE, "/v1/admin/namespaces/{namespace}", Admin, Endpoint::DeleteNamespace)
-        .returns("Deletes a namespace with everything in it.", &[(200, json::<Message>)]),
+        .returns("Deletes a namespace with everything in it.", &[(200, json::<Revocation>)]),
     on(POST, "/v1/admin/namespaces/{namespace}/pause", Admin, Endpoint::PauseNamespace)
         .returns("Pauses a namespace: schedules, triggers and events stop invoking functions, and events are queued.", &[(200, json::<Message>)]),
     on(POST, "/v1/admin/namespaces/{namespace}/resume", Admin, Endpoint::ResumeNamespace)
         .returns("Resumes a paused namespace, and brings a restored copy online.", &[(200, json::<Message>)]),
     on(POST, "/v1/admin/namespaces/{namespace}/suspend", Admin, Endpoint::SuspendNamespace)
-        .returns("Suspends a namespace: stops its requests, WebSockets, events and schedules, and keeps its data.", &[(200, json::<Message>)]),
+        .returns("Suspends a namespace: stops its requests, WebSockets, events and schedules, and keeps its data.", &[(200, json::<Revocation>)]),
     on(POST, "/v1/admin/namespaces/{namespace}/unsuspend", Admin, Endpoint::UnsuspendNamespace)
         .returns("Lifts the suspension of a namespace.", &[(200, json::<Message>)]),
     on(GET, "/v1/admin/namespaces/{namespace}/limits", Admin, Endpoint::Limits)
@@ -429,7 +429,7 @@ pub(crate) const ROUTES: &[Route] = &[
         .takes(json::<CreateKeyRequest>)
         .returns("Creates an API key. The body is optional.", &[(201, json::<CreateKeyResponse>)]),
     on(DELETE, "/v1/admin/namespaces/{namespace}/keys/{id}", Admin, Endpoint::RevokeKey)
-        .returns("Revokes an API key.", &[(200, json::<Message>)]),
+        .returns("Revokes an API key.", &[(200, json::<Revocation>)]),
     on(POST, "/v1/admin/namespaces/{namespace}/tokens", Admin, Endpoint::CreateToken)
         .takes(json::<CreateTokenRequest>)
         .returns("Issues a JWT for an end user of the namespace.", &[(201, json::<TokenResponse>)]),

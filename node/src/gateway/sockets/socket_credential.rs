@@ -203,6 +203,9 @@ impl SocketCredential {
                 () = current.expires() => return expired(),
                 reason = self.is_revoked(&current, &allowed) => return reason,
                 reason = self.is_rejected_by_provider(&current) => return reason,
+                () = self.platform.cluster().turns_stale(), if current.principal.namespace().is_some() => {
+                    return close_reason(CloseCode::Again, "this node is cut off from its cluster; reconnect");
+                }
             }
         }
     }

@@ -1,0 +1,83 @@
+//! Notices that this replica cannot reach a quorum, so that its callers fail at once instead of waiting for a leader.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use openraft::async_runtime::watch::WatchReceiver;
+use orama_proto::NodeId;
+use parking_lot::Mutex;
+
+use super::group::Group;
+
+/// Keeps a caller that retries without a pause from spinning.
+const REJECTION_DELAY: Duration = Duration::from_millis(10);
+
+pub(super) struct QuorumContact {
+    last: Mutex<Instant>,
+    is_overdue: AtomicBool,
+}
+
+impl QuorumContact {
+    pub(super) fn new() -> Self {
+        Self {
+            last: Mutex::new(Instant::now()),
+            is_overdue: AtomicBool::new(false),
+        }
+    }
+
+    fn note(&self) {
+        *self.last.lock() = Instant::now();
+        self.is_overdue.store(false, Ordering::Relaxed);
+    }
+}
+
+impl Group {
+    /// Whether this replica has been without a quorum for longer than an election takes.
+    pub fn is_cut_off(&self) -> bool {
+        self.inner.quorum.is_overdue.load(Ordering::Relaxed) && !self.reaches_quorum()
+    }
+
+    /// [`Self::is_cut_off`], for a call that is to fail then.
+    pub async fn rejects_calls(&self) -> bool {
+        let is_cut_off = self.is_cut_off();
+        if is_cut_off {
+            tokio::time::sleep(REJECTION_DELAY).await;
+        }
+        is_cut_off
+    }
+
+    /// Whether this replica is in contact with a working leader. [`Self::leader`] also names one that is long gone.
+    pub fn has_leader(&self) -> bool {
+        let is_recent = |ago| ago < self.inner.timing.failover();
+        self.since_leader_contact().is_some_and(is_recent) && !self.is_cut_off()
+    }
+
+    /// Also true for a new replica, which knows no voters yet.
+    fn reaches_quorum(&self) -> bool {
+        let Some(links) = &self.inner.shared.links else {
+            return true;
+        };
+        let metrics = self.inner.raft.metrics();
+        let voters = Vec::from_iter(metrics.borrow_watched().membership_config.voter_ids());
+        let me = self.inner.shared.node;
+        let reached = voters.iter().map(|id| NodeId(*id));
+        let reached = reached.filter(|node| *node == me || links.is_responsive(*node));
+        voters.is_empty() || reached.count() * 2 > voters.len()
+    }
+
+    /// Runs twice a second.
+    pub(super) fn check_quorum_contact(self) {
+        let contact = &self.inner.quorum;
+        if self.reaches_quorum() {
+            return contact.note();
+        }
+        let is_overdue = contact.last.lock().elapsed() >= self.inner.timing.failover();
+        contact.is_overdue.store(is_overdue, Ordering::Relaxed);
+        // The leader may reach a quorum for this node. Its heartbeats prove nothing: a deposed leader sends some too.
+        tokio::spawn(async move {
+            if self.is_confirmed_by_quorum().await {
+                self.inner.quorum.note();
+            }
+        });
+    }
+}

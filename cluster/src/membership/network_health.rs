@@ -1,0 +1,295 @@
+//! What the mesh's probes say about the cluster: which links are bad, and which members should not lead because of
+//! their links or clocks.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use orama_mesh::{LinkState, LinkStates, Mesh};
+use orama_proto::NodeId;
+use orama_proto::api::NetworkProblems;
+use orama_proto::limits::CLOCK_SKEW_MAX_MS;
+use orama_proto::topology::{NodeState, Release, Topology};
+
+use super::core::Core;
+use super::wire::{Request, Response};
+
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The links as each node sees them, for the nodes that have reported.
+struct Links(BTreeMap<NodeId, Arc<LinkStates>>);
+
+impl Links {
+    fn last_probed(mesh: &Mesh) -> Self {
+        let mut views = mesh.link_states_of_peers();
+        views.insert(mesh.node_id(), Arc::new(mesh.link_states()));
+        Self(views)
+    }
+
+    /// The view of each end that has reported. `None` while it is connecting.
+    fn ends(&self, a: NodeId, b: NodeId) -> impl Iterator<Item = Option<LinkState>> {
+        let end = |(from, to)| Some(self.0.get(&from)?.get(&to).copied());
+        [(a, b), (b, a)].map(end).into_iter().flatten()
+    }
+
+    fn is_degraded(&self, a: NodeId, b: NodeId) -> bool {
+        self.ends(a, b).flatten().any(|end| end.is_degraded)
+    }
+
+    fn is_down(&self, a: NodeId, b: NodeId) -> bool {
+        let is_down = |end: Option<LinkState>| end.is_some_and(|end| !end.is_up);
+        self.ends(a, b).next().is_some() && self.ends(a, b).all(is_down)
+    }
+
+    /// Whether more of a node's links to members are degraded than healthy. Links to dead members are neither.
+    fn is_unstable(&self, node: NodeId, topology: &Topology) -> bool {
+        let (mut degraded, mut healthy) = (0, 0);
+        for member in topology.nodes.keys() {
+            if self.is_degraded(node, *member) {
+                degraded += 1;
+            } else if self.ends(node, *member).flatten().any(|end| end.is_up) {
+                healthy += 1;
+            }
+        }
+        degraded > healthy
+    }
+}
+
+/// The nodes whose clocks agree with fewer than half of the members.
+fn outliers(
+    ahead_ms: &BTreeMap<NodeId, i64>,
+    is_member: impl Fn(&NodeId) -> bool,
+) -> BTreeSet<NodeId> {
+    let members = || ahead_ms.iter().filter(|(node, _)| is_member(node));
+    let is_outlier = |own: &i64| {
+        let agreeing = members().filter(|(_, other)| own.abs_diff(**other) <= CLOCK_SKEW_MAX_MS);
+        2 * agreeing.count() < members().count()
+    };
+    // If too few agree, nobody knows which is right.
+    if members().all(|(_, ahead)| is_outlier(ahead)) {
+        return BTreeSet::new();
+    }
+    let outliers = ahead_ms.iter().filter(|(_, ahead)| is_outlier(ahead));
+    outliers.map(|(node, _)| *node).collect()
+}
+
+/// See [`super::Cluster::wrong_clocks`].
+pub(super) fn wrong_clocks(core: &Core) -> BTreeSet<NodeId> {
+    let topology = core.meta.topology();
+    let clocks = core.mesh.as_ref().map(Mesh::clocks_ahead_ms);
+    let mut clocks = clocks.unwrap_or_default();
+    clocks.insert(core.node, 0);
+    clocks.retain(|node, _| topology.knows(*node));
+    outliers(&clocks, |node| topology.nodes.contains_key(node))
+}
+
+/// The members that may keep or take over a leadership.
+pub(super) fn may_lead(core: &Core, topology: &Topology) -> BTreeSet<NodeId> {
+    let links = core.mesh.as_ref().map(Links::last_probed);
+    let wrong_clocks = wrong_clocks(core);
+    let is_unstable = |node| {
+        links
+            .as_ref()
+            .is_some_and(|it| it.is_unstable(node, topology))
+    };
+    let active = topology
+        .nodes
+        .values()
+        .filter(|m| m.state == NodeState::Active);
+    let ids = active.map(|member| member.id);
+    ids.filter(|node| !wrong_clocks.contains(node) && !is_unstable(*node))
+        .collect()
+}
+
+/// The members that get no leadership merely for balance. One recent outage is enough for that.
+pub(super) fn unfit_for_more(core: &Core, topology: &Topology) -> BTreeSet<NodeId> {
+    let may_lead = may_lead(core, topology);
+    let is_stable = |node: &NodeId| core.mesh.as_ref().is_none_or(|it| it.is_stable(*node));
+    let members = topology.nodes.keys().copied();
+    members
+        .filter(|node| !may_lead.contains(node) || !is_stable(node))
+        .collect()
+}
+
+/// The response to [`Request::Network`].
+pub(super) fn own(core: &Core, mesh: &Mesh) -> Response {
+    Response::Network {
+        links: mesh.link_states(),
+        raft_heartbeat_ms: core.options.raft_heartbeat.as_millis() as u64,
+    }
+}
+
+/// Asks all nodes, because the last probes would show a link that has just come up as down.
+pub(super) async fn problems(
+    core: &Core,
+    topology: &Topology,
+    within: Duration,
+) -> NetworkProblems {
+    let mut problems = NetworkProblems::default();
+    let Some(mesh) = &core.mesh else {
+        return problems;
+    };
+    let linked = core.everyone_linked(topology);
+    let mut nodes = Vec::from_iter(topology.everyone());
+    nodes.sort_by_key(|node| &node.name);
+    let responses = nodes.iter().map(|node| async {
+        match node.id {
+            id if id == core.node => Some(own(core, mesh)),
+            _ if Release::of(&node.version) < Release::LINK_HEALTH => None,
+            id => core.ask(id, &Request::Network, within).await.ok(),
+        }
+    });
+    let responses = futures::future::join_all(responses).await;
+    let mut views = Links(BTreeMap::new());
+    for (node, response) in nodes.iter().zip(responses) {
+        if let Some(Response::Network {
+            links,
+            raft_heartbeat_ms,
+        }) = response
+        {
+            views.0.insert(node.id, Arc::new(links));
+            if topology.nodes.contains_key(&node.id) {
+                problems
+                    .raft_heartbeats_ms
+                    .insert(node.name.clone(), raft_heartbeat_ms);
+            }
+        }
+    }
+    if BTreeSet::from_iter(problems.raft_heartbeats_ms.values()).len() < 2 {
+        problems.raft_heartbeats_ms.clear();
+    }
+    let unstable = nodes
+        .iter()
+        .filter(|node| views.is_unstable(node.id, topology));
+    problems.unstable = unstable.map(|node| node.name.clone()).collect();
+    nodes.retain(|node| linked.contains(&node.id));
+    for (at, a) in nodes.iter().enumerate() {
+        for b in &nodes[at + 1..] {
+            let pair = || [a.name.clone(), b.name.clone()];
+            if views.is_degraded(a.id, b.id) {
+                problems.links_degraded.push(pair());
+            } else if views.is_down(a.id, b.id) {
+                problems.links_down.push(pair());
+            }
+        }
+    }
+    problems
+}
+
+/// Keeps the metrics current, and logs when this node becomes unfit to lead.
+pub(super) async fn run(core: Arc<Core>, mesh: Mesh) {
+    let (mut was_unstable, mut had_wrong_clock) = (false, false);
+    let mut shown = BTreeSet::new();
+    loop {
+        let (topology, links) = (core.meta.topology(), Links::last_probed(&mesh));
+        let gauges = &core.metrics.link_states;
+        let peers = || topology.everyone().filter(|node| node.id != core.node);
+        for peer in peers() {
+            let state = match links.is_degraded(core.node, peer.id) {
+                true => 1,
+                false => 2 * i64::from(links.is_down(core.node, peer.id)),
+            };
+            gauges.with_label_values(&[&peer.name]).set(state);
+        }
+        let names = BTreeSet::from_iter(peers().map(|peer| peer.name.clone()));
+        for name in std::mem::replace(&mut shown, names).difference(&shown) {
+            let _ = gauges.remove_label_values(&[name]);
+        }
+        let is_unstable = links.is_unstable(core.node, &topology);
+        core.metrics.unstable.set(is_unstable.into());
+        match (
+            std::mem::replace(&mut was_unstable, is_unstable),
+            is_unstable,
+        ) {
+            (false, true) => tracing::warn!(
+                "most of this node's links flap or lose packets; it gives up its leaderships"
+            ),
+            (true, false) => tracing::info!("this node's links are stable again"),
+            _ => {}
+        }
+        let is_wrong = wrong_clocks(&core).contains(&core.node);
+        match (std::mem::replace(&mut had_wrong_clock, is_wrong), is_wrong) {
+            (false, true) => tracing::warn!(
+                "this node's clock disagrees with most members; it gives up its leaderships"
+            ),
+            (true, false) => {
+                tracing::info!("this node's clock agrees with the other members again")
+            }
+            _ => {}
+        }
+        tokio::time::sleep(CHECK_INTERVAL).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use orama_proto::Timestamp;
+    use orama_proto::topology::Member;
+
+    use super::*;
+
+    /// The unstable ones of the members 1 to `count`, if the first node of each pair finds its link degraded.
+    fn unstable(count: u64, dead: &[u64], degraded: &[[u64; 2]]) -> Vec<u64> {
+        let (mut topology, mut links) = (Topology::default(), Links(BTreeMap::new()));
+        for n in 1..=count {
+            let member = Member {
+                id: NodeId(n),
+                name: n.to_string(),
+                addresses: Vec::new(),
+                version: String::new(),
+                state: NodeState::Active,
+                joined_at: Timestamp(0),
+            };
+            topology.nodes.insert(member.id, member);
+            let state = |to| LinkState {
+                is_up: !dead.contains(&to),
+                is_degraded: degraded.contains(&[n, to]),
+                accepts_relays: true,
+            };
+            let view = (1..=count)
+                .filter(|to| *to != n)
+                .map(|to| (NodeId(to), state(to)));
+            if !dead.contains(&n) {
+                links.0.insert(NodeId(n), Arc::new(view.collect()));
+            }
+        }
+        (1..=count)
+            .filter(|n| links.is_unstable(NodeId(*n), &topology))
+            .collect()
+    }
+
+    #[test]
+    fn only_the_node_with_mostly_bad_links_is_unstable() {
+        assert_eq!(unstable(3, &[], &[[1, 2], [3, 1]]), [1]);
+        assert_eq!(unstable(3, &[], &[[1, 2], [2, 1]]), [0; 0]);
+        assert_eq!(unstable(5, &[4, 5], &[]), [0; 0]);
+        assert_eq!(unstable(5, &[4, 5], &[[2, 1], [3, 1]]), [1]);
+    }
+
+    #[test]
+    fn a_clock_is_wrong_only_against_a_majority() {
+        let wrong = |ahead: &[i64]| {
+            let clocks = (0..).map(NodeId).zip(ahead.iter().copied()).collect();
+            Vec::from_iter(
+                outliers(&clocks, |node| node.0 < 5)
+                    .iter()
+                    .map(|node| node.0),
+            )
+        };
+        assert_eq!(wrong(&[0, -600_000, -600_100]), [0]);
+        assert_eq!(wrong(&[0, 40, 600_000, 600_000, -3]), [2, 3]);
+        // The last ones are workers.
+        assert_eq!(
+            wrong(&[0, 0, 0, 0, 0, 9_000, 9_000, 9_000, 9_000, 9_000, 9_000]).len(),
+            6
+        );
+        for ahead in [
+            &[0, 600_000][..],
+            &[0, 4_000, 4_900],
+            &[0, 60_000, 120_000],
+            &[0],
+        ] {
+            assert_eq!(wrong(ahead), [0; 0]);
+        }
+    }
+}
