@@ -5,6 +5,8 @@ use prometheus::{IntCounter, IntGauge, Registry};
 pub(super) struct Metrics {
     pub(super) uploaded: IntCounter,
     pub(super) copied: IntCounter,
+    pub(super) moved: IntCounter,
+    pub(super) rebalancing: IntGauge,
     pub(super) missing: IntGauge,
     pub(super) bytes: IntGauge,
 }
@@ -20,6 +22,14 @@ impl Metrics {
                 "orama_files_copied_total",
                 "File replicas created to repair under-replicated files.",
             )?,
+            moved: IntCounter::new(
+                "orama_files_moved_total",
+                "Files moved to other members after members or zones changed.",
+            )?,
+            rebalancing: IntGauge::new(
+                "orama_files_rebalancing",
+                "Namespaces whose files this node is checking and moving after members or zones changed.",
+            )?,
             missing: IntGauge::new(
                 "orama_files_copies_missing",
                 "Missing file replicas, in the namespaces whose data group this node leads.",
@@ -33,6 +43,8 @@ impl Metrics {
         registry.register(Box::new(metrics.copied.clone()))?;
         registry.register(Box::new(metrics.missing.clone()))?;
         registry.register(Box::new(metrics.bytes.clone()))?;
+        registry.register(Box::new(metrics.moved.clone()))?;
+        registry.register(Box::new(metrics.rebalancing.clone()))?;
         Ok(metrics)
     }
 }

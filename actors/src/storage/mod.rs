@@ -7,12 +7,14 @@
 mod errors;
 pub(crate) mod host;
 mod metrics;
+mod placement;
 mod public;
+mod rebalance;
 mod record;
 mod replication;
 mod sweep;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -24,12 +26,11 @@ use orama_proto::file::FileId;
 use orama_proto::journal::Used;
 use orama_proto::limits::{FILE_COPIES, FILE_MAX_BYTES, FILE_NAME_MAX_BYTES};
 use orama_proto::quotas::Limit;
-use orama_proto::sql::SqlError;
+use orama_proto::sql::{DatabaseId, SqlError};
 use orama_proto::topology::{NodeState, Release};
 use orama_proto::{Namespace, NodeId};
 use prometheus::Registry;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use xxhash_rust::xxh3::xxh3_64;
 
 pub use errors::api_error;
 pub use host::FileStore;
@@ -72,8 +73,8 @@ pub enum StorageError {
     /// Some nodes have an older release, which cannot store files or serve their public URLs.
     #[error("a node of the cluster runs an older release; this works once all are upgraded")]
     OlderRelease,
-    /// No second node took a copy.
-    #[error("no other node could take a copy of the file: it was not stored")]
+    /// No second node, or none in a second zone, took a copy.
+    #[error("no other node or zone could take a copy of the file: it was not stored")]
     NoCopy,
     /// The disk failed, or the nodes that have the file.
     #[error(transparent)]
@@ -292,8 +293,8 @@ impl Upload {
         Ok(self.writer.write(bytes).await?)
     }
 
-    /// Stores the file. When this returns, the file is complete on at least two nodes (where there are two) and
-    /// can be read through any. Without `pin` it is deleted after a day.
+    /// Stores the file. When this returns, the file is complete on at least two nodes in two zones (where there are two)
+    /// and can be read through any node. Without `pin` it is deleted after a day.
     pub async fn finish(
         self,
         caller: SqlCaller<'_>,
@@ -306,31 +307,7 @@ impl Upload {
         marked.await.map_err(StorageError::Unmarked)?;
         let of = inner.database(caller).await?;
         let (id, bytes) = self.writer.finish(&of).await?;
-        let here = inner.cluster.node_id();
-        // A worker's copy does not count: it is deleted after a while.
-        let kept_here = usize::from(!inner.cluster.is_worker());
-        let mut others = inner.others(id);
-        let further = others.split_off(others.len().min(inner.copies().saturating_sub(kept_here)));
-        // If there are other nodes that stay, one of them must have the file too.
-        let needed = inner.staying().len().min(2).saturating_sub(kept_here);
-        let copies = others
-            .iter()
-            .map(|node| inner.files.copy_to(*node, &of, id, here));
-        let copied = join_all(copies).await;
-        let took = others.iter().zip(&copied).filter(|(_, done)| done.is_ok());
-        let mut nodes: Vec<NodeId> = took.map(|(node, _)| *node).collect();
-        for node in further {
-            if nodes.len() >= needed.max(1) {
-                break;
-            }
-            // Further nodes are tried, because the disks of the first ones may be full.
-            let copied = inner.files.copy_to(node, &of, id, here).await;
-            nodes.extend(copied.is_ok().then_some(node));
-        }
-        if nodes.len() < needed {
-            return Err(StorageError::NoCopy);
-        }
-        nodes.extend((kept_here > 0).then_some(here));
+        let nodes = inner.spread(&of, id).await?;
         let record = FileRecord::new(id, name, bytes, pin, nodes);
         inner.record(caller, &record).await?;
         inner.metrics.uploaded.inc_by(bytes);
@@ -359,20 +336,50 @@ impl Inner {
         stay.count().clamp(1, FILE_COPIES)
     }
 
-    /// All members, in an order that differs from file to file, so that each gets its share of the files.
-    fn by_preference(&self, id: FileId) -> Vec<NodeId> {
-        let mut nodes: Vec<NodeId> = self.cluster.topology().nodes.keys().copied().collect();
-        nodes.sort_by_key(|node| xxh3_64(format!("{id}{node}").as_bytes()));
-        nodes
+    /// The members that can take a copy of a new file now, with their states.
+    fn reachable(&self) -> BTreeMap<NodeId, NodeState> {
+        let (topology, here) = (self.cluster.topology(), self.cluster.node_id());
+        let members = self
+            .cluster
+            .linked()
+            .into_iter()
+            .chain(topology.nodes.get(&here).cloned());
+        let staying = members.filter(|member| member.state != NodeState::Leaving);
+        staying.map(|member| (member.id, member.state)).collect()
     }
 
-    /// Nodes that can take copies of a new file, besides this one. Those that take no new data come last.
-    fn others(&self, id: FileId) -> Vec<NodeId> {
-        let linked = self.cluster.linked();
-        let state = |node: &NodeId| linked.iter().find(|m| m.id == *node).map(|m| m.state);
-        let mut nodes = self.by_preference(id);
-        nodes.retain(|node| state(node).is_some_and(|state| state != NodeState::Leaving));
-        nodes.sort_by_key(|node| state(node) != Some(NodeState::Active));
-        nodes
+    /// Copies a new file from this node, and returns its holders. If this node is none, the sweep deletes its copy.
+    async fn spread(&self, of: &DatabaseId, id: FileId) -> Result<Vec<NodeId>, StorageError> {
+        let (here, locations) = (self.cluster.node_id(), self.cluster.locations(false).await);
+        let copy =
+            async |node| node == here || self.files.copy_to(node, of, id, here).await.is_ok();
+        let members = self.reachable();
+        let is_draining = |node| members.get(&node) != Some(&NodeState::Active);
+        let healthy = members
+            .keys()
+            .copied()
+            .filter(|node| self.cluster.is_healthy(*node));
+        let first = placement::by_preference(id, healthy, &[], &locations, is_draining);
+        let mut tried = Vec::from_iter(first.take(FILE_COPIES));
+        let copied = join_all(tried.iter().map(|node| copy(*node))).await;
+        let holders = tried
+            .iter()
+            .zip(copied)
+            .filter_map(|(node, has)| has.then_some(*node));
+        let mut holders = Vec::from_iter(holders);
+        // Further nodes are tried, because the disks of the first ones may be full.
+        loop {
+            let mut left = Vec::from_iter(self.reachable().into_keys());
+            let zones = placement::zones(&left, &locations).min(2);
+            let copies = self.staying().len().clamp(1, 2);
+            if holders.len() >= copies && placement::zones(&holders, &locations) >= zones {
+                return Ok(holders);
+            }
+            left.retain(|node| !tried.contains(node));
+            let next = placement::by_preference(id, left, &holders, &locations, is_draining).next();
+            let next = next.ok_or(StorageError::NoCopy)?;
+            tried.push(next);
+            holders.extend(copy(next).await.then_some(next));
+        }
     }
 }

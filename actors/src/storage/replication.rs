@@ -1,4 +1,4 @@
-//! Keeps enough copies of every file. Each node does this for the databases whose groups it leads.
+//! Keeps enough copies of every file, on the right members. Each node does this for the databases whose groups it leads.
 
 use std::collections::{BTreeSet, HashMap};
 use std::pin::pin;
@@ -7,12 +7,14 @@ use std::time::{Duration, Instant};
 
 use futures::future::ready;
 use futures::{StreamExt, stream};
+use orama_cluster::membership::Locations;
 use orama_proto::file::FileId;
 use orama_proto::sql::{DatabaseId, SqlValue};
 use orama_proto::topology::NodeState;
 use orama_proto::{GroupId, NodeId, RequestId, Timestamp};
 use serde::Deserialize;
 
+use super::placement::by_preference;
 use super::record::{format_holders, is_passing, nodes};
 use super::{Inner, StorageError};
 use crate::database::{SqlCaller, platform_op};
@@ -22,10 +24,12 @@ use crate::metadata::NamespaceFlag;
 const ROUND_INTERVAL: Duration = Duration::from_secs(2);
 /// How often a database is checked whose files have all their copies, while the nodes stay the same.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(60);
+/// How often the placement of all files is checked while the nodes stay the same, because a move may have failed.
+const REBALANCE_INTERVAL: Duration = Duration::from_secs(3600);
 /// Files whose new copies are recorded together.
 const PAGE: u64 = 64;
 /// Files that are copied at the same time.
-const AT_ONCE: usize = 8;
+pub(super) const AT_ONCE: usize = 8;
 /// How long copies are made for one database before it is the next one's turn.
 const DATABASE_COPY_TIMEOUT: Duration = Duration::from_secs(10);
 /// How many nodes are tried as the target and as the source of a copy.
@@ -36,7 +40,8 @@ const NEEDED_FOR_INTERVAL: Duration = Duration::from_secs(5);
 const SETS: &str = "SELECT holders, count(*) AS files FROM _orama_files GROUP BY holders";
 const OF_SET: &str =
     "SELECT cid FROM _orama_files WHERE holders = ?1 AND cid > ?2 ORDER BY cid LIMIT ?3";
-const MOVE: &str = "UPDATE _orama_files SET holders = ?3 WHERE cid = ?1 AND holders = ?2";
+pub(super) const MOVE: &str =
+    "UPDATE _orama_files SET holders = ?3 WHERE cid = ?1 AND holders = ?2";
 const ENDED: &str = "SELECT cid FROM _orama_files WHERE ends <= ?1 LIMIT 1";
 const END: &str = "DELETE FROM _orama_files WHERE ends <= ?1";
 const NAMED: &str = "SELECT cid FROM _orama_files WHERE instr(holders, ?1) > 0 LIMIT 1";
@@ -55,13 +60,14 @@ struct Row {
 
 /// The nodes, as far as they matter for copies.
 #[derive(Clone, PartialEq, Eq, Default)]
-struct Nodes {
+pub(super) struct Nodes {
     /// Nodes whose copies count: members that stay and were not lost.
-    count: BTreeSet<NodeId>,
+    pub(super) count: BTreeSet<NodeId>,
     /// Nodes that can take copies now.
-    take: BTreeSet<NodeId>,
+    pub(super) take: BTreeSet<NodeId>,
     /// Nodes that can be read from, also while they leave.
     give: BTreeSet<NodeId>,
+    pub(super) locations: Locations,
 }
 
 /// The result of the last check of a database.
@@ -72,19 +78,32 @@ struct LastCheck {
     bytes: u64,
 }
 
+/// A pass over the files of a database, which moves the misplaced ones.
+struct Pass {
+    began: Instant,
+    nodes: Nodes,
+    /// The file after which it continues; `None` when it has ended.
+    after: Option<String>,
+}
+
 pub(super) async fn run(storage: Weak<Inner>) {
     let mut seen: HashMap<DatabaseId, LastCheck> = HashMap::new();
+    let mut passes: HashMap<DatabaseId, Pass> = HashMap::new();
     loop {
         tokio::time::sleep(ROUND_INTERVAL).await;
         let Some(storage) = storage.upgrade() else {
             return;
         };
-        let nodes = storage.nodes();
+        let nodes = storage.nodes().await;
         let (meta, data) = (storage.cluster.meta(), storage.cluster.data());
         let led = data.led().into_iter().collect();
         let databases = NamespaceFlag::FILES.databases(meta, data, &led);
         seen.retain(|database, _| databases.contains(database));
-        for database in databases {
+        passes.retain(|database, pass| {
+            let is_outdated = pass.after.is_none() && pass.began.elapsed() >= REBALANCE_INTERVAL;
+            databases.contains(database) && pass.nodes == nodes && !is_outdated
+        });
+        for database in databases.clone() {
             let due = seen.get(&database).is_none_or(|seen| {
                 seen.missing > 0 || seen.nodes != nodes || seen.at.elapsed() >= RECHECK_INTERVAL
             });
@@ -117,11 +136,36 @@ pub(super) async fn run(storage: Weak<Inner>) {
             .missing
             .set(number(sum(|seen| seen.missing)));
         storage.metrics.bytes.set(number(sum(|seen| seen.bytes)));
+        for database in &databases {
+            passes.entry(database.clone()).or_insert_with(|| Pass {
+                began: Instant::now(),
+                nodes: nodes.clone(),
+                after: Some(String::new()),
+            });
+        }
+        storage.continue_passes(&mut passes).await;
     }
 }
 
 impl Inner {
-    fn nodes(&self) -> Nodes {
+    /// Works on the passes that have not ended, but not for long: missing copies are more urgent.
+    async fn continue_passes(&self, passes: &mut HashMap<DatabaseId, Pass>) {
+        let until = Instant::now() + DATABASE_COPY_TIMEOUT;
+        let mut open = Vec::from_iter(passes.iter_mut().filter(|(_, pass)| pass.after.is_some()));
+        let gauge = &self.metrics.rebalancing;
+        gauge.set(i64::try_from(open.len()).unwrap_or(i64::MAX));
+        while let Some((database, pass)) = open.pop().filter(|_| Instant::now() < until) {
+            let after = pass.after.clone().unwrap_or_default();
+            match self.rebalance(database, after, &pass.nodes).await {
+                Ok(after) => pass.after = after,
+                Err(error) => tracing::debug!(%database, %error, "moving files is postponed"),
+            }
+            gauge.sub(pass.after.is_none().into());
+        }
+    }
+
+    async fn nodes(&self) -> Nodes {
+        let locations = self.cluster.locations(true).await;
         let topology = self.cluster.topology();
         let mut give: BTreeSet<NodeId> = self.cluster.linked().iter().map(|m| m.id).collect();
         give.insert(self.cluster.node_id());
@@ -134,6 +178,7 @@ impl Inner {
             count: self.staying(),
             take,
             give,
+            locations,
         }
     }
 
@@ -239,29 +284,50 @@ impl Inner {
         if !lacks {
             return Some((id, sound.to_vec()));
         }
-        let from = have
+        let free = nodes
+            .take
             .iter()
             .copied()
-            .filter(|node| nodes.give.contains(node));
-        let mut from: Vec<NodeId> = from.take(TRIED).collect();
-        if from.is_empty() {
-            // After a recovery this node may have a copy of one that is gone.
-            from.push(self.cluster.node_id());
-        }
-        let free = self.by_preference(id).into_iter();
-        let free = free.filter(|node| !have.contains(node) && nodes.take.contains(node));
-        for to in free.take(TRIED) {
-            for from in &from {
-                match self.files.copy_to(to, of, id, *from).await {
-                    Ok(()) => return Some((id, sound.iter().copied().chain([to]).collect())),
-                    Err(error) => {
-                        tracing::debug!(file = %id, %from, %to, %error, "copying a file failed; trying another replica");
-                    }
-                }
+            .filter(|node| !have.contains(node));
+        let is_slow = |node| !self.cluster.is_healthy(node);
+        let free = by_preference(id, free, sound, &nodes.locations, is_slow);
+        for to in Vec::from_iter(free.take(TRIED)) {
+            if self.copy_from_any(of, id, have, to, nodes).await {
+                return Some((id, sound.iter().copied().chain([to]).collect()));
             }
         }
         tracing::info!(file = %id, "replicating a file is postponed");
         None
+    }
+
+    /// Whether `to` has a verified copy afterwards.
+    pub(super) async fn copy_from_any(
+        &self,
+        of: &DatabaseId,
+        id: FileId,
+        holders: &[NodeId],
+        to: NodeId,
+        nodes: &Nodes,
+    ) -> bool {
+        let from = holders
+            .iter()
+            .copied()
+            .filter(|node| nodes.give.contains(node));
+        let mut from: Vec<NodeId> = from.take(TRIED).collect();
+        from.sort_by_key(|node| !self.cluster.is_healthy(*node));
+        if from.is_empty() {
+            // After a recovery this node may have a copy of one that is gone.
+            from.push(self.cluster.node_id());
+        }
+        for from in from {
+            match self.files.copy_to(to, of, id, from).await {
+                Ok(()) => return true,
+                Err(error) => {
+                    tracing::debug!(file = %id, %from, %to, %error, "copying a file failed; trying another replica");
+                }
+            }
+        }
+        false
     }
 
     fn leaves(&self, node: NodeId) -> bool {

@@ -1,8 +1,7 @@
-//! The zones and machines of members, over which replicas and voters are spread.
+//! The zones and machines of members, over which replicas, voters and files are spread.
 //!
-//! Locations are not replicated. Only whoever leads the metadata plans with them, and it asks the members: a location
-//! follows from a node's settings, so it is known as long as the node can be reached, and nothing is placed on one that
-//! cannot.
+//! Locations are not replicated. Whoever plans with them asks the members: a location follows from a node's settings, so
+//! it is known as long as the node can be reached, and nothing is placed on one that cannot.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -18,17 +17,17 @@ use super::wire::{Request, Response};
 const LOCATION_MAX_AGE: Duration = Duration::from_secs(5);
 
 /// The locations of those members of which they are known.
-pub(super) type Locations = BTreeMap<NodeId, Location>;
+pub type Locations = BTreeMap<NodeId, Location>;
 
 /// How many pairs of some nodes share a zone, and how many a machine. Less is better, and zones count first.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Crowding {
+pub struct Crowding {
     zones: usize,
     machines: usize,
 }
 
 /// The pairs that a node forms with these others. Nodes whose location is not known form none.
-pub(super) fn crowding<'a>(
+pub fn crowding<'a>(
     locations: &Locations,
     node: NodeId,
     others: impl IntoIterator<Item = &'a NodeId>,
@@ -47,6 +46,29 @@ pub(super) fn crowding<'a>(
 /// What members have answered, and when.
 #[derive(Default)]
 pub(super) struct LocationCache(Mutex<BTreeMap<NodeId, (Instant, Location)>>);
+
+impl LocationCache {
+    fn all(&self) -> Locations {
+        let answers = self.0.lock();
+        let known = answers.iter();
+        known
+            .map(|(node, (_, location))| (*node, location.clone()))
+            .collect()
+    }
+}
+
+/// The last answers, unless a reachable member has never given one.
+pub(super) async fn known(core: &Core, topology: &Topology, within: Duration) -> Locations {
+    let linked = core.linked(topology);
+    let known = core.locations.all();
+    match linked
+        .iter()
+        .all(|node| known.contains_key(node) || !topology.nodes.contains_key(node))
+    {
+        true => known,
+        false => gather(core, topology, within).await,
+    }
+}
 
 /// Asks the members that were not asked lately. For one that cannot be reached its last answer counts. While a member
 /// is too old to be asked, all count as being in one place.
@@ -73,8 +95,6 @@ pub(super) async fn gather(core: &Core, topology: &Topology, within: Duration) -
     }
     answers.insert(core.node, (Instant::now(), core.options.location.clone()));
     answers.retain(|node, _| topology.nodes.contains_key(node));
-    let known = answers.iter();
-    known
-        .map(|(node, (_, location))| (*node, location.clone()))
-        .collect()
+    drop(answers);
+    core.locations.all()
 }

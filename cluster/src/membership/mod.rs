@@ -53,6 +53,7 @@ use crate::{DataDir, Erasure, LiveState, MetaStore, PubSub};
 use core::Core;
 pub use core::MayLeave;
 pub use erased::Deletions;
+pub use locations::{Crowding, Locations, crowding};
 use orama_mesh::{ClusterSecrets, Mesh};
 use server::MembershipServer;
 pub(crate) use start::draw;
@@ -282,6 +283,14 @@ impl Cluster {
     /// Whether calls reach a node over links that neither flap nor lose packets. True for this node.
     pub fn is_healthy(&self, node: NodeId) -> bool {
         node == self.core.node || self.mesh().is_some_and(|mesh| mesh.is_healthy(node))
+    }
+    /// The zones and machines of the members. Without `refresh`, only members that never said theirs are asked.
+    pub async fn locations(&self, refresh: bool) -> Locations {
+        let (topology, within) = (self.topology(), Duration::from_secs(1));
+        match refresh {
+            true => locations::gather(&self.core, &topology, within).await,
+            false => locations::known(&self.core, &topology, within).await,
+        }
     }
     /// The members whose clocks disagree with most others, perhaps including this node.
     pub fn wrong_clocks(&self) -> std::collections::BTreeSet<NodeId> {

@@ -1,0 +1,101 @@
+//! Chooses the members that hold a file: in as many zones as possible, and otherwise by a hash of file and member. So
+//! each member gets its share, and a new member takes over only its own.
+
+use std::collections::BTreeSet;
+
+use orama_cluster::membership::{Locations, crowding};
+use orama_proto::NodeId;
+use orama_proto::file::FileId;
+use xxhash_rust::xxh3::xxh3_64;
+
+/// Yields the candidates that are not in `held`. Each is the one furthest from `held` and from those before it. Of
+/// equally distant ones, those that `is_avoided` come last.
+pub(super) fn by_preference<'a>(
+    id: FileId,
+    candidates: impl IntoIterator<Item = NodeId>,
+    held: &[NodeId],
+    locations: &'a Locations,
+    is_avoided: impl Fn(NodeId) -> bool + 'a,
+) -> impl Iterator<Item = NodeId> + 'a {
+    let name = id.to_string();
+    let left = candidates.into_iter().filter(|node| !held.contains(node));
+    let mut left = Vec::from_iter(left);
+    left.sort_by_cached_key(|node| xxh3_64(format!("{name}{node}").as_bytes()));
+    let mut chosen = held.to_vec();
+    std::iter::from_fn(move || {
+        let rank = |node: NodeId| {
+            let is_unknown = !locations.contains_key(&node);
+            (
+                is_unknown,
+                crowding(locations, node, &chosen),
+                is_avoided(node),
+            )
+        };
+        let best = (0..left.len()).min_by_key(|at| rank(left[*at]))?;
+        chosen.push(left.remove(best));
+        chosen.last().copied()
+    })
+}
+
+/// The number of zones that these nodes are known to be in.
+pub(super) fn zones(nodes: &[NodeId], locations: &Locations) -> usize {
+    let known = nodes.iter().filter_map(|node| locations.get(node));
+    BTreeSet::from_iter(known.map(|location| &location.zone)).len()
+}
+
+#[cfg(test)]
+mod tests {
+    use orama_proto::topology::Location;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn in_zones(zones: &[u8]) -> Locations {
+        let location = |zone: &u8| Location {
+            zone: Some(zone.to_string()),
+            machine: None,
+        };
+        (0..).map(NodeId).zip(zones.iter().map(location)).collect()
+    }
+
+    fn holders(file: u64, locations: &Locations) -> Vec<NodeId> {
+        let members = locations.keys().copied();
+        let id = FileId::of_pieces(&[orama_proto::file::sha256(&file.to_le_bytes())], 8);
+        by_preference(id, members, &[], locations, |_| false)
+            .take(3)
+            .collect()
+    }
+
+    proptest! {
+        #[test]
+        fn a_file_is_in_as_many_zones_as_possible(
+            members in prop::collection::vec(0u8..5, 1..12),
+            file: u64,
+        ) {
+            let locations = in_zones(&members);
+            let all = zones(&Vec::from_iter(locations.keys().copied()), &locations);
+            let holders = holders(file, &locations);
+            prop_assert_eq!(BTreeSet::from_iter(&holders).len(), members.len().min(3));
+            prop_assert_eq!(zones(&holders, &locations), all.min(3));
+            prop_assert_eq!(zones(&holders[..holders.len().min(2)], &locations), all.min(2));
+        }
+    }
+
+    #[test]
+    fn a_new_member_takes_its_share_and_no_other_copy_moves() {
+        let before = in_zones(&[0, 1, 2, 0, 1, 2, 0, 1]);
+        let after = in_zones(&[0, 1, 2, 0, 1, 2, 0, 1, 2]);
+        let mut counts = [0; 9];
+        for file in 0..900 {
+            let old = holders(file, &before);
+            for node in holders(file, &after) {
+                assert!(old.contains(&node) || node == NodeId(8));
+                counts[node.0 as usize] += 1;
+            }
+        }
+        assert!(
+            counts.iter().all(|count| (250..350).contains(count)),
+            "{counts:?}"
+        );
+    }
+}

@@ -1,0 +1,91 @@
+//! Moves stored files to the members that should hold them, after members or zones have changed.
+//!
+//! A file's record changes only after all of its new holders have verified their copies. The sweep deletes the old
+//! copies later.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use orama_proto::RequestId;
+use orama_proto::file::FileId;
+use orama_proto::limits::FILE_COPIES;
+use orama_proto::sql::{DatabaseId, SqlOp, SqlValue};
+use serde::Deserialize;
+
+use super::placement::by_preference;
+use super::record::{self, format_holders};
+use super::replication::{AT_ONCE, MOVE, Nodes};
+use super::{Inner, StorageError};
+use crate::database::{SqlCaller, platform_op};
+
+/// How long one database's files are moved before missing copies and other databases get their turn.
+const TURN: Duration = Duration::from_secs(2);
+const PAGE: &str = "SELECT cid, holders FROM _orama_files WHERE cid > ?1 ORDER BY cid LIMIT 500";
+
+#[derive(Deserialize)]
+struct Row {
+    cid: String,
+    holders: String,
+}
+
+impl Inner {
+    /// Moves the files whose ids follow `after`. Returns where to continue, or `None` at the end.
+    pub(super) async fn rebalance(
+        &self,
+        of: &DatabaseId,
+        mut after: String,
+        nodes: &Nodes,
+    ) -> Result<Option<String>, StorageError> {
+        let is_located = |node| nodes.locations.contains_key(node);
+        if nodes.count.len() <= FILE_COPIES || !nodes.count.iter().all(is_located) {
+            return Ok(None);
+        }
+        let request_id = RequestId::random();
+        let caller = SqlCaller {
+            namespace: &of.namespace,
+            request_id: &request_id,
+            fence: None,
+        };
+        let until = Instant::now() + TURN;
+        loop {
+            let args = vec![SqlValue::Text(after.clone())];
+            let rows: Vec<Row> = self.rows(caller, PAGE, args).await?;
+            if rows.is_empty() {
+                return Ok(None);
+            }
+            for rows in rows.chunks(AT_ONCE) {
+                if Instant::now() >= until {
+                    return Ok(Some(after));
+                }
+                let moves =
+                    futures::future::join_all(rows.iter().map(|row| self.relocate(of, row, nodes)));
+                let ops = Vec::from_iter(moves.await.into_iter().flatten());
+                if let count @ 1.. = ops.len() {
+                    self.note(of, ops).await?;
+                    self.metrics.moved.inc_by(count as u64);
+                }
+                after = rows.last().map_or(after, |row| row.cid.clone());
+            }
+        }
+    }
+
+    /// Copies a misplaced file, and returns the statement that records its new holders.
+    async fn relocate(&self, of: &DatabaseId, row: &Row, nodes: &Nodes) -> Option<SqlOp> {
+        let (id, have) = (FileId::parse(&row.cid).ok()?, record::nodes(&row.holders));
+        let members = nodes.count.iter().copied();
+        let wanted = by_preference(id, members, &[], &nodes.locations, |_| false);
+        let wanted = Vec::from_iter(wanted.take(FILE_COPIES));
+        if BTreeSet::from_iter(&have) == BTreeSet::from_iter(&wanted)
+            || !wanted.iter().all(|node| nodes.take.contains(node))
+        {
+            return None;
+        }
+        for to in &wanted {
+            self.copy_from_any(of, id, &have, *to, nodes)
+                .await
+                .then_some(())?;
+        }
+        let args = [row.cid.clone(), row.holders.clone(), format_holders(wanted)];
+        Some(platform_op(MOVE, args.map(SqlValue::Text).to_vec()))
+    }
+}
