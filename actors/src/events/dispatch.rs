@@ -12,6 +12,7 @@ use orama_proto::{ApiError, GroupId, Namespace, Timestamp};
 
 use super::schedules::Schedules;
 use super::serve::{self, DatabaseServer};
+use super::wrong_clock::{self, ClockWatch};
 use super::{Events, Inner, results};
 use crate::errors;
 use crate::metadata::NamespaceFlag;
@@ -23,7 +24,7 @@ const SETTLE_CHECK_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Follows the leaderships of this node for as long as the events exist.
 pub(super) async fn run(events: Weak<Inner>) {
-    let mut schedules = Schedules::default();
+    let (mut schedules, mut clock) = (Schedules::default(), ClockWatch::new());
     // Databases that were searched for events since this node leads their groups.
     let mut looked: HashSet<DatabaseId> = HashSet::new();
     let mut applied = None;
@@ -48,6 +49,11 @@ pub(super) async fn run(events: Weak<Inner>) {
             let new: Vec<DatabaseId> = mine.difference(&looked).cloned().collect();
             new.iter().for_each(|new| events.wake(new));
             if !new.is_empty() {
+                // The previous leader's clock may have been wrong.
+                tokio::spawn(wrong_clock::correct_all(
+                    Arc::downgrade(&events),
+                    new.clone(),
+                ));
                 // Results may have expired while the node was down, or in a backup.
                 tokio::spawn(results::delete_expired_in(Arc::downgrade(&events), new));
             }
@@ -60,7 +66,10 @@ pub(super) async fn run(events: Weak<Inner>) {
             held.for_each(|server| server.woken.notify_one());
         }
         events.show_age();
-        schedules.round(&events);
+        clock.round(&events);
+        if !events.has_wrong_clock() {
+            schedules.round(&events);
+        }
     }
 }
 

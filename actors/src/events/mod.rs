@@ -23,6 +23,7 @@ mod serve;
 mod throttle;
 mod timers;
 mod workflows;
+mod wrong_clock;
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, AtomicUsize};
@@ -62,6 +63,7 @@ pub struct Events(Arc<Inner>);
 
 struct Inner {
     meta: Metadata,
+    cluster: Cluster,
     data: DataGroups,
     live: PubSub,
     metering: Metering,
@@ -100,6 +102,7 @@ impl Events {
     ) -> Result<Self, prometheus::Error> {
         Ok(Self(Arc::new(Inner {
             meta: meta.clone(),
+            cluster: cluster.clone(),
             data: cluster.data().clone(),
             live: cluster.pubsub().clone(),
             metering: metering.clone(),

@@ -269,8 +269,8 @@ pub(super) fn record_run(
 }
 
 /// Starts a schedule's function for one time, unless that has happened or the run before has not ended. Times
-/// that passed without a run are counted as missed. A recorded time that is more than an hour later than this
-/// one ([`super::schedules::CLOCK_ERROR_MIN`]) was read from a wrong clock.
+/// that passed without a run are counted as missed. A recorded time that is ahead of the leader's clock by
+/// [`super::wrong_clock::CLOCK_ERROR_MIN`] does not count.
 pub(super) fn tick(
     (trigger, expression): (&str, &str),
     function: &FunctionName,
@@ -286,7 +286,7 @@ pub(super) fn tick(
         "INSERT INTO _orama_events \
          (event, function, version, kind, source, topic, depth, calls, caller, at, due, attempts, input) \
          SELECT ?3, ?4, 0, 'cron', ?1, '', 1, 0, '', ?2, ?2, 0, CAST(?5 AS BLOB) \
-         WHERE (SELECT ticked_at FROM _orama_triggers WHERE id = ?1) NOT BETWEEN ?2 AND ?2 + 3600000000 \
+         WHERE (SELECT ticked_at FROM _orama_triggers WHERE id = ?1) NOT BETWEEN ?2 AND max(?2, (unixepoch() + 30) * 1000000) \
          AND NOT EXISTS (SELECT 1 FROM _orama_events WHERE kind = 'cron' AND source = ?1)",
         vec![
             text(trigger),
@@ -299,7 +299,7 @@ pub(super) fn tick(
     let note = platform_op(
         "UPDATE _orama_triggers SET ticked_at = ?2, missed = missed + ?4 + \
          NOT EXISTS (SELECT 1 FROM _orama_events WHERE kind = 'cron' AND source = ?1 AND event = ?3) \
-         WHERE id = ?1 AND ticked_at NOT BETWEEN ?2 AND ?2 + 3600000000",
+         WHERE id = ?1 AND ticked_at NOT BETWEEN ?2 AND max(?2, (unixepoch() + 30) * 1000000)",
         vec![text(trigger), integer(tick.0), text(event), integer(missed)],
     );
     vec![known, start, note]
@@ -310,7 +310,7 @@ pub(super) fn skip_run(trigger: &str, tick: Timestamp, missed: u64) -> Vec<SqlOp
     let skipped = platform_op(
         "INSERT INTO _orama_triggers (id, ticked_at, missed) VALUES (?1, ?2, ?3) ON CONFLICT (id) DO UPDATE SET \
          ticked_at = excluded.ticked_at, missed = missed + excluded.missed \
-         WHERE ticked_at NOT BETWEEN excluded.ticked_at AND excluded.ticked_at + 3600000000",
+         WHERE ticked_at NOT BETWEEN excluded.ticked_at AND max(?2, (unixepoch() + 30) * 1000000)",
         vec![text(trigger), integer(tick.0), integer(missed)],
     );
     vec![skipped]

@@ -179,7 +179,9 @@ impl Inner {
         if first > now {
             return Some(first);
         }
-        if let Err(error) = self.fire_timers(database, now).await {
+        if !self.has_wrong_clock()
+            && let Err(error) = self.fire_timers(database, now).await
+        {
             static LIMITER: LogLimiter = LogLimiter::new();
             if LIMITER.due() {
                 tracing::warn!(namespace = %database.namespace, error = error.message, "due timers cannot be queued; will retry");

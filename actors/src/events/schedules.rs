@@ -11,15 +11,13 @@ use orama_proto::{Namespace, RequestId, Timestamp};
 use tokio::sync::Mutex;
 
 use super::queue::{self, text};
+use super::wrong_clock::is_ahead;
 use super::{Inner, Schedule};
 use crate::database::Headroom;
 use crate::log_limiter::LogLimiter;
 
 /// A time that passed while leaders changed still gets its run within this time. Later it counts as missed.
 const LATENESS_MAX: Duration = Duration::from_secs(60);
-
-/// A recorded time that is further ahead than this was read from a wrong clock.
-pub(super) const CLOCK_ERROR_MIN: Duration = Duration::from_secs(3600);
 
 /// The schedules that this node serves. Each waits for its own database only.
 #[derive(Default)]
@@ -59,7 +57,7 @@ impl Schedules {
                 let seen_to = match timed.as_mut() {
                     Some(timed) => events.start_due(&trigger, timed, now).await,
                     None => events
-                        .read_state(&trigger, now)
+                        .read_state(&trigger)
                         .await
                         .map(|begun| *timed = begun),
                 };
@@ -88,17 +86,9 @@ impl ScheduleState {
     }
 }
 
-fn is_ahead(at: Timestamp, now: Timestamp) -> bool {
-    at.0.saturating_sub(now.0) > CLOCK_ERROR_MIN.as_micros() as u64
-}
-
 impl Inner {
     /// Reads when a schedule ran last; `None` when it cannot be read.
-    async fn read_state(
-        &self,
-        trigger: &Trigger,
-        now: Timestamp,
-    ) -> Result<Option<ScheduleState>, SqlError> {
+    async fn read_state(&self, trigger: &Trigger) -> Result<Option<ScheduleState>, SqlError> {
         let record = &trigger.record;
         let TriggerSource::Schedule(expression) = &record.source else {
             return Ok(None);
@@ -116,9 +106,10 @@ impl Inner {
             return Ok(None);
         };
         let last = self.last_tick(&record.namespace, &record.id).await?;
-        let last = last.max(record.created_at);
-        let last = if is_ahead(last, now) { now } else { last };
-        Ok(Some(ScheduleState::new(schedule, last)))
+        Ok(Some(ScheduleState::new(
+            schedule,
+            last.max(record.created_at),
+        )))
     }
 
     /// Starts the function for the last time that has passed.
@@ -129,6 +120,8 @@ impl Inner {
         now: Timestamp,
     ) -> Result<(), SqlError> {
         if is_ahead(timed.last, now) {
+            let (namespace, function) = (&trigger.record.namespace, &trigger.record.function);
+            tracing::warn!(%namespace, %function, "a schedule last ran by a clock that was ahead; it resumes now");
             *timed = ScheduleState::new(timed.schedule.clone(), now);
             return Ok(());
         }

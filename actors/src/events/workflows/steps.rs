@@ -11,7 +11,7 @@ use super::execution::{Running, Stepper};
 use super::json_within;
 use super::protocol::{Interruption, Request, Response, StepResponse, raw, retry_pause};
 use crate::database::{Headroom, TransactionRequest};
-use crate::events::options::duration;
+use crate::events::options::{DELAY_MAX, duration};
 use crate::events::outcome::{after, shortened};
 
 const DETAILS_MAX_BYTES: usize = KIB;
@@ -102,13 +102,15 @@ impl Stepper<'_> {
     ) -> Response {
         let step = &self.execution.history.steps[position];
         let (attempt, longest) = (step.attempts + 1, self.function_timeout());
+        let last_pause = retry_pause(step.attempts, retries, backoff)?.unwrap_or(DELAY_MAX);
+        let due = self.recorded_due(position, last_pause);
         let backoff = retry_pause(attempt, retries, backoff)?;
         let timeout = timeout.map_or(Ok(longest), |text| duration("timeout", text))?;
         if timeout > longest || timeout.is_zero() {
             let message = format!("timeout must be from 1ms to the function's, {longest:?}");
             return Err(ApiError::validation(message).into());
         }
-        if let Some(due) = step.due.filter(|due| !self.has_passed(*due)) {
+        if let Some(due) = due.filter(|due| !self.has_passed(*due)) {
             return Ok(self.wait_until(position, due));
         }
         if self.should_yield() || self.execution.running.len() >= RUN_PARALLEL_STEPS_MAX {

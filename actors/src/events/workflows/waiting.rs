@@ -16,6 +16,7 @@ use crate::database::{Headroom, platform_op, read_rows};
 use crate::events::options::{DELAY_MAX, check_name, due_time, duration};
 use crate::events::outcome::after;
 use crate::events::queue::{integer, text};
+use crate::events::wrong_clock::is_ahead;
 
 /// How often an invocation looks for signals while the code of other steps runs.
 const SIGNAL_POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -89,6 +90,16 @@ impl Stepper<'_> {
         Ok(StepResponse::Due { name })
     }
 
+    /// The recorded due time of a step that waits for at most `longest`, unless a clock that was ahead has set it.
+    pub(super) fn recorded_due(&self, position: usize, longest: Duration) -> Option<u64> {
+        let (step, now) = (&self.execution.history.steps[position], Timestamp::now());
+        let started_ahead = step
+            .started_at
+            .is_some_and(|at| is_ahead(Timestamp(at), now));
+        step.due
+            .filter(|due| !started_ahead || !is_ahead(Timestamp(*due), after(now, longest)))
+    }
+
     fn may_end(&self, position: usize) -> bool {
         !self.execution.is_ordered || self.execution.history.steps[position].is_due
     }
@@ -106,12 +117,10 @@ impl Stepper<'_> {
         delay: Option<&str>,
         at: Option<Timestamp>,
     ) -> Response {
-        let (step, now) = (
-            &mut self.execution.history.steps[position],
-            Timestamp::now(),
-        );
-        step.attempts = 1;
-        let recorded = step.due;
+        let now = Timestamp::now();
+        self.execution.history.steps[position].attempts = 1;
+        let longest = delay.and_then(|text| duration("delay", at_least_zero(text)).ok());
+        let recorded = self.recorded_due(position, longest.unwrap_or(DELAY_MAX));
         let due = match (recorded, delay.and_then(Timestamp::parse)) {
             (Some(due), _) => due,
             (None, Some(at)) => due_time(None, Some(at), now)?.unwrap_or(now).0,
@@ -146,9 +155,10 @@ impl Stepper<'_> {
         check_name("a signal's name", signal)?;
         let timeout = timeout.map(|text| duration("timeout", at_least_zero(text)));
         let timeout = timeout.unwrap_or(Ok(DELAY_MAX))?;
+        let recorded = self.recorded_due(position, timeout);
         let step = &mut self.execution.history.steps[position];
         (step.attempts, step.signal) = (1, Some(signal.to_owned()));
-        let (recorded, name) = (step.due, text(&step.name));
+        let name = text(&step.name);
         let due = recorded.unwrap_or_else(|| after(Timestamp::now(), timeout).0);
         if recorded.is_some() && !self.may_end(position) {
             return Ok(self.wait_until(position, due));

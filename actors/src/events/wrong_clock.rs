@@ -1,0 +1,113 @@
+//! Resumes the work that was scheduled while a clock was ahead.
+
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use orama_proto::sql::{DatabaseId, SqlError};
+use orama_proto::{RequestId, Timestamp};
+use serde::de::IgnoredAny;
+
+use super::Inner;
+use super::queue::integer;
+use crate::database::platform_op;
+
+/// A recorded time that is further in the future than this was read from a wrong clock.
+pub(super) const CLOCK_ERROR_MIN: Duration = Duration::from_secs(30);
+/// How often databases are corrected while another node's clock is wrong. That node still publishes events.
+const CORRECTION_INTERVAL: Duration = Duration::from_secs(10);
+
+/// For each table, a query for rows that were written after `?1`, and the statement that makes them due at `?2`. A
+/// delayed invocation stays, because its time may be absolute. A run that wakes early only sleeps again.
+const CORRECTIONS: [(&str, &str); 2] = [
+    (
+        "SELECT id FROM _orama_events WHERE due > ?1 AND at > ?1 LIMIT 1",
+        "UPDATE _orama_events SET at = ?2, due = CASE due WHEN 9000000000000000 THEN due ELSE ?2 END \
+         WHERE due > ?1 AND at > ?1",
+    ),
+    (
+        "SELECT id FROM _orama_timers WHERE due > ?1 AND at > ?1 AND kind = 'workflow' LIMIT 1",
+        "UPDATE _orama_timers SET at = ?2, due = ?2 WHERE due > ?1 AND at > ?1 AND kind = 'workflow'",
+    ),
+];
+
+pub(super) fn is_ahead(at: Timestamp, now: Timestamp) -> bool {
+    at.0.saturating_sub(now.0) > CLOCK_ERROR_MIN.as_micros() as u64
+}
+
+/// Notices when this node's clock is set back, and when another node's clock is wrong.
+pub(super) struct ClockWatch {
+    last_reading: Timestamp,
+    corrected_at: Instant,
+    is_pending: bool,
+}
+
+impl ClockWatch {
+    pub(super) fn new() -> Self {
+        Self {
+            last_reading: Timestamp::now(),
+            corrected_at: Instant::now(),
+            is_pending: false,
+        }
+    }
+
+    pub(super) fn round(&mut self, events: &Arc<Inner>) {
+        let now = Timestamp::now();
+        let before = std::mem::replace(&mut self.last_reading, now);
+        if is_ahead(before, now) {
+            let seconds = before.secs() - now.secs();
+            tracing::warn!(
+                seconds,
+                "the clock was set back; schedules and timers continue from the new time"
+            );
+            self.is_pending = true;
+            // Their sleeps were measured by the wrong clock.
+            let servers = events.servers.lock();
+            servers
+                .values()
+                .for_each(|server| server.woken.notify_one());
+        }
+        self.is_pending |= !events.cluster.wrong_clocks().is_empty();
+        if self.is_pending && self.corrected_at.elapsed() >= CORRECTION_INTERVAL {
+            (self.is_pending, self.corrected_at) = (false, Instant::now());
+            tokio::spawn(correct_all(Arc::downgrade(events), events.flagged()));
+        }
+    }
+}
+
+pub(super) async fn correct_all(events: Weak<Inner>, databases: Vec<DatabaseId>) {
+    for database in databases {
+        let Some(events) = events.upgrade().filter(|events| !events.has_wrong_clock()) else {
+            return;
+        };
+        if let Err(error) = events.correct(&database).await {
+            tracing::debug!(%database, error = error.message, "cannot look for events from a wrong clock");
+        }
+    }
+}
+
+impl Inner {
+    /// Such a node starts no schedule or timer, and hands over its leaderships within a second.
+    pub(super) fn has_wrong_clock(&self) -> bool {
+        self.cluster
+            .wrong_clocks()
+            .contains(&self.cluster.node_id())
+    }
+
+    async fn correct(&self, database: &DatabaseId) -> Result<(), SqlError> {
+        let (namespace, now) = (&database.namespace, Timestamp::now().0);
+        let limit = integer(now + CLOCK_ERROR_MIN.as_micros() as u64);
+        for (find, update) in CORRECTIONS {
+            let found = self
+                .queue
+                .rows::<IgnoredAny>(namespace, find, vec![limit.clone()]);
+            if !found.await?.is_empty() {
+                let ops = vec![platform_op(update, vec![limit.clone(), integer(now)])];
+                self.queue
+                    .commit_in(database, &RequestId::random(), ops)
+                    .await?;
+                tracing::warn!(%namespace, "events or runs were scheduled by a clock that was ahead; they are due now");
+            }
+        }
+        Ok(())
+    }
+}
