@@ -14,7 +14,7 @@ cluster:
   bootstrapExpect: 0
   # DNS domain of the Kubernetes cluster.
   domain: cluster.local
-  # Number of Raft groups that hold the databases. Fixed when the cluster is created.
+  # Number of Raft groups that hold the databases in a new cluster. `orama cluster data-groups` adds more later.
   dataGroups: 4
   # Time until the replicas of an unreachable node are recreated on other members.
   replaceAfter: 5m

@@ -133,9 +133,7 @@ fn look_into(dir: &DataDir) -> Result<DirectoryReport, RecoveryError> {
             _ => data::recovered::time_of,
         };
         let placement = topology.groups.get(&group);
-        let inside = |name: &&Namespace| {
-            group != GroupId::META && data::group_of(name, topology.data_groups) == group
-        };
+        let inside = namespaces.iter().filter(|(_, of)| *of == group);
         groups.push(GroupReport {
             group,
             reached: copy.map(|copy| ReplicaProgress {
@@ -144,7 +142,7 @@ fn look_into(dir: &DataDir) -> Result<DirectoryReport, RecoveryError> {
                 at: copy.newest.as_deref().and_then(time_of),
             }),
             formed: group == GroupId::META || placement.is_some_and(|p| p.formed),
-            namespaces: namespaces.iter().filter(inside).cloned().collect(),
+            namespaces: inside.map(|(name, _)| name.clone()).collect(),
         });
     }
     Ok(DirectoryReport {

@@ -34,8 +34,8 @@ pub use access::{
     TokenResponse, UsageList, WhoAmI,
 };
 pub use cluster::{
-    ActorInfo, ActorList, ClusterGroup, ClusterNode, ClusterStatus, DrainRequest, LeaveResponse,
-    NetworkProblems, RegisterValue, TransferRequest,
+    ActorInfo, ActorList, ClusterGroup, ClusterNode, ClusterStatus, DataGroupsRequest,
+    DrainRequest, LeaveResponse, NetworkProblems, RegisterValue, TransferRequest,
 };
 
 /// The multipart form of `POST /v1/functions`. Its fields take precedence over the same fields in `metadata`.

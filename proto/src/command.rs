@@ -118,7 +118,7 @@ pub enum MetaCommand {
     /// Sets the cluster's id and the number of its data groups. Returns `Unchanged` when it has an id.
     InitCluster {
         cluster: ClusterId,
-        /// The number of data groups, which never changes.
+        /// The number of data groups at first.
         data_groups: u32,
         /// How many voters `meta` must have before the cluster is used for the first time.
         first_voters: u32,
@@ -221,6 +221,9 @@ pub enum MetaCommand {
         /// See [`crate::quotas::NamespaceLimits::text`].
         limits: String,
     },
+    /// Raises the number of data groups, and of those that get new namespaces. Neither ever falls. Fails with
+    /// `Conflict` if a group to open is not formed, or a node is too old.
+    GrowDataGroups { total: u32, open: u32 },
 }
 
 impl MetaCommand {
@@ -235,7 +238,9 @@ impl MetaCommand {
     pub fn needs_upgraded_workers(&self) -> bool {
         match self {
             _ if self.sets_limits() || self.pins_version() => true,
-            Self::Audited { .. } | Self::DrainAuditOutbox { .. } => true,
+            Self::Audited { .. } | Self::DrainAuditOutbox { .. } | Self::GrowDataGroups { .. } => {
+                true
+            }
             Self::PublishTogether { versions, .. } => {
                 versions.iter().any(Self::needs_upgraded_workers)
             }
@@ -306,6 +311,7 @@ impl MetaCommand {
             Self::DeleteTrigger { .. } | Self::PutSetting { .. } | Self::DeleteSetting { .. } => {
                 Release::EVENTS
             }
+            Self::GrowDataGroups { .. } => Release::ADDED_GROUPS,
             Self::PauseFunction { .. } => Release::EVENT_COUNTS,
             Self::Audited { command, .. } => command.since().max(Release::PLATFORM_DATABASE),
             Self::DrainAuditOutbox { .. } => Release::PLATFORM_DATABASE,

@@ -188,13 +188,24 @@ pub struct Placement {
     pub formed: bool,
 }
 
+/// The data groups of a cluster that has gained some.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AddedGroups {
+    /// The number of groups that the cluster was formed with.
+    pub original: u32,
+    /// The groups up to this one get new namespaces. Later ones do not have all their voters yet.
+    pub open: u32,
+}
+
 /// The members and placements at one moment.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Topology {
     /// The cluster's id; `None` before it is formed.
     pub cluster: Option<ClusterId>,
-    /// The number of data groups, which is fixed when the cluster is formed.
+    /// The number of data groups. It only grows.
     pub data_groups: u32,
+    /// `None` while the cluster has only the groups that it was formed with.
+    pub added_groups: Option<AddedGroups>,
     /// How many voters `meta` must have before the cluster is used for the first time. The founder decides
     /// this, so that a restart with other settings changes nothing.
     pub first_voters: u32,
@@ -224,6 +235,22 @@ impl Topology {
         self.nodes
             .values()
             .all(|member| Release::of(&member.version) >= release)
+    }
+
+    /// Whether every member and worker has this release or a later one.
+    pub fn everyone_knows(&self, release: Release) -> bool {
+        self.everyone()
+            .all(|node| Release::of(&node.version) >= release)
+    }
+
+    /// The number of groups over which hashes spread cache keys and the first namespaces. It never changes.
+    pub fn hashed_groups(&self) -> u32 {
+        self.added_groups.map_or(self.data_groups, |it| it.original)
+    }
+
+    /// The number of groups that may have namespaces.
+    pub fn open_groups(&self) -> u32 {
+        self.added_groups.map_or(self.data_groups, |it| it.open)
     }
 
     /// The rules for transactions that every member knows, which are those of the oldest one.

@@ -170,10 +170,14 @@ impl Admin {
         }
         let data = self.cluster.data();
         let born = self.meta.namespace(caller.namespace)?.created_at;
-        let replicas = data.databases(data.group_of(caller.namespace), RESPONSE_TIMEOUT);
-        let own = replicas.await.ok()?.into_iter().filter(|replica| {
-            replica.database.namespace == *caller.namespace && replica.database.born == born
-        });
+        let namespace = caller.namespace.clone();
+        let database = orama_proto::sql::DatabaseId { namespace, born };
+        let replicas = data.databases(data.group_of(&database).ok()?, RESPONSE_TIMEOUT);
+        let own = replicas
+            .await
+            .ok()?
+            .into_iter()
+            .filter(|replica| replica.database == database);
         Some(own.map(|replica| replica.bytes).max().unwrap_or(0))
     }
 

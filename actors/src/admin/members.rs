@@ -21,6 +21,8 @@ const PLATFORM_KEYS: &str = "_orama/";
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a call waits until a member has left. The member leaves anyway.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a call waits for new data groups. They are set up anyway.
+const GROW_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a group may take to change its leader.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout of reading or writing a register.
@@ -63,6 +65,17 @@ impl Admin {
         let departure = done.map_err(errors::operation)?;
         self.meta.settle().await;
         Ok(departure)
+    }
+
+    /// Raises the number of data groups. Returns whether the new ones get namespaces already.
+    pub async fn grow_data_groups(
+        &self,
+        request_id: &RequestId,
+        count: u32,
+    ) -> Result<bool, ApiError> {
+        let deadline = Instant::now() + GROW_TIMEOUT;
+        let done = self.cluster.grow_data_groups(request_id, count, deadline);
+        done.await.map_err(errors::operation)
     }
 
     /// Makes a node lead a group.

@@ -76,7 +76,7 @@ pub(super) async fn run(events: Weak<Inner>) {
 impl Inner {
     /// The databases that may have events, of the groups that this node leads.
     pub(super) fn flagged(&self) -> Vec<DatabaseId> {
-        let flagged = NamespaceFlag::EVENTS.databases(&self.meta, &self.data, &self.led.read());
+        let flagged = NamespaceFlag::EVENTS.databases(&self.meta, &self.led.read());
         flagged.into_iter().collect()
     }
 
@@ -95,10 +95,14 @@ impl Inner {
 
     /// Whether this node is running and leads a database that still exists.
     pub(super) fn leads(&self, database: &DatabaseId) -> bool {
-        let group = self.data.group_of(&database.namespace);
         !self.stopped.load(Ordering::Relaxed)
-            && self.led.read().contains(&group)
+            && self.leads_group_of(database)
             && self.exists(database)
+    }
+
+    fn leads_group_of(&self, database: &DatabaseId) -> bool {
+        let group = self.meta.group_of(database);
+        group.is_some_and(|group| self.led.read().contains(&group))
     }
 
     /// Whether a namespace's events may start functions: those of one that is paused or suspended wait.
@@ -115,8 +119,7 @@ impl Inner {
 
     /// Called when the platform's own tables of a database have changed on this node.
     pub(super) fn changed(self: &Arc<Self>, database: &DatabaseId) {
-        let group = self.data.group_of(&database.namespace);
-        if self.led.read().contains(&group) {
+        if self.leads_group_of(database) {
             self.wake(database);
         }
     }

@@ -58,8 +58,9 @@ impl Inner {
                 ordered.for_each(|event| event.epoch = Some(due.dispatch.epoch));
                 return Ok(due);
             } else {
-                let group = self.data.group_of(&database.namespace);
-                if std::mem::replace(&mut has_claimed, true) || !self.data.led().contains(&group) {
+                let group = self.meta.group_of(database);
+                let leads = group.is_some_and(|group| self.data.led().contains(&group));
+                if std::mem::replace(&mut has_claimed, true) || !leads {
                     return Err(SqlError::invalid("another node has taken over the queue"));
                 }
                 self.claim(database).await?;

@@ -37,8 +37,10 @@ impl Schedules {
         let mut mine = HashSet::new();
         for trigger in events.meta.schedules() {
             let record = &trigger.record;
-            let group = events.data.group_of(&record.namespace);
-            if !events.led.read().contains(&group) || !events.is_active(&record.namespace) {
+            if !events
+                .database_of(&record.namespace)
+                .is_some_and(|it| events.serves(&it))
+            {
                 continue;
             }
             // A namespace that was restored under another name has triggers with the ids of the first one.
@@ -87,6 +89,13 @@ impl ScheduleState {
 }
 
 impl Inner {
+    fn database_of(&self, namespace: &Namespace) -> Option<DatabaseId> {
+        Some(DatabaseId {
+            born: self.meta.namespace(namespace)?.created_at,
+            namespace: namespace.clone(),
+        })
+    }
+
     /// Reads when a schedule ran last; `None` when it cannot be read.
     async fn read_state(&self, trigger: &Trigger) -> Result<Option<ScheduleState>, SqlError> {
         let record = &trigger.record;
@@ -168,12 +177,8 @@ impl Inner {
                 earlier,
             ),
         };
-        let Some(space) = self.meta.namespace(&record.namespace) else {
+        let Some(database) = self.database_of(&record.namespace) else {
             return Ok(());
-        };
-        let database = DatabaseId {
-            namespace: record.namespace.clone(),
-            born: space.created_at,
         };
         // Works also in a full database, because the function may be the one that cleans it up.
         let noted = self

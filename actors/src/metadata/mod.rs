@@ -86,9 +86,7 @@ impl Metadata {
 
     /// Like [`Self::require`], for something that workers need too.
     pub(crate) fn require_everywhere(&self, release: Release) -> Result<(), ApiError> {
-        let topology = self.store.topology();
-        let mut nodes = topology.everyone();
-        match nodes.all(|node| Release::of(&node.version) >= release) {
+        match self.store.topology().everyone_knows(release) {
             true => Ok(()),
             false => Err(errors::propose(ProposeError::TooEarly(release))),
         }

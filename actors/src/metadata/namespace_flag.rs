@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use orama_cluster::{DataGroups, MetaStore, ProposeError};
+use orama_cluster::{MetaStore, ProposeError};
 use orama_proto::command::MetaCommand;
 use orama_proto::sealed::SealedValue;
 use orama_proto::sql::DatabaseId;
@@ -54,24 +54,19 @@ impl NamespaceFlag {
     }
 
     /// The databases of these groups whose namespaces have the flag.
-    pub(crate) fn databases(
-        self,
-        meta: &MetaStore,
-        data: &DataGroups,
-        groups: &BTreeSet<GroupId>,
-    ) -> Vec<DatabaseId> {
+    pub(crate) fn databases(self, meta: &MetaStore, groups: &BTreeSet<GroupId>) -> Vec<DatabaseId> {
         let Some(name) = self.name() else {
             return Vec::new();
         };
         let entries = meta.namespace_entries();
-        let flagged = entries.iter().filter(|entry| {
-            let within = groups.contains(&data.group_of(&entry.name));
-            within && meta.setting(&entry.name, &name).is_some()
-        });
-        let database = flagged.map(|entry| DatabaseId {
+        let flagged = entries
+            .iter()
+            .filter(|entry| meta.setting(&entry.name, &name).is_some());
+        let databases = flagged.map(|entry| DatabaseId {
             namespace: entry.name.clone(),
             born: entry.created_at,
         });
-        database.collect()
+        let is_within = |id: &DatabaseId| meta.group_of(id).is_some_and(|it| groups.contains(&it));
+        databases.filter(is_within).collect()
     }
 }

@@ -50,7 +50,8 @@ impl PlatformDb {
     /// Whether this node leads the database's group. Work that one node does for the cluster runs there.
     pub(crate) fn is_led_here(&self) -> bool {
         let data = self.cluster.data();
-        data.led().contains(&data.group_of(&self.id.namespace))
+        data.group_of(&self.id)
+            .is_ok_and(|group| data.led().contains(&group))
     }
 
     /// Commits the statements as one transaction.

@@ -97,7 +97,7 @@ pub(super) async fn run(storage: Weak<Inner>) {
         let nodes = storage.nodes().await;
         let (meta, data) = (storage.cluster.meta(), storage.cluster.data());
         let led = data.led().into_iter().collect();
-        let databases = NamespaceFlag::FILES.databases(meta, data, &led);
+        let databases = NamespaceFlag::FILES.databases(meta, &led);
         seen.retain(|database, _| databases.contains(database));
         passes.retain(|database, pass| {
             let is_outdated = pass.after.is_none() && pass.began.elapsed() >= REBALANCE_INTERVAL;
@@ -353,11 +353,10 @@ impl Inner {
     }
 
     async fn is_needed(&self) -> Result<(), String> {
-        let (meta, data) = (self.cluster.meta(), self.cluster.data());
         let groups = (1..=self.cluster.topology().data_groups)
             .map(GroupId)
             .collect();
-        for of in NamespaceFlag::FILES.databases(meta, data, &groups) {
+        for of in NamespaceFlag::FILES.databases(self.cluster.meta(), &groups) {
             let request_id = RequestId::random();
             let caller = SqlCaller {
                 namespace: &of.namespace,

@@ -267,7 +267,7 @@ impl DataGroups {
         database: &DatabaseId,
         deadline: Instant,
     ) -> Result<Export, DataError> {
-        let group = self.group_of(&database.namespace);
+        let group = self.group_of(database)?;
         let fallback = match self.replica(group) {
             None => DataError::Unavailable(group),
             Some(replica) => {

@@ -36,7 +36,7 @@ impl DataGroups {
         request_id: &RequestId,
         deadline: Instant,
     ) -> Result<SqlOutcome, DataError> {
-        let group = self.group_of(&database.namespace);
+        let group = self.group_of(database)?;
         let transaction = SqlTransaction {
             database: database.clone(),
             request_id: request_id.clone(),

@@ -47,7 +47,7 @@ impl DataGroups {
         deadline: Instant,
     ) -> Result<DatabaseHistory, HistoryError> {
         self.check_history_supported()?;
-        let group = self.group_of(&database.namespace);
+        let group = self.group_of(database)?;
         let request = Request::History {
             group,
             database: database.clone(),
@@ -73,7 +73,7 @@ impl DataGroups {
         at: Timestamp,
         deadline: Instant,
     ) -> Result<Export, HistoryError> {
-        let group = self.group_of(&database.namespace);
+        let group = self.group_of(database)?;
         match self.past(database, at, PastFor::Export, deadline).await? {
             (Response::Copied(copy), node) => Ok(self.parcel(group, node, copy.token, copy.bytes)),
             _ => Err(DataError::Unavailable(group).into()),
@@ -91,7 +91,7 @@ impl DataGroups {
         let purpose = PastFor::Query(queries);
         match self.past(database, at, purpose, deadline).await? {
             (Response::Rows(results), node) => Ok(QueryResponse { results, node }),
-            _ => Err(DataError::Unavailable(self.group_of(&database.namespace)).into()),
+            _ => Err(DataError::Unavailable(self.group_of(database)?).into()),
         }
     }
 
@@ -108,7 +108,7 @@ impl DataGroups {
         let purpose = PastFor::Restore { tables, limits };
         match self.past(database, at, purpose, deadline).await? {
             (Response::Restored(undo_at), _) => Ok(Restored { undo_at }),
-            _ => Err(DataError::Unknown(self.group_of(&database.namespace)).into()),
+            _ => Err(DataError::Unknown(self.group_of(database)?).into()),
         }
     }
 
@@ -131,7 +131,7 @@ impl DataGroups {
         if at > Timestamp::now() {
             return Err(HistoryError::Future);
         }
-        let (group, here) = (self.group_of(&database.namespace), self.0.node);
+        let (group, here) = (self.group_of(database)?, self.0.node);
         let restores = matches!(purpose, PastFor::Restore { .. });
         let request = Request::Past {
             group,

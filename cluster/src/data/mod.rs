@@ -70,7 +70,6 @@ pub use copies::Export;
 pub use history::{HistoryError, Restored};
 pub use reads::{QueryResponse, SqlQuery};
 pub use sql::Written;
-pub(crate) use sql::group_of;
 pub use status::DatabaseStatus;
 
 /// A register or a database cannot be read or written.

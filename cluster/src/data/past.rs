@@ -25,6 +25,7 @@ pub(super) type PastCache = Mutex<Option<CachedCopy>>;
 
 #[derive(Clone)]
 pub(super) struct CachedCopy {
+    group: GroupId,
     database: DatabaseId,
     at: Timestamp,
     copy: Arc<TempCopy>,
@@ -63,6 +64,7 @@ impl DataGroups {
                 PastFor::Query(queries) => {
                     let copy = Arc::new(copy);
                     *self.0.past_cache.lock() = Some(CachedCopy {
+                        group,
                         database: id.clone(),
                         at,
                         copy: Arc::clone(&copy),
@@ -202,7 +204,7 @@ impl DataGroups {
         let cached = self.0.past_cache.lock().clone()?;
         let (id, at) = (cached.database.clone(), cached.at);
         if Instant::now() < cached.expires
-            && let Some(replica) = self.replica(self.group_of(&id.namespace))
+            && let Some(replica) = self.replica(cached.group)
         {
             let since = move |databases: &Databases| match databases.find(&id) {
                 Some(_) => Ok(databases.history(&id)?.since),

@@ -109,7 +109,7 @@ impl DataGroups {
         deadline: Instant,
         own: bool,
     ) -> Result<QueryResponse, DataError> {
-        let group = self.group_of(&database.namespace);
+        let group = self.group_of(database)?;
         let fallback = match self.replica(group) {
             None => DataError::Unavailable(group),
             Some(replica) => {

@@ -90,7 +90,7 @@ impl DataGroups {
         };
 
         let until = share_of(deadline, 2);
-        let send = |node| self.send_restore_file(node, id, file, &copy, bytes, until);
+        let send = |node| self.send_restore_file(node, (group, id), file, &copy, bytes, until);
         let sent = futures::future::join_all(self.others_with(group).into_iter().map(send)).await;
         let mut holders: Vec<NodeId> = sent.into_iter().flatten().collect();
         holders.push(self.0.node);
@@ -163,7 +163,7 @@ impl DataGroups {
     async fn send_restore_file(
         &self,
         node: NodeId,
-        id: &DatabaseId,
+        (group, id): (GroupId, &DatabaseId),
         file: RestoreFile,
         copy: &Arc<TempCopy>,
         bytes: u64,
@@ -171,7 +171,7 @@ impl DataGroups {
     ) -> Option<NodeId> {
         let token = self.0.transfers.put(Source::File(Arc::clone(copy)), node)?;
         let request = wire::encode(&Request::FetchRestoreFile {
-            group: self.group_of(&id.namespace),
+            group,
             database: id.clone(),
             file,
             token,

@@ -2,10 +2,9 @@
 
 use std::time::{Duration, Instant};
 
+use orama_proto::GroupId;
 use orama_proto::sql::{DatabaseId, SqlCode, SqlError, SqlOutcome, SqlTransaction};
-use orama_proto::{GroupId, Namespace};
 use orama_raft::ENTRY_MAX_BYTES;
-use xxhash_rust::xxh3::xxh3_64;
 
 use super::command::{Command, Reply};
 use super::wire::{Request, Response};
@@ -31,16 +30,15 @@ pub(super) fn too_large() -> DataError {
     }
 }
 
-/// The group of a namespace's databases among this many.
-pub(crate) fn group_of(namespace: &Namespace, data_groups: u32) -> GroupId {
-    let at = xxh3_64(namespace.as_str().as_bytes()) % u64::from(data_groups.max(1));
-    GroupId(1 + u32::try_from(at).unwrap_or(0))
-}
-
 impl DataGroups {
-    /// The group of a namespace's databases: the same for life, because the number of groups is.
-    pub fn group_of(&self, namespace: &Namespace) -> GroupId {
-        group_of(namespace, self.0.meta.topology().data_groups)
+    /// The group of a database, which never changes.
+    ///
+    /// # Errors
+    /// `Stale` if this node does not know its namespace.
+    pub fn group_of(&self, database: &DatabaseId) -> Result<GroupId, DataError> {
+        let unknown =
+            || DataError::Stale("the namespace was deleted, or is not known here yet".into());
+        self.0.meta.group_of(database).ok_or_else(unknown)
     }
 
     /// Makes a transaction; when this answers it is past fdatasync on a majority.
@@ -77,7 +75,7 @@ impl DataGroups {
         deadline: Instant,
     ) -> Result<Written, DataError> {
         let namespace = &transaction.database.namespace;
-        let group = self.group_of(namespace);
+        let group = self.group_of(&transaction.database)?;
         let Some(_under_way) = self.0.writes.enter(namespace) else {
             return Err(DataError::Unavailable(group));
         };

@@ -52,7 +52,9 @@ impl DataGroups {
     /// What the statements of a database took on all replicas that answer within `wait`, those that took most
     /// first.
     pub async fn statements(&self, database: &DatabaseId, wait: Duration) -> Vec<StatementUse> {
-        let group = self.group_of(&database.namespace);
+        let Ok(group) = self.group_of(database) else {
+            return Vec::new();
+        };
         let mut parts = self.statements_here(group, database).unwrap_or_default();
         let request = Request::Statements {
             group,

@@ -152,7 +152,7 @@ impl LiveState {
     }
 
     fn groups(&self) -> impl Iterator<Item = GroupId> + use<> {
-        (1..=self.0.meta.topology().data_groups).map(GroupId)
+        (1..=self.0.meta.topology().hashed_groups()).map(GroupId)
     }
 
     fn count(&self) {
@@ -195,7 +195,7 @@ impl Inner {
         if let Some(local) = self.locals.read().get(&group) {
             return Arc::clone(local);
         }
-        let share = self.bytes / u64::from(self.meta.topology().data_groups.max(1));
+        let share = self.bytes / u64::from(self.meta.topology().hashed_groups().max(1));
         let room = MemoryBudget {
             total: share,
             // So that none has all of it.

@@ -203,7 +203,7 @@ impl Inner {
     }
 
     fn group_with(&self, place: &str) -> GroupId {
-        let groups = self.meta.topology().data_groups.max(1);
+        let groups = self.meta.topology().hashed_groups().max(1);
         let at = xxh3_64(place.as_bytes()) % u64::from(groups);
         GroupId(1 + u32::try_from(at).unwrap_or(0))
     }

@@ -194,6 +194,10 @@ async fn act(
             let command = MetaCommand::RemoveMember { node };
             core.propose(command).await.map_err(|e| e.to_string())?;
         }
+        Action::Grow { total, open } => {
+            let command = MetaCommand::GrowDataGroups { total, open };
+            core.propose(command).await.map_err(|e| e.to_string())?;
+        }
         Action::Place(group, placement) => {
             let placed = core.place(group, placement, topology.epoch).await;
             placed.map_err(|e| e.to_string())?;

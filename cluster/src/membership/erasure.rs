@@ -278,7 +278,7 @@ impl Cluster {
         deadline: Instant,
     ) -> Result<SqlOutcome, DataError> {
         let data = &self.core.data;
-        let group = data.group_of(&database.namespace);
+        let group = data.group_of(database)?;
         let (copies, healths) = tokio::join!(
             data.databases(group, SPACE_TIMEOUT),
             health::ask(&self.core, SPACE_TIMEOUT)

@@ -97,6 +97,9 @@ async fn check_and_admit(core: &Core, from: NodeId, member: Member, pristine: bo
             member.version, core.options.version
         ));
     }
+    if let Some(why) = lacks_added_groups(&topology, &member) {
+        return Response::Refused(why);
+    }
     // As a leader, it would drop the platform's database like that of a deleted namespace. It could not
     // decode audited commands either.
     if Release::of(&member.version) < Release::PLATFORM_DATABASE
@@ -242,6 +245,17 @@ pub(super) fn joined(core: &Core) -> Response {
             .truncate(orama_proto::limits::ADDRESSES_PER_MEMBER);
     }
     Response::Joined { cluster, members }
+}
+
+/// Why a node is too old for a cluster that has gained data groups.
+pub(super) fn lacks_added_groups(topology: &Topology, node: &Member) -> Option<String> {
+    let is_old = Release::of(&node.version) < Release::ADDED_GROUPS;
+    (is_old && topology.added_groups.is_some()).then(|| {
+        format!(
+            "the cluster has added data groups, which version {} does not support",
+            node.version
+        )
+    })
 }
 
 /// Asks to join until a leader agrees. Answers the id of the cluster.

@@ -292,7 +292,7 @@ impl Cluster {
             false => locations::known(&self.core, &topology, within).await,
         }
     }
-    /// The members whose clocks disagree with most others, perhaps including this node.
+    /// The members and workers whose clocks disagree with most members, perhaps including this node.
     pub fn wrong_clocks(&self) -> std::collections::BTreeSet<NodeId> {
         network_health::wrong_clocks(&self.core)
     }
@@ -342,6 +342,16 @@ impl Cluster {
         deadline: Instant,
     ) -> Result<Departure, OperationError> {
         operations::leave(&self.core, request_id, node, deadline).await
+    }
+    /// Raises the number of data groups. Returns whether the new ones get namespaces by the deadline; they are set up
+    /// in any case.
+    pub async fn grow_data_groups(
+        &self,
+        request_id: &RequestId,
+        total: u32,
+        deadline: Instant,
+    ) -> Result<bool, OperationError> {
+        operations::grow_data_groups(&self.core, request_id, total, deadline).await
     }
     /// Makes `node` lead a group.
     pub async fn transfer(

@@ -1,4 +1,4 @@
-//! Operator commands: drain, leave and transfer leadership.
+//! Operator commands: drain, leave, add data groups and transfer leadership.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -171,6 +171,38 @@ pub(super) async fn leave(
         id,
         gone: gone.unwrap_or(false),
     })
+}
+
+/// See `Cluster::grow_data_groups`.
+pub(super) async fn grow_data_groups(
+    core: &Core,
+    request_id: &RequestId,
+    total: u32,
+    deadline: Instant,
+) -> Result<bool, OperationError> {
+    let present = confirmed(core).await?.data_groups;
+    if total < present {
+        let why = format!("the cluster has {present} data groups, and groups cannot be removed");
+        return Err(OperationError::Refused(why));
+    }
+    if total > present {
+        if core.mesh.is_none() {
+            let why = "a standalone node gains nothing from more data groups";
+            return Err(OperationError::Refused(why.into()));
+        }
+        let command = MetaCommand::GrowDataGroups { total, open: 0 };
+        core.meta
+            .propose(request_id, command)
+            .await
+            .map_err(failed)?;
+    }
+    let mut changes = core.meta.changes();
+    let opened = async {
+        while core.meta.topology().open_groups() < total && changes.changed().await.is_ok() {}
+    };
+    Ok(tokio::time::timeout_at(deadline.into(), opened)
+        .await
+        .is_ok())
 }
 
 /// See `Cluster::transfer`.

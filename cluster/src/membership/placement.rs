@@ -6,16 +6,20 @@
 //!   counts across members comes last.
 //! - A group moves one replica at a time, and only after the previous change has reached the group itself.
 //! - Leadership moves only to reduce an imbalance of at least two groups.
+//! - A large cluster gets a data group for each member. A new group gets namespaces once it has all its voters.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use orama_proto::topology::{NodeState, Placement, Topology};
+use orama_proto::topology::{NodeState, Placement, Release, Topology};
 use orama_proto::{GroupId, NodeId};
 
 use super::locations::{Locations, crowding};
-use super::quorum::CLOSE;
+use super::quorum::{CLOSE, odd};
 use orama_raft::GroupView;
+
+/// With fewer members, the default of four groups gives each at least two replicas.
+const MEMBERS_TO_GROW: usize = 7;
 
 /// The state of the cluster as the leader of `meta` knows it.
 #[derive(Debug)]
@@ -52,17 +56,21 @@ pub(super) enum Action {
         from: NodeId,
         to: NodeId,
     },
+    /// Add data groups, or open them for namespaces.
+    Grow { total: u32, open: u32 },
 }
 
 impl Action {
     /// Every [`label`](Self::label).
-    pub(super) const LABELS: [&str; 3] = ["remove_member", "place_group", "move_leader"];
+    pub(super) const LABELS: [&str; 4] =
+        ["remove_member", "place_group", "move_leader", "grow_groups"];
 
     pub(super) fn label(&self) -> &'static str {
         match self {
             Self::Remove(_) => "remove_member",
             Self::Place(..) => "place_group",
             Self::Lead { .. } => "move_leader",
+            Self::Grow { .. } => "grow_groups",
         }
     }
 }
@@ -70,6 +78,7 @@ impl Action {
 /// The changes that are due now, at most one of each kind.
 pub(super) fn plan(picture: &ClusterView<'_>) -> Vec<Action> {
     let mut actions: Vec<Action> = picture.removal().into_iter().collect();
+    actions.extend(picture.grow());
     match picture.place() {
         Some(action) => actions.push(action),
         None => actions.extend(picture.balance_leaders()),
@@ -85,6 +94,31 @@ impl ClusterView<'_> {
     /// Whether the node may get further replicas.
     fn eligible(&self, node: NodeId) -> bool {
         self.state(node) == Some(NodeState::Active) && self.linked.contains(&node)
+    }
+
+    fn grow(&self) -> Option<Action> {
+        let topology = self.topology;
+        if topology.groups.is_empty() || !topology.everyone_knows(Release::ADDED_GROUPS) {
+            return None;
+        }
+        let members = topology.nodes.keys().filter(|n| self.eligible(**n)).count();
+        let wanted = u32::try_from(members)
+            .ok()
+            .filter(|_| members >= MEMBERS_TO_GROW);
+        let total = topology.data_groups.max(wanted.unwrap_or(0));
+        let is_replicated = |id: &u32| {
+            let (view, placement) = (
+                self.groups.get(&GroupId(*id)),
+                topology.groups.get(&GroupId(*id)),
+            );
+            let voters = odd(self.replicas.min(topology.nodes.len()));
+            placement.is_some_and(|p| p.formed)
+                && view.is_some_and(|v| !v.changing && v.voters.len() >= voters)
+        };
+        let closed = topology.open_groups() + 1..=topology.data_groups;
+        let opened = closed.take_while(is_replicated).last();
+        let open = opened.unwrap_or(0);
+        (total > topology.data_groups || opened.is_some()).then_some(Action::Grow { total, open })
     }
 
     /// A leaving member that holds nothing any more.

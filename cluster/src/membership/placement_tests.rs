@@ -152,6 +152,16 @@ impl World {
                 let before = self.topology.groups.insert(group, placement.clone());
                 self.check(group, before, &placement);
             }
+            Action::Grow { total, open } => {
+                let open = open.max(self.topology.open_groups());
+                let original = self.topology.hashed_groups();
+                assert!(
+                    (original + 1..=open).all(|id| self.groups[&GroupId(id)].voters.len() == 3)
+                );
+                self.topology.added_groups =
+                    Some(orama_proto::topology::AddedGroups { original, open });
+                self.topology.data_groups = total;
+            }
             Action::Lead { group, from, to } => {
                 let view = self.groups.get_mut(&group).unwrap();
                 assert_eq!(view.leader, Some(from));

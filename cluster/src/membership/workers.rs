@@ -87,7 +87,7 @@ fn refusal(topology: &Topology, from: NodeId, worker: &Member) -> Option<String>
             worker.version, oldest.version
         ));
     }
-    None
+    join::lacks_added_groups(topology, worker)
 }
 
 /// Runs on a worker, and joins again after the leader has removed it.

@@ -227,7 +227,8 @@ impl Step<'_> {
                     limits::NAMESPACES_MAX,
                 )?;
                 let birth = self.birth();
-                self.put_space(namespace, data_key, birth)
+                self.put_space(namespace.clone(), data_key, birth)?;
+                self.assign_group(&namespace).map(|()| MetaResponse::Done)
             }
             MetaCommand::RewrapDataKey {
                 namespace,
@@ -380,6 +381,7 @@ impl Step<'_> {
             | MetaCommand::RemoveMember { .. }
             | MetaCommand::PutWorker { .. }
             | MetaCommand::RemoveWorker { .. }
+            | MetaCommand::GrowDataGroups { .. }
             | MetaCommand::PlaceGroup { .. }) => {
                 topology::apply(&mut self.catalog.topology, command, self.changes)
             }

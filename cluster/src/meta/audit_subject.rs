@@ -107,6 +107,10 @@ pub(super) fn of_request(
             record.detail("value", limits);
             return Some(record);
         }
+        C::GrowDataGroups { total, .. } => {
+            record.detail("count", total);
+            return Some(record);
+        }
         C::RewrapPlatformKeys { .. } => return Some(record),
         // No request proposes these.
         C::InitPlatformKeys { .. }

@@ -8,7 +8,7 @@ use orama_proto::function::{FunctionStatus, FunctionVersion};
 use orama_proto::sealed::{SealedValue, WrappedKey};
 use orama_proto::topology::Topology;
 use orama_proto::trigger::{TriggerRecord, TriggerSource};
-use orama_proto::{FunctionName, Namespace, SecretName, Timestamp, TopicPattern};
+use orama_proto::{FunctionName, GroupId, Namespace, SecretName, Timestamp, TopicPattern};
 
 use super::NamespaceEntry;
 use super::audit_outbox::Outbox;
@@ -64,6 +64,8 @@ impl From<TriggerRecord> for Trigger {
 #[derive(Debug, Clone)]
 pub(super) struct Space {
     pub(super) entry: Arc<NamespaceEntry>,
+    /// `None` if the hash of its name decides.
+    pub(super) group: Option<GroupId>,
     /// Deleted ones included, with no versions.
     pub(super) functions: BTreeMap<FunctionName, Function>,
     pub(super) secrets: BTreeMap<SecretName, Arc<SealedValue>>,
@@ -76,6 +78,7 @@ impl Space {
     pub(super) fn new(entry: NamespaceEntry) -> Self {
         Self {
             entry: Arc::new(entry),
+            group: None,
             functions: BTreeMap::new(),
             secrets: BTreeMap::new(),
             keys: BTreeMap::new(),
@@ -130,6 +133,7 @@ impl Catalog {
                     topology.first_voters = record.first_voters;
                     topology.epoch = record.epoch;
                 }
+                Item::AddedGroups(added) => topology.added_groups = Some(added),
                 Item::Member(member) => drop(topology.nodes.insert(member.id, member)),
                 Item::Worker(worker) => drop(topology.workers.insert(worker.id, worker)),
                 Item::Placement(group, placement) => {
@@ -158,12 +162,14 @@ impl Catalog {
             | Item::Gone(_)
             | Item::DefaultLimits(_)
             | Item::Topology(_)
+            | Item::AddedGroups(_)
             | Item::Member(_)
             | Item::Worker(_)
             | Item::AuditRecord(..)
             | Item::AuditDrained(_)
             | Item::Placement(..) => return Ok(()),
             Item::Name(space, ..)
+            | Item::Group(space, _)
             | Item::Secret(space, ..)
             | Item::Options(space, ..)
             | Item::Setting(space, ..) => space,
@@ -179,11 +185,13 @@ impl Catalog {
             | Item::Gone(_)
             | Item::DefaultLimits(_)
             | Item::Topology(_)
+            | Item::AddedGroups(_)
             | Item::Member(_)
             | Item::Worker(_)
             | Item::AuditRecord(..)
             | Item::AuditDrained(_)
             | Item::Placement(..) => {}
+            Item::Group(_, group) => space.group = Some(group),
             Item::Name(_, name, record) => {
                 let versions = BTreeMap::new();
                 space.functions.insert(name, Function { record, versions });

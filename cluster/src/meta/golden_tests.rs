@@ -133,6 +133,17 @@ fn items() -> Vec<(&'static str, Item)> {
             Item::DefaultLimits(r#"{"requests":"100/s"}"#.into()),
         ),
         ("topology", Item::Topology(topology)),
+        (
+            "added-groups",
+            Item::AddedGroups(orama_proto::topology::AddedGroups {
+                original: 4,
+                open: 6,
+            }),
+        ),
+        (
+            "group",
+            Item::Group(Namespace::parse("shop").unwrap(), GroupId(5)),
+        ),
         ("worker", Item::Worker(member.clone())),
         ("member", Item::Member(member)),
         ("placement", Item::Placement(GroupId(5), placement)),
@@ -147,6 +158,8 @@ fn pair(item: &Item) -> Vec<u8> {
         Item::AuditRecord(position, value) => (keys::audit_record(*position), keys::encode(value)),
         Item::AuditDrained(value) => (keys::AUDIT_DRAINED.to_vec(), keys::encode(value)),
         Item::DefaultLimits(value) => (keys::DEFAULT_LIMITS.to_vec(), keys::encode(value)),
+        Item::AddedGroups(value) => (keys::ADDED_GROUPS.to_vec(), keys::encode(value)),
+        Item::Group(namespace, value) => (keys::group(namespace), keys::encode(value)),
         Item::Gone(value) => (keys::GONE.to_vec(), keys::encode(value)),
         Item::Name(space, name, value) => (keys::name(space, name), keys::encode(value)),
         Item::Version(value) => (

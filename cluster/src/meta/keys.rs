@@ -14,6 +14,8 @@
 //! | `x` namespace 0 name | [`SealedValue`]: a setting that the platform keeps for the namespace |
 //! | `l` | text: the default limits of namespaces |
 //! | `t` | [`TopologyRecord`]: the cluster, its data groups, the epoch |
+//! | `h` | [`AddedGroups`], once the cluster has gained data groups |
+//! | `q` namespace | [`GroupId`]: the data group of a namespace that was created after that |
 //! | `m` node (u64, big endian) | [`Member`] |
 //! | `w` node (u64, big endian) | [`Member`]: a worker |
 //! | `g` group (u32, big endian) | [`Placement`] |
@@ -28,7 +30,7 @@ use orama_proto::command::ApiKeyRecord;
 use orama_proto::function::{FunctionOptions, FunctionVersion};
 use orama_proto::record;
 use orama_proto::sealed::{SealedValue, WrappedKey};
-use orama_proto::topology::{ClusterId, Member, Placement};
+use orama_proto::topology::{AddedGroups, ClusterId, Member, Placement};
 use orama_proto::trigger::TriggerRecord;
 use orama_proto::{FunctionName, GroupId, Namespace, NodeId, SecretName, Timestamp};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -74,6 +76,8 @@ pub(super) enum Item {
     Trigger(TriggerRecord),
     Setting(Namespace, SecretName, SealedValue),
     Topology(TopologyRecord),
+    AddedGroups(AddedGroups),
+    Group(Namespace, GroupId),
     Member(Member),
     Worker(Member),
     Placement(GroupId, Placement),
@@ -84,6 +88,7 @@ pub(super) enum Item {
 pub(super) const PLATFORM: &[u8] = b"p";
 pub(super) const TOPOLOGY: &[u8] = b"t";
 pub(super) const DEFAULT_LIMITS: &[u8] = b"l";
+pub(super) const ADDED_GROUPS: &[u8] = b"h";
 pub(super) const GONE: &[u8] = b"b";
 pub(super) const AUDIT_DRAINED: &[u8] = b"d";
 
@@ -100,6 +105,10 @@ pub(super) fn space(namespace: &Namespace) -> Vec<u8> {
     let mut key = vec![b'n'];
     key.extend_from_slice(namespace.as_str().as_bytes());
     key
+}
+
+pub(super) fn group(namespace: &Namespace) -> Vec<u8> {
+    [b"q", namespace.as_str().as_bytes()].concat()
 }
 
 pub(super) fn name(namespace: &Namespace, name: &FunctionName) -> Vec<u8> {
@@ -191,11 +200,15 @@ pub(super) fn decode(key: &[u8], bytes: &[u8]) -> Result<Item, String> {
     let (tag, rest) = key.split_first().ok_or_else(wrong)?;
     match tag {
         b'p' if rest.is_empty() => value(bytes).map(Item::Platform).map_err(bad),
-        b'n' => {
+        b'n' | b'q' => {
             let name = std::str::from_utf8(rest).map_err(|_| wrong())?;
             let name = Namespace::parse(name).map_err(|_| wrong())?;
-            Ok(Item::Space(name, value(bytes).map_err(bad)?))
+            Ok(match tag {
+                b'n' => Item::Space(name, value(bytes).map_err(bad)?),
+                _ => Item::Group(name, value(bytes).map_err(bad)?),
+            })
         }
+        b'h' if rest.is_empty() => value(bytes).map(Item::AddedGroups).map_err(bad),
         b'b' if rest.is_empty() => value(bytes).map(Item::Gone).map_err(bad),
         b'l' if rest.is_empty() => value(bytes).map(Item::DefaultLimits).map_err(bad),
         b'c' => {

@@ -9,6 +9,7 @@ mod audit_outbox;
 mod audit_scope;
 mod audit_subject;
 mod catalog;
+mod data_groups;
 mod domains;
 #[cfg(test)]
 mod golden_tests;
@@ -158,6 +159,7 @@ fn name_of(command: &MetaCommand) -> &'static str {
         MetaCommand::PutWorker { .. } => "PutWorker",
         MetaCommand::RemoveWorker { .. } => "RemoveWorker",
         MetaCommand::SetDefaultLimits { .. } => "SetDefaultLimits",
+        MetaCommand::GrowDataGroups { .. } => "GrowDataGroups",
         MetaCommand::Audited { command, .. } => name_of(command),
         MetaCommand::DrainAuditOutbox { .. } => "DrainAuditOutbox",
     }

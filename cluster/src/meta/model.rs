@@ -465,6 +465,7 @@ impl Model {
             | MetaCommand::RemoveMember { .. }
             | MetaCommand::PutWorker { .. }
             | MetaCommand::RemoveWorker { .. }
+            | MetaCommand::GrowDataGroups { .. }
             | MetaCommand::PlaceGroup { .. } => unreachable!(),
         }
     }

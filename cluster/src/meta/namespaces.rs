@@ -46,6 +46,9 @@ impl Step<'_> {
         let space = self.catalog.spaces.remove(namespace);
         let space = space.ok_or_else(|| missing("namespace", namespace))?;
         remove(self.changes, keys::space(namespace));
+        if space.group.is_some() {
+            remove(self.changes, keys::group(namespace));
+        }
         if space.entry.created_at > self.catalog.newest_gone {
             let gone = space.entry.created_at;
             put(self.changes, keys::GONE.to_vec(), &gone)?;

@@ -55,11 +55,12 @@ pub(crate) fn single_node_metadata(
     Ok(pairs.into_iter().collect())
 }
 
-/// The members and the namespaces that a machine knows.
-pub(crate) fn contents(machine: &MetaMachine) -> (Arc<Topology>, Vec<Namespace>) {
+/// The members that a machine knows, and the namespaces with their data groups.
+pub(crate) fn contents(machine: &MetaMachine) -> (Arc<Topology>, Vec<(Namespace, GroupId)>) {
     let catalog = machine.catalog.read();
-    let namespaces = catalog.spaces.keys().cloned().collect();
-    (Arc::clone(&catalog.topology), namespaces)
+    let spaces = catalog.spaces.iter();
+    let namespaces = spaces.map(|(name, space)| (name.clone(), catalog.group_of(space)));
+    (Arc::clone(&catalog.topology), namespaces.collect())
 }
 
 /// When a command was proposed.

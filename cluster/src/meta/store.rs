@@ -297,6 +297,7 @@ impl MetaStore {
                     api_keys: space.keys.len() as u64,
                     state: space.state(),
                     suspended: space.is_suspended(),
+                    data_group: Some(c.group_of(space).0),
                 })
                 .collect()
         })

@@ -8,7 +8,9 @@ use std::sync::Arc;
 
 use orama_proto::command::{MetaCommand, MetaResponse};
 use orama_proto::limits;
-use orama_proto::topology::{ClusterId, Member, NodeState, Placement, Topology};
+use orama_proto::topology::{
+    AddedGroups, ClusterId, Member, NodeState, Placement, Release, Topology,
+};
 use orama_proto::{GroupId, NodeId};
 
 use super::apply::{Outcome, Stop, conflict, exists, limit, missing, put, remove};
@@ -44,6 +46,7 @@ pub(super) fn apply(
             placement,
             epoch,
         } => draft.place(group, placement, epoch)?,
+        MetaCommand::GrowDataGroups { total, open } => draft.grow(total, open)?,
         MetaCommand::PutWorker { worker } => draft.put_worker(worker)?,
         MetaCommand::RemoveWorker { node } => draft.remove_worker(node),
         other => {
@@ -53,6 +56,11 @@ pub(super) fn apply(
     };
     if !changed {
         return Ok(MetaResponse::Unchanged);
+    }
+    // An older node would look for a namespace in the group of its hash.
+    let topology = &draft.topology;
+    if topology.added_groups.is_some() && !topology.everyone_knows(Release::ADDED_GROUPS) {
+        return Err(conflict("the release of a node"));
     }
     if !is_about_workers {
         let topology = &mut draft.topology;
@@ -114,6 +122,27 @@ impl Draft {
         self.topology.cluster = Some(cluster);
         self.topology.data_groups = data_groups;
         self.topology.first_voters = first_voters;
+        Ok(true)
+    }
+
+    fn grow(&mut self, total: u32, open: u32) -> Result<bool, Stop> {
+        self.formed()?;
+        limit("data groups", total as usize, limits::DATA_GROUPS_MAX + 1)?;
+        let topology = &mut self.topology;
+        if total <= topology.data_groups && open <= topology.open_groups() {
+            return Ok(false);
+        }
+        let is_formed = |id| topology.groups.get(&GroupId(id)).is_some_and(|p| p.formed);
+        if !(topology.open_groups() + 1..=open).all(is_formed) {
+            return Err(conflict("placement"));
+        }
+        let added = AddedGroups {
+            original: topology.hashed_groups(),
+            open: open.max(topology.open_groups()),
+        };
+        topology.data_groups = total.max(topology.data_groups);
+        topology.added_groups = Some(added);
+        put(&mut self.changes, keys::ADDED_GROUPS.to_vec(), &added)?;
         Ok(true)
     }
 

@@ -118,8 +118,15 @@ pub async fn namespace(app: &mut App, command: NamespaceCommand) -> Result<(), C
                 return app.out.raw(&answer.body);
             }
             let list: NamespaceList = answer.parse()?;
-            let mut table =
-                Table::new(&["NAME", "STATE", "FUNCTIONS", "SECRETS", "KEYS", "CREATED"]);
+            let mut table = Table::new(&[
+                "NAME",
+                "STATE",
+                "FUNCTIONS",
+                "SECRETS",
+                "KEYS",
+                "CREATED",
+                "GROUP",
+            ]);
             for one in &list.namespaces {
                 table.row([
                     one.name.clone(),
@@ -131,6 +138,8 @@ pub async fn namespace(app: &mut App, command: NamespaceCommand) -> Result<(), C
                     one.secrets.to_string(),
                     one.api_keys.to_string(),
                     short_time(one.created_at),
+                    one.data_group
+                        .map_or("-".into(), |id| orama_proto::GroupId(id).to_string()),
                 ]);
             }
             app.out.table(&table, "No namespaces.")

@@ -211,7 +211,7 @@ setting_args! {
         /// [env: ORAMA_SNAPSHOT_EVERY] [default: 5000]
         #[arg(long, value_name = "N")]
         snapshot_every,
-        /// Number of Raft groups that hold namespace data; fixed when the cluster is bootstrapped
+        /// Number of Raft groups that hold namespace data in a new cluster; `orama cluster data-groups` adds more
         /// [env: ORAMA_DATA_GROUPS] [default: 4]
         #[arg(long, value_name = "N")]
         data_groups,

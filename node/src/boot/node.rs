@@ -244,6 +244,15 @@ async fn start(mut config: Config, watched: Option<PathBuf>) -> anyhow::Result<R
         .await
         .map_err(plain)?;
     health.set_waiting("it is opening its storage");
+    let topology = cluster.topology();
+    let known = [topology.hashed_groups(), topology.data_groups];
+    if config.has_data_groups && !known.contains(&config.data_groups) {
+        tracing::warn!(
+            setting = config.data_groups,
+            cluster = topology.data_groups,
+            "--data-groups applies only to a new cluster; `orama cluster data-groups N` adds groups"
+        );
+    }
     health.watch_quorum(cluster.meta().clone());
     let (node_id, removed) = (cluster.node_id(), cluster.removed());
     let mesh = cluster.mesh().map(|mesh| mesh.addresses());

@@ -114,6 +114,8 @@ pub struct Config {
     pub snapshot_every: u64,
     /// How many data groups a new cluster gets.
     pub data_groups: u32,
+    /// Whether the operator has set that.
+    pub has_data_groups: bool,
     /// The replicas of a member are replaced after it was out of contact for this long.
     pub replace_after: Duration,
     /// The interval of Raft's heartbeats.
@@ -254,6 +256,7 @@ impl Config {
             snapshot_every: number(&layers, "snapshot_every", 5_000, 1, 1_000_000)? as u64,
             // At most 256, so the cast keeps the number.
             data_groups: number(&layers, "data_groups", 4, 1, DATA_GROUPS_MAX)? as u32,
+            has_data_groups: layers.find("data_groups").is_some(),
             replace_after: at_least_a_second(&layers, "replace_after", 300)?,
             raft_heartbeat: cluster::raft_heartbeat(&layers)?,
             max_credential_staleness: cluster::max_credential_staleness(&layers)?,

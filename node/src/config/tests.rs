@@ -478,6 +478,16 @@ fn wrong_settings_of_the_mesh_are_named() {
             "10ms",
             "--replace-after: must be at least 1s",
         ),
+        (
+            "raft_heartbeat",
+            "1s",
+            "--raft-heartbeat: must be a duration from 150ms",
+        ),
+        (
+            "max_credential_staleness",
+            "1s",
+            "--max-credential-staleness: must be off, or",
+        ),
         ("node_name", "a b", "--node-name: must have"),
         ("node_name", "0123456789abcdef", "--node-name: must have"),
     ] {

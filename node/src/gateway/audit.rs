@@ -93,6 +93,7 @@ impl Audit {
             E::RotateMasterKey => Change("master_key.rotate"),
             E::DrainNode => Change("node.drain"),
             E::RemoveNode => Change("node.leave"),
+            E::SetDataGroups => Change("group.add"),
             E::TransferGroup => Request("group.transfer"),
 
             E::BackupKeys => Request("backup.keys"),

@@ -42,6 +42,9 @@ pub struct NamespaceInfo {
     /// Whether the operator has stopped all of its traffic.
     #[serde(default)]
     pub suspended: bool,
+    /// The number of the data group that holds its database. Releases before 0.2.17 omit it.
+    #[serde(default)]
+    pub data_group: Option<u32>,
 }
 
 /// The response to a change that takes access away.

@@ -157,6 +157,14 @@ pub struct TransferRequest {
     pub node: String,
 }
 
+/// The body of `PUT /v1/admin/cluster/data-groups`.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct DataGroupsRequest {
+    /// The number of data groups that the cluster is to have, up to 256. It cannot be lowered.
+    pub count: u32,
+}
+
 /// The body of `PUT /v1/admin/cluster/groups/{g}/registers/{key}`, and the response to `GET`. A register is a
 /// linearizable value in a data group, used to test a cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

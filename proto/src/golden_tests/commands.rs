@@ -247,6 +247,10 @@ fn commands() -> Vec<(&'static str, MetaCommand)> {
             },
         ),
         (
+            "grow-data-groups",
+            MetaCommand::GrowDataGroups { total: 9, open: 6 },
+        ),
+        (
             "remove-worker",
             MetaCommand::RemoveWorker { node: NodeId(11) },
         ),

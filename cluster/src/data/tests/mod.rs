@@ -150,7 +150,7 @@ async fn read(node: &Cluster, id: &DatabaseId, sql: &str, read: ReadOptions) -> 
 }
 
 fn group_of(node: &Cluster, id: &DatabaseId) -> GroupId {
-    node.data().group_of(&id.namespace)
+    node.data().group_of(id).unwrap()
 }
 
 /// The database's files of one node, the write-ahead log not among them.

@@ -7,7 +7,13 @@ pub(super) async fn pair(nodes: &[&Cluster]) -> (DatabaseId, DatabaseId) {
     let first = namespace(nodes, "slow").await;
     for n in 0.. {
         let name = format!("quick{n}");
-        let group = nodes[0].data().group_of(&Namespace::parse(&name).unwrap());
+        let group = group_of(
+            nodes[0],
+            &DatabaseId {
+                namespace: Namespace::parse(&name).unwrap(),
+                ..first.clone()
+            },
+        );
         if group == group_of(nodes[0], &first) {
             return (first, namespace(nodes, &name).await);
         }

@@ -135,6 +135,11 @@ pub enum ClusterCommand {
         #[arg(long, short = 'f', visible_alias = "yes")]
         force: bool,
     },
+    /// Raise the number of data groups, for new namespaces; this cannot be undone
+    DataGroups {
+        /// The number of data groups that the cluster is to have
+        count: u32,
+    },
     /// Transfer the leadership of a Raft group to a node
     Transfer {
         /// `meta`, `data-N`, or the group's number

@@ -7,7 +7,7 @@ mod view;
 mod wait;
 pub(crate) mod warnings;
 
-use orama_proto::api::{ClusterStatus, TransferRequest};
+use orama_proto::api::{ClusterStatus, DataGroupsRequest, TransferRequest};
 use reqwest::Method;
 
 use super::App;
@@ -52,6 +52,18 @@ pub async fn run(app: &mut App, command: ClusterCommand) -> Result<(), CliError>
             done(app, &answer, format!("Node {node:?}: done."))
         }
         ClusterCommand::Leave { node, force } => leave::run(app, &client, &node, force).await,
+        ClusterCommand::DataGroups { count } => {
+            let (path, body) = (
+                ["admin", "cluster", "data-groups"],
+                DataGroupsRequest { count },
+            );
+            let answer = client.json(Method::PUT, &path, &body).await?;
+            done(
+                app,
+                &answer,
+                format!("The cluster has {count} data groups."),
+            )
+        }
         ClusterCommand::Transfer { group, node } => {
             let path = ["admin", "cluster", "groups", &group, "transfer"];
             let body = TransferRequest { node: node.clone() };

@@ -6,8 +6,10 @@ use actix_web::HttpResponse;
 use actix_web::http::StatusCode;
 use orama_actors::audit::AuditScope;
 use orama_cluster::membership::Departure;
-use orama_proto::api::{DrainRequest, LeaveResponse, RegisterValue, TransferRequest};
-use orama_proto::limits::JSON_BODY_MAX_BYTES;
+use orama_proto::api::{
+    DataGroupsRequest, DrainRequest, LeaveResponse, RegisterValue, TransferRequest,
+};
+use orama_proto::limits::{DATA_GROUPS_MAX, JSON_BODY_MAX_BYTES};
 use orama_proto::{ApiError, GroupId, NodeId};
 
 use super::Api;
@@ -54,6 +56,23 @@ impl Api {
         let answered_by = self.platform.cluster().node_id();
         let (status, body) = leave_response(node, departure, answered_by);
         respond::json(status, &body)
+    }
+
+    pub(super) async fn set_data_groups(&self, call: Call) -> Result<HttpResponse, ApiError> {
+        let request_id = call.request_id.clone();
+        let DataGroupsRequest { count } = body_of(call, "data groups").await?;
+        if !(1..=DATA_GROUPS_MAX).contains(&(count as usize)) {
+            return Err(ApiError::validation(format!(
+                "count: must be from 1 to {DATA_GROUPS_MAX}"
+            )));
+        }
+        let grown = self.platform.admin().grow_data_groups(&request_id, count);
+        message(&match grown.await? {
+            true => format!("The cluster has {count} data groups"),
+            false => format!(
+                "The cluster has {count} data groups. The new ones get namespaces once they are replicated"
+            ),
+        })
     }
 
     pub(super) async fn transfer_group(&self, call: Call) -> Result<HttpResponse, ApiError> {

@@ -324,6 +324,7 @@ endpoints! { |api, call|
     ConsoleLink => api.console_link(),
     DrainNode => api.drain_node(call).await,
     RemoveNode => api.remove_node(&call).await,
+    SetDataGroups => api.set_data_groups(call).await,
     TransferGroup => api.transfer_group(call).await,
     GetRegister => api.get_register(&call).await,
     SetRegister => api.set_register(call).await,

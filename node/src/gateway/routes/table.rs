@@ -40,12 +40,12 @@ use orama_proto::api::workflows::{
 };
 use orama_proto::api::{
     ActorList, ClusterStatus, CreateKeyRequest, CreateKeyResponse, CreateNamespaceRequest,
-    CreateNamespaceResponse, CreateTokenRequest, DeployForm, DeployResponse, DrainRequest,
-    EnabledResponse, FunctionList, KeyList, LeaveResponse, LogsDeleted, LogsPage, LogsResponse,
-    MasterKeyStatus, Message, ModuleStored, NamespaceList, PresenceList, PublishTogetherRequest,
-    PublishTogetherResponse, RegisterValue, RestoredKeys, RestoredModule, RestoredNamespace,
-    Revocation, RollbackRequest, RollbackResponse, SecretList, SecretResponse, SetSecretRequest,
-    TokenResponse, TopicList, TransferRequest, UsageList, VersionList, WhoAmI,
+    CreateNamespaceResponse, CreateTokenRequest, DataGroupsRequest, DeployForm, DeployResponse,
+    DrainRequest, EnabledResponse, FunctionList, KeyList, LeaveResponse, LogsDeleted, LogsPage,
+    LogsResponse, MasterKeyStatus, Message, ModuleStored, NamespaceList, PresenceList,
+    PublishTogetherRequest, PublishTogetherResponse, RegisterValue, RestoredKeys, RestoredModule,
+    RestoredNamespace, Revocation, RollbackRequest, RollbackResponse, SecretList, SecretResponse,
+    SetSecretRequest, TokenResponse, TopicList, TransferRequest, UsageList, VersionList, WhoAmI,
 };
 use orama_proto::audit::AuditPage;
 use orama_proto::function::FunctionInfo;
@@ -509,6 +509,9 @@ pub(crate) const ROUTES: &[Route] = &[
             "Removes a node from the cluster. Returns 202 while its data is still being moved.",
             &[(200, json::<LeaveResponse>), (202, json::<LeaveResponse>)],
         ),
+    on(PUT, "/v1/admin/cluster/data-groups", Admin, Endpoint::SetDataGroups)
+        .takes(json::<DataGroupsRequest>)
+        .returns("Raises the number of data groups. New namespaces then go to the group with the fewest.", &[(200, json::<Message>)]),
     on(POST, "/v1/admin/cluster/groups/{group}/transfer", Admin, Endpoint::TransferGroup)
         .takes(json::<TransferRequest>)
         .returns("Transfers the leadership of a Raft group to a node.", &[(200, json::<Message>)]),
