@@ -2,8 +2,23 @@
 //! clients reach every node over links of their own.
 
 use std::collections::BTreeSet;
+use std::sync::mpsc;
+use std::thread::JoinHandle;
+use std::time::Duration;
 
-use super::Cluster;
+use super::{Cluster, network};
+
+/// See [`Cluster::flap`].
+pub struct Flapping(Option<(mpsc::Sender<()>, JoinHandle<()>)>);
+
+impl Drop for Flapping {
+    fn drop(&mut self) {
+        if let Some((stop, thread)) = self.0.take() {
+            drop(stop);
+            let _ = thread.join();
+        }
+    }
+}
 
 /// The faults of all links.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -12,6 +27,8 @@ pub(super) struct Faults {
     pub cut: BTreeSet<(usize, usize)>,
     /// Packets that reach any node are dropped with this chance, percent.
     pub loss: u32,
+    /// Packets from and to these nodes are dropped if they match an nftables expression.
+    pub dropped: Vec<(usize, String)>,
     /// What these nodes send is limited to so many kbit/s.
     pub slow: Vec<(usize, u32)>,
 }
@@ -38,6 +55,32 @@ impl Cluster {
     pub fn loss(&mut self, percent: u32) {
         self.faults.loss = percent;
         self.apply_faults();
+    }
+    /// This many percent of the packets from and to one node are lost.
+    pub fn lossy(&mut self, i: usize, percent: u32) {
+        self.faults
+            .dropped
+            .push((i, format!("numgen random mod 100 < {percent}")));
+        self.apply_faults();
+    }
+    /// Packets of over 1,000 bytes from and to one node are lost, as behind a wrong MTU.
+    pub fn drop_large_packets(&mut self, i: usize) {
+        self.faults.dropped.push((i, "meta length > 1000".into()));
+        self.apply_faults();
+    }
+    /// Cuts a node off and reconnects it in turns, until the result is dropped.
+    pub fn flap(&self, i: usize, down: Duration, up: Duration) -> Flapping {
+        let (stop, stopped) = mpsc::channel::<()>();
+        let thread = std::thread::spawn(move || {
+            let goes_on = |time| stopped.recv_timeout(time) == Err(mpsc::RecvTimeoutError::Timeout);
+            while goes_on(Duration::ZERO) {
+                network::attach(i, false);
+                goes_on(down);
+                network::attach(i, true);
+                goes_on(up);
+            }
+        });
+        Flapping(Some((stop, thread)))
     }
     /// A node sends no faster than this.
     pub fn slow(&mut self, i: usize, kbit: u32) {

@@ -40,7 +40,12 @@ impl Cluster {
         for text in &self.options.allowed {
             builder = builder.allow_error(text);
         }
+        let proxy = self.options.latency.as_ref().map(|latency| {
+            let proxy = latency.proxy(self.links.own_address(), self.links.socket(i));
+            format!("/ip4/{}/tcp/{}", proxy.ip(), proxy.port())
+        });
         self.slots.push(Slot {
+            proxy,
             node: builder.prepare(),
             entry,
             disk,
@@ -58,7 +63,14 @@ impl Cluster {
             args.push("--worker".into());
         }
         for other in (0..self.len()).filter(|other| *other != i) {
-            args.extend(["--join".into(), self.links.multiaddr(other)]);
+            let proxy = self.slots[other].proxy.clone();
+            args.extend([
+                "--join".into(),
+                proxy.unwrap_or_else(|| self.links.multiaddr(other)),
+            ]);
+        }
+        if let Some(proxy) = &self.slots[i].proxy {
+            args.extend(["--mesh-advertise".into(), proxy.clone()]);
         }
         args.extend(self.options.args.iter().cloned());
         args

@@ -9,6 +9,7 @@ mod chaos;
 mod disk;
 mod faults;
 mod grow;
+mod latency;
 mod load;
 mod network;
 mod registers;
@@ -16,6 +17,8 @@ mod status;
 
 pub use chaos::{Chaos, Fault};
 pub use disk::SmallDisk;
+pub use faults::Flapping;
+pub use latency::Latency;
 pub use load::{Invocations, Outcomes};
 pub use network::{Net, free_port, in_private_network};
 pub use registers::{Registers, final_reads};
@@ -51,6 +54,8 @@ pub struct Options {
     pub small_disks: Vec<(usize, u64)>,
     /// For the first nodes, a command that each is started through.
     pub wrappers: Vec<Vec<String>>,
+    /// Nodes reach each other through proxies with this delay.
+    pub latency: Option<Latency>,
 }
 
 impl Default for Options {
@@ -64,6 +69,7 @@ impl Default for Options {
             program: None,
             small_disks: Vec::new(),
             wrappers: Vec::new(),
+            latency: None,
         }
     }
 }
@@ -92,6 +98,8 @@ struct Slot {
     node: Node,
     entry: Entry,
     disk: Option<SmallDisk>,
+    /// The multiaddress of its proxy.
+    proxy: Option<String>,
 }
 
 /// A running cluster. Nodes are named by their place from 0 on; their names are `n1` and so on.

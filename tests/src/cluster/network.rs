@@ -206,6 +206,13 @@ impl Links {
     pub(super) fn socket(&self, i: usize) -> SocketAddr {
         self.places[i].mesh
     }
+    /// The test's own address on the mesh.
+    pub(super) fn own_address(&self) -> std::net::IpAddr {
+        match self.net {
+            Net::Loopback => Ipv4Addr::LOCALHOST.into(),
+            Net::Namespaces => Ipv4Addr::new(198, 18, 0, 1).into(),
+        }
+    }
     /// The address clients reach a node's gateway at.
     pub(super) fn host(&self, i: usize) -> String {
         match self.net {
@@ -294,6 +301,15 @@ impl Links {
             for (from, _) in faults.cut.iter().filter(|(_, to)| *to == i) {
                 rule(format!("ip saddr {}", self.places[*from].mesh.ip()));
             }
+            for (node, matching) in &faults.dropped {
+                match *node == i {
+                    true => rule(matching.clone()),
+                    false => rule(format!(
+                        "ip saddr {} {matching}",
+                        self.places[*node].mesh.ip()
+                    )),
+                }
+            }
             if faults.loss > 0 {
                 rule(format!("numgen random mod 100 < {}", faults.loss));
             }
@@ -332,6 +348,19 @@ impl Drop for Links {
             }
         }
     }
+}
+
+/// Connects a node to the mesh's bridge, or disconnects it without its noticing.
+pub(super) fn attach(i: usize, is_attached: bool) {
+    let bridge: &[&str] = if is_attached {
+        &["master", "mesh"]
+    } else {
+        &["nomaster"]
+    };
+    must(
+        "ip",
+        &[&["link", "set", &format!("mesh{i}")], bridge].concat(),
+    );
 }
 
 fn entering(pid: &str, program: &str) -> Command {

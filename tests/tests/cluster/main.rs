@@ -1,8 +1,10 @@
 //! Several nodes as one platform: how they come together, grow, shrink, fail and return.
 
+mod alerts;
 mod audit;
 mod backup;
 mod basics;
+mod data_groups;
 mod deploys;
 mod erasure;
 mod faults;
@@ -10,6 +12,7 @@ mod last_use;
 mod leader;
 mod limits;
 mod logs;
+mod network;
 mod opentelemetry;
 mod rate_limits;
 mod readiness;

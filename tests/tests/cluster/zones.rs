@@ -1,10 +1,16 @@
-//! Replicas and voters are spread over zones, so that a cluster goes on without any one of them.
+//! Replicas, voters and files are spread over zones, so that a cluster goes on without any one of them.
 
 use std::collections::BTreeSet;
 
+use futures::future::join_all;
 use orama_proto::api::ClusterStatus;
 use orama_tests::Orama;
 use orama_tests::cluster::{Cluster, Options};
+use reqwest::Method;
+use reqwest::multipart::{Form, Part};
+use serde_json::Value;
+
+use crate::network::until;
 
 /// The first group whose voters are not in three zones.
 fn crowded(status: &ClusterStatus) -> Option<String> {
@@ -63,4 +69,67 @@ async fn a_cluster_goes_on_without_the_zone_that_has_half_of_its_nodes() {
     );
     let namespaces = orama.ok(&["namespace", "list"]).await;
     assert!(!namespaces.contains("check-"), "{namespaces}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn files_move_to_new_zones_and_survive_the_loss_of_the_first() {
+    let options = Options {
+        env: vec![("ORAMA_ZONE".into(), "north".into())],
+        ..Options::default()
+    };
+    let mut cluster = Cluster::start(3, options).await;
+    let shop = cluster.node(0).tenant("shop").await;
+    let upload = async |n: usize| {
+        let form = Form::new().part("file", Part::text(n.to_string()).file_name("f"));
+        let request = shop
+            .request(Method::POST, "/v1/storage/upload")
+            .multipart(form);
+        let stored: Value = request.send().await.unwrap().json().await.unwrap();
+        stored["cid"]
+            .as_str()
+            .unwrap_or_else(|| panic!("{stored}"))
+            .to_owned()
+    };
+    let mut files = join_all((0..8).map(upload)).await;
+    for zone in ["south", "west"] {
+        let node = cluster.add_later();
+        cluster
+            .node_mut(node)
+            .reconfigure(|builder| builder.env("ORAMA_ZONE", zone));
+        cluster.start_node(node).await;
+    }
+    let is_spread = |status: &ClusterStatus| {
+        let groups = status.groups[1..].to_vec();
+        crowded(&ClusterStatus {
+            groups,
+            ..status.clone()
+        })
+    };
+    cluster.wait_until(3, is_spread).await;
+    let is_in = |node: usize, cid: &String| {
+        let dirs = std::fs::read_dir(cluster.node(node).data_dir().join("files")).unwrap();
+        dirs.flatten().any(|dir| dir.path().join(cid).exists())
+    };
+    until("the copies", async || {
+        files.iter().all(|cid| is_in(3, cid) && is_in(4, cid))
+    })
+    .await;
+    let is_idle = async |node| cluster.node(node).metric("orama_files_rebalancing").await == 0.0;
+    until("the records", async || {
+        !join_all((0..5).map(is_idle)).await.contains(&false)
+    })
+    .await;
+    files.extend(join_all((8..16).map(upload)).await);
+
+    for north in 0..3 {
+        cluster.kill(north);
+    }
+    let through = cluster.node(4).tenant_of(&shop);
+    for (n, cid) in files.iter().enumerate() {
+        let path = format!("/v1/storage/get/{cid}");
+        until(cid, async || {
+            through.get(&path).await.text() == n.to_string()
+        })
+        .await;
+    }
 }

@@ -1,13 +1,13 @@
 //! A real Prometheus scrapes a node, and evaluates the queries of the dashboards and the alerts.
 
 use std::path::Path;
-use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+use orama_tests::prometheus::Prometheus;
 use orama_tests::sql::Database;
-use orama_tests::{Deploy, Node, Orama, PATIENCE, guests, http_client};
+use orama_tests::{Deploy, Node, Orama, PATIENCE, guests};
 use reqwest::Method;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 /// The dashboards whose panels all have series under this test's load. The queries of the others must be valid.
 const FILLED: [&str; 2] = ["tenants.json", "functions.json"];
@@ -19,68 +19,6 @@ const ALERTS: [&str; 3] = [
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
-}
-
-struct Prometheus {
-    url: String,
-    http: reqwest::Client,
-    _process: tokio::process::Child,
-}
-
-impl Prometheus {
-    async fn start(node: &Node) -> Self {
-        let mut install = Command::new(root().join("scripts/install-promtool.sh"));
-        let installed = install.arg("prometheus").output().unwrap();
-        assert!(installed.status.success(), "{installed:?}");
-        let program = String::from_utf8(installed.stdout).unwrap();
-
-        let dir = node.scratch();
-        let target = node.metrics_url().trim_start_matches("http://");
-        let config = json!({
-            "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
-            "rule_files": [root().join("deploy/prometheus/rules.yaml")],
-            "scrape_configs": [{"job_name": "any", "static_configs": [{"targets": [target]}]}],
-        });
-        std::fs::write(dir.join("prometheus.yaml"), config.to_string()).unwrap();
-        let log = dir.join("prometheus.log");
-        let process = tokio::process::Command::new(program.trim())
-            .current_dir(dir)
-            .args([
-                "--config.file=prometheus.yaml",
-                "--storage.tsdb.path=prometheus",
-                "--web.listen-address=127.0.0.1:0",
-            ])
-            .stdout(Stdio::null())
-            .stderr(std::fs::File::create(&log).unwrap())
-            .kill_on_drop(true)
-            .spawn()
-            .unwrap();
-        let deadline = Instant::now() + PATIENCE;
-        loop {
-            let log = std::fs::read_to_string(&log).unwrap();
-            let listening = log.lines().find(|line| line.contains("\"Listening on\""));
-            if let Some((_, address)) = listening.and_then(|line| line.split_once("address="))
-                && log.contains("Server is ready")
-            {
-                return Self {
-                    url: format!("http://{address}/api/v1/query"),
-                    http: http_client(),
-                    _process: process,
-                };
-            }
-            assert!(Instant::now() < deadline, "{log}");
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    }
-
-    /// The series of a valid query.
-    async fn query(&self, query: &str) -> Vec<Value> {
-        let url = reqwest::Url::parse_with_params(&self.url, [("query", query)]).unwrap();
-        let response = self.http.get(url).send().await.unwrap();
-        let body: Value = response.json().await.unwrap();
-        assert_eq!(body["status"], "success", "{query}: {body}");
-        body["data"]["result"].as_array().unwrap().clone()
-    }
 }
 
 /// The queries of a dashboard's panels and variables, with all nodes and namespaces selected.
@@ -119,7 +57,7 @@ async fn a_flooding_tenant_fills_the_panels_and_raises_the_alerts() {
         .env("ORAMA_MESH_LISTEN", "/ip4/127.0.0.1/tcp/0")
         .start()
         .await;
-    let prometheus = Prometheus::start(&node).await;
+    let prometheus = Prometheus::start(&[&node]).await;
     let (shop, blog) = (node.tenant("shop").await, node.tenant("blog").await);
     node.tenant("suspended").await;
     let fails = guests::wat(

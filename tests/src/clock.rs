@@ -1,0 +1,45 @@
+//! A wall clock that a test can set while a node runs.
+
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+use std::process::Command;
+
+use tempfile::TempDir;
+
+use crate::NodeBuilder;
+
+pub struct Clock {
+    dir: TempDir,
+    offset: File,
+}
+
+impl Default for Clock {
+    fn default() -> Self {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let source = concat!(env!("CARGO_MANIFEST_DIR"), "/src/clock.c");
+        let mut compiler = Command::new("cc");
+        compiler.args(["-shared", "-fPIC", "-Wall", "-Werror", source, "-ldl", "-o"]);
+        let output = compiler.arg(dir.path().join("clock.so")).output();
+        let output = output.expect("a C compiler");
+        assert!(output.status.success(), "{output:?}");
+        let offset = File::create(dir.path().join("offset")).expect("a file");
+        let clock = Self { dir, offset };
+        clock.set_ahead(0);
+        clock
+    }
+}
+
+impl Clock {
+    /// Makes a node read this clock.
+    pub fn install(&self, builder: NodeBuilder) -> NodeBuilder {
+        let path = |name: &str| self.dir.path().join(name).display().to_string();
+        builder
+            .env("LD_PRELOAD", path("clock.so"))
+            .env("CLOCK_OFFSET_FILE", path("offset"))
+    }
+
+    pub fn set_ahead(&self, seconds: i64) {
+        let written = self.offset.write_all_at(&seconds.to_ne_bytes(), 0);
+        written.expect("the offset is written");
+    }
+}

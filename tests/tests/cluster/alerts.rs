@@ -1,0 +1,105 @@
+//! Every alert that pages fires in a real Prometheus, from a real fault.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use orama_tests::cluster::{Cluster, Convergence, Net, Options, SmallDisk, in_private_network};
+use orama_tests::prometheus::Prometheus;
+use orama_tests::sql::Database;
+
+use crate::network::until;
+
+const THREE: Convergence = Convergence {
+    members: 3,
+    voters: 3,
+};
+
+async fn paging(prometheus: &Prometheus) -> BTreeSet<String> {
+    let firing = prometheus
+        .query(r#"ALERTS{alertstate="firing",severity="page"}"#)
+        .await;
+    firing
+        .iter()
+        .map(|it| it["metric"]["alertname"].as_str().unwrap().to_owned())
+        .collect()
+}
+
+#[test]
+#[ignore = "waits for the alerts' delays; `./check --full` runs it"]
+fn each_paging_alert_fires() {
+    in_private_network(async |net| {
+        if net == Net::Loopback || !SmallDisk::is_permitted() {
+            return;
+        }
+        let allowed = ["fenced", "differs", "diverge"].map(String::from).into();
+        let options = Options {
+            net,
+            allowed,
+            small_disks: vec![(0, 1_400)],
+            ..Options::default()
+        };
+        let mut cluster = Cluster::start(3, options).await;
+        cluster.converged(THREE).await;
+        let shop = cluster.node(0).tenant("shop").await;
+        cluster.node(0).tenant("half-there").await;
+        let database = Database::of(&shop);
+        database
+            .exec("CREATE TABLE t AS SELECT 1 AS n", vec![])
+            .await
+            .done();
+        cluster.converged(THREE).await;
+        let prometheus = Prometheus::start(&[0, 1, 2].map(|i| cluster.node(i))).await;
+        let mut fired = BTreeSet::new();
+        let mut fires = async |name: &str| {
+            until(name, async || paging(&prometheus).await.contains(name)).await;
+            fired.insert(name.to_owned());
+        };
+        let scraped = async || prometheus.query("orama_cluster_epoch").await.len() == 3;
+        until("all nodes are scraped", scraped).await;
+        assert_eq!(paging(&prometheus).await, BTreeSet::new());
+        cluster.disk(0).fill(900);
+        let filled = Instant::now();
+
+        cluster.isolate(0);
+        cluster.isolate(1);
+        fires("OramaGroupWithoutLeader").await;
+        cluster.heal();
+        cluster.converged(THREE).await;
+        let is_resolved = async || {
+            !paging(&prometheus)
+                .await
+                .contains("OramaGroupWithoutLeader")
+        };
+        until("the alert is resolved", is_resolved).await;
+
+        cluster.stop(2).await;
+        fires("OramaNodeDown").await;
+        let dir = cluster.node(2).data_dir().to_owned();
+        assert!(orama_raft::testing::lose_pairs(&dir.join("state"), b"half-there").unwrap() > 0);
+        let group = cluster.group_of(0, "shop").await;
+        let files = std::fs::read_dir(dir.join(format!("databases/{group:08x}/live"))).unwrap();
+        let files = files
+            .map(|file| file.unwrap().path())
+            .filter(|it| it.extension() == Some("db".as_ref()));
+        let change = |file| {
+            rusqlite::Connection::open(file)
+                .unwrap()
+                .execute("UPDATE t SET n = 7", [])
+                .ok()
+        };
+        assert_eq!(files.filter_map(change).sum::<usize>(), 1);
+        cluster.start_node(2).await;
+        prometheus.scrape(&[0, 1, 2].map(|i| cluster.node(i)));
+        until("all nodes are scraped", scraped).await;
+        database.exec("UPDATE t SET n = n + 1", vec![]).await.done();
+        fires("OramaDatabaseDiffers").await;
+        fires("OramaMetadataDiffer").await;
+
+        tokio::time::sleep_until((filled + Duration::from_secs(300)).into()).await;
+        fires("OramaDiskFilling").await;
+        cluster.kill_all();
+        fires("OramaDown").await;
+        let rules = include_str!("../../../charts/orama/files/rules.yaml");
+        assert_eq!(fired.len(), rules.matches("severity: page").count());
+    });
+}

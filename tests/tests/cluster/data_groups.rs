@@ -1,0 +1,261 @@
+//! A cluster gains data groups. New namespaces use them, and existing data stays where it is.
+
+use std::collections::BTreeMap;
+
+use futures::future::join_all;
+use orama_proto::api::{ClusterStatus, NamespaceList};
+use orama_tests::cluster::{Cluster, Convergence, Options};
+use orama_tests::sql::Database;
+use orama_tests::{Node, Orama, Tenant, older_release, orama_binary};
+use reqwest::Method;
+use serde_json::json;
+
+use crate::network::until;
+
+fn operator(node: &Node) -> Orama {
+    Orama::new()
+        .env("ORAMA_API_URL", node.url())
+        .env("ORAMA_ADMIN_TOKEN", node.admin_token())
+}
+
+async fn groups(node: &Node) -> BTreeMap<String, u32> {
+    let list = node.admin(Method::GET, "/v1/admin/namespaces", None).await;
+    let list: NamespaceList = list.expect(200).parse();
+    list.namespaces
+        .into_iter()
+        .map(|it| (it.name, it.data_group.unwrap()))
+        .collect()
+}
+
+/// A namespace whose database has its name.
+async fn filled(node: &Node, name: String) -> Tenant {
+    let tenant = node.tenant(&name).await;
+    let create = format!("CREATE TABLE t AS SELECT 'marker-{name}' AS name");
+    Database::of(&tenant).exec(&create, vec![]).await.done();
+    tenant
+}
+
+async fn verify(node: &Node, tenants: &[Tenant]) {
+    for tenant in tenants {
+        let database = Database::of(&node.tenant_of(tenant));
+        let name = database.value("SELECT name FROM t", vec![]).await;
+        assert_eq!(name, format!("marker-{}", tenant.namespace));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn added_groups_take_a_burst_and_survive_erasure_backup_and_recovery() {
+    let env = [("ORAMA_DATA_GROUPS", "2"), ("ORAMA_ERASURE_DEADLINE", "5s")];
+    let env = env.map(|(name, value)| (name.into(), value.into())).into();
+    let mut cluster = Cluster::start(
+        3,
+        Options {
+            env,
+            ..Options::default()
+        },
+    )
+    .await;
+    let worker = cluster.add_worker().await;
+    let mut tenants = join_all((0..2).map(|n| filled(cluster.node(0), format!("old-{n}")))).await;
+    let old = groups(cluster.node(0)).await;
+    let count = async |tenant: &Tenant, expected: u32| {
+        for key in 0..8 {
+            let body = json!({"dmap": "counts", "key": key.to_string()});
+            let counted = tenant.json(Method::POST, "/v1/cache/incr", &body).await;
+            assert_eq!(counted.expect(200).json()["value"], expected);
+        }
+    };
+    count(&tenants[0], 1).await;
+
+    let orama = operator(cluster.node(1));
+    let is_open = async || {
+        orama
+            .ok(&["cluster", "data-groups", "4"])
+            .await
+            .trim()
+            .ends_with("has 4 data groups")
+    };
+    until("the groups are open", is_open).await;
+    let lowered = orama.run(&["cluster", "data-groups", "3"]).await;
+    assert!(lowered.stderr.contains("cannot be removed"), "{lowered:?}");
+    tenants.extend(join_all((0..9).map(|n| filled(cluster.node(n % 4), format!("new-{n}")))).await);
+    let all = groups(cluster.node(2)).await;
+    assert!(old.iter().all(|(name, group)| all[name] == *group));
+    for group in 1..=4 {
+        assert!(
+            (2..=3).contains(&all.values().filter(|it| **it == group).count()),
+            "{all:?}"
+        );
+    }
+    assert_eq!(cluster.group_of(0, "new-0").await, all["new-0"]);
+    assert!(orama.ok(&["namespace", "list"]).await.contains("data-4"));
+    verify(cluster.node(worker), &tenants).await;
+    count(&tenants[0], 2).await;
+
+    let erased = tenants
+        .iter()
+        .position(|it| all[&it.namespace] == 4)
+        .unwrap();
+    let erased = tenants.remove(erased).namespace;
+    let is_stored = || {
+        let mut grep = std::process::Command::new("grep");
+        grep.args(["-rqs", &format!("marker-{erased}")]);
+        grep.args((0..3).map(|i| cluster.node(i).data_dir()))
+            .status()
+            .unwrap()
+            .success()
+    };
+    assert!(is_stored());
+    orama.ok(&["namespace", "delete", &erased, "--force"]).await;
+    until("the erasure", async || !is_stored()).await;
+
+    // A backup does not depend on the number of groups.
+    let (backup, key) = (tempfile::tempdir().unwrap(), "A".repeat(43) + "=");
+    let backup = backup.path().to_str().unwrap();
+    orama
+        .env("ORAMA_BACKUP_KEY", &key)
+        .ok(&["backup", backup])
+        .await;
+    let other = Cluster::founder(Options::default()).await;
+    let restorer = operator(other.node(0)).env("ORAMA_BACKUP_KEY", &key);
+    restorer.ok(&["cluster", "data-groups", "6"]).await;
+    restorer.ok(&["restore", backup]).await;
+    verify(other.node(0), &tenants).await;
+
+    cluster
+        .converged(Convergence {
+            members: 3,
+            voters: 3,
+        })
+        .await;
+    cluster.kill_all();
+    let dirs = [0, 1, 2].map(|i| cluster.node(i).data_dir().to_str().unwrap().to_owned());
+    let report = Orama::new()
+        .ok(&[
+            "node",
+            "recover",
+            "--data-dir",
+            &dirs[0],
+            &dirs[1],
+            &dirs[2],
+        ])
+        .await;
+    assert!(report.contains("data-4"), "{report}");
+    // It names the directory with the newest metadata.
+    let best = (0..3)
+        .find(|i| report.contains(&format!("--data-dir {}", dirs[*i])))
+        .unwrap();
+    let mut recover = vec!["node", "recover", "--yes", "--data-dir", &dirs[best]];
+    recover.extend((0..3).filter(|i| *i != best).map(|i| dirs[i].as_str()));
+    Orama::new().ok(&recover).await;
+    cluster
+        .node_mut(best)
+        .reconfigure(|builder| builder.env("ORAMA_DATA_GROUPS", "9"));
+    cluster.start_node(best).await;
+    verify(cluster.node(best), &tenants).await;
+    assert!(
+        cluster
+            .node(best)
+            .log()
+            .contains("--data-groups applies only to a new cluster")
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts nine nodes; `./check --full` runs it"]
+async fn nine_members_share_the_writes_of_thirty_namespaces() {
+    let mut cluster = Cluster::start(3, Options::default().several_data_groups()).await;
+    for _ in 3..9 {
+        cluster.add().await;
+    }
+    let is_balanced = |status: &ClusterStatus| {
+        let holds = |id| {
+            status.groups[1..]
+                .iter()
+                .filter(|it| it.voters.contains(id))
+                .count()
+        };
+        let counts = Vec::from_iter(status.nodes.iter().map(|node| holds(&node.id)));
+        let is_moving = status.groups[1..].iter().any(|it| !it.learners.is_empty());
+        (counts != [3; 9] || is_moving).then(|| format!("{counts:?}"))
+    };
+    cluster.wait_until(0, is_balanced).await;
+    let tenants =
+        join_all((0..30).map(|n| filled(cluster.node(n % 9), format!("tenant-{n}")))).await;
+    let applied = async || {
+        let of_node = async |i| cluster.node(i).metrics_text().await;
+        let entries = |text: String| -> f64 {
+            let lines = text
+                .lines()
+                .filter(|it| it.starts_with("orama_raft_applied_index{group=\"data-"));
+            lines
+                .map(|line| line.rsplit(' ').next().unwrap().parse::<f64>().unwrap())
+                .sum()
+        };
+        Vec::from_iter(join_all((0..9).map(of_node)).await.into_iter().map(entries))
+    };
+    let before = applied().await;
+    let write = async |tenant| {
+        for _ in 0..50 {
+            Database::of(tenant)
+                .exec("INSERT INTO t VALUES ('')", vec![])
+                .await
+                .done();
+        }
+    };
+    join_all(tenants.iter().map(write)).await;
+    let writes = Vec::from_iter(
+        applied()
+            .await
+            .iter()
+            .zip(before)
+            .map(|(after, before)| after - before),
+    );
+    let mean = writes.iter().sum::<f64>() / 9.0;
+    println!("entries applied by each member: {writes:?}");
+    assert!(mean > 450.0 && writes.iter().all(|count| *count <= 1.5 * mean));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs release 0.2.14; `./check --full` runs it"]
+async fn groups_are_added_only_without_older_nodes() {
+    let options = Options {
+        program: Some(older_release("0.2.14")),
+        ..Options::default()
+    };
+    let mut cluster = Cluster::start(3, options).await;
+    let worker = cluster.add_worker().await;
+    let mut tenants = vec![filled(cluster.node(0), "old".into()).await];
+    let grow = async |node: &Node| {
+        let body = Some(json!({"count": 6}));
+        node.admin(Method::PUT, "/v1/admin/cluster/data-groups", body)
+            .await
+            .status
+    };
+    for node in 0..3 {
+        cluster.stop(node).await;
+        cluster
+            .node_mut(node)
+            .reconfigure(|builder| builder.binary(orama_binary()));
+        cluster.start_node(node).await;
+        assert_eq!(grow(cluster.node(0)).await, 503);
+        tenants.push(filled(cluster.node(0), format!("mixed-{node}")).await);
+        verify(cluster.node(worker), &tenants).await;
+    }
+    cluster.stop(worker).await;
+    until("groups are added", async || {
+        grow(cluster.node(0)).await == 200
+    })
+    .await;
+    tenants.push(filled(cluster.node(0), "new".into()).await);
+    verify(cluster.node(1), &tenants).await;
+    let member = cluster.add_later();
+    for node in [worker, member] {
+        let refusal = cluster.try_start_node(node).await.unwrap_err();
+        assert!(
+            refusal.stderr.contains("version 0.2.14"),
+            "{}",
+            refusal.stderr
+        );
+    }
+}

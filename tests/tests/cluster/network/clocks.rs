@@ -1,0 +1,81 @@
+//! A clock that is ten minutes ahead for a moment stops nothing for ten minutes.
+
+use orama_tests::clock::Clock;
+
+use super::*;
+
+async fn start_run(tenant: &Tenant, id: &str, delay: &str) {
+    let input = json!({ "id": id, "delay": delay });
+    let path = format!("/v1/functions/app/runs?id={id}");
+    tenant.json(Method::POST, &path, &input).await.expect(202);
+    let status =
+        async || tenant.get(&format!("/v1/runs/{id}")).await.json()["run"]["status"].clone();
+    until("the run sleeps", async || status().await != "running").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn schedules_and_sleeps_resume_on_a_single_node() {
+    let clock = Clock::default();
+    let node = clock.install(Node::builder()).start().await;
+    let shop = application(&node).await;
+    clock.set_ahead(600);
+    let ticks = seen(&shop, "tick").await;
+    until("ticks by the wrong clock", async || {
+        seen(&shop, "tick").await > ticks + 1
+    })
+    .await;
+    start_run(&shop, "short", "5s").await;
+    start_run(&shop, "long", "1h").await;
+    clock.set_ahead(0);
+    let ticks = seen(&shop, "tick").await;
+    until("ticks", async || seen(&shop, "tick").await > ticks + 1).await;
+    until("the short sleep ends", async || {
+        seen(&shop, "run").await == 1
+    })
+    .await;
+    assert!(shop.get("/v1/runs/long").await.json()["run"]["ended_at"].is_null());
+    for line in [
+        "the clock was set back",
+        "a schedule last ran by a clock that was ahead",
+    ] {
+        assert!(node.log().contains(line), "{}", node.log_tail());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_with_a_wrong_clock_hands_over_and_starts_nothing_early() {
+    let clock = Clock::default();
+    let mut cluster = three(Options::default()).await;
+    cluster.stop(0).await;
+    cluster
+        .node_mut(0)
+        .reconfigure(|builder| clock.install(builder));
+    cluster.start_node(0).await;
+    let shop = application(cluster.node(0)).await;
+    start_run(&shop, "later", "9m").await;
+    for group in [0, cluster.group_of(0, "shop").await] {
+        cluster.make_leader(1, group, 0).await;
+    }
+    clock.set_ahead(600);
+    let others = |status: &ClusterStatus| unless(is_led_without(status, "n1"), "other leaders");
+    cluster.wait_until(1, others).await;
+    // The event is stamped with the wrong time.
+    let message = json!({"topic": "orders", "data_base64": "eA=="});
+    let publish = async || {
+        shop.json(Method::POST, "/v1/pubsub/publish", &message)
+            .await
+            .status
+            == 200
+    };
+    until("publishing", publish).await;
+    until("the event", async || seen(&shop, "event").await > 0).await;
+    let ticks = seen(&shop, "tick").await;
+    until("ticks", async || seen(&shop, "tick").await > ticks).await;
+    assert_eq!(seen(&shop, "run").await, 0);
+    assert!(
+        cluster
+            .node(0)
+            .log()
+            .contains("this node's clock disagrees")
+    );
+}

@@ -1,0 +1,254 @@
+//! One quick test for each mechanism that handles bad links.
+
+use orama_tests::cluster::{Latency, Net, in_private_network};
+use orama_tests::{Heard, Orama, Subscriber};
+
+use super::*;
+
+/// Runs a test with three members and a worker, where links can be cut. `n1` leads every group.
+fn with_worker<F: Future<Output = ()>>(
+    args: &[&str],
+    test: impl FnOnce(Cluster, Tenant) -> F + Send,
+) {
+    in_private_network(async |net| {
+        if net == Net::Loopback {
+            return;
+        }
+        let args = args.iter().map(ToString::to_string).collect();
+        let env = vec![("ORAMA_DATA_GROUPS".into(), "1".into())];
+        let mut cluster = three(Options {
+            net,
+            args,
+            env,
+            ..Options::default()
+        })
+        .await;
+        cluster.add_worker().await;
+        let shop = cluster.node(0).tenant("shop").await;
+        let create = "CREATE TABLE seen (kind, id)";
+        Database::of(&shop).exec(create, vec![]).await.done();
+        for group in [0, 1] {
+            cluster.make_leader(0, group, 0).await;
+        }
+        test(cluster, shop).await;
+    });
+}
+
+async fn can_write(tenant: &Tenant) -> bool {
+    let (database, visit) = (
+        Database::of(tenant),
+        json!({"dmap": "counts", "key": "visits"}),
+    );
+    database
+        .exec("INSERT INTO seen VALUES ('row', 0)", vec![])
+        .await
+        .is_done()
+        && tenant
+            .json(Method::POST, "/v1/cache/incr", &visit)
+            .await
+            .status
+            == 200
+}
+
+fn operator(node: &Node) -> Orama {
+    Orama::new()
+        .env("ORAMA_API_URL", node.url())
+        .env("ORAMA_ADMIN_TOKEN", node.admin_token())
+}
+
+#[test]
+fn calls_and_revocations_go_around_a_cut_link() {
+    with_worker(&[], async |mut cluster, shop| {
+        let key = new_key(cluster.node(0)).await;
+        cluster.cut(0, 1);
+        cluster.cut(0, 3);
+        for node in 0..4 {
+            let is_named = |status: &ClusterStatus| {
+                let both = names_link(status, "n1", "n2") && names_link(status, "n1", "n4");
+                unless(
+                    both && status.silent.is_empty(),
+                    "both links, and no silent node",
+                )
+            };
+            cluster.wait_until(node, is_named).await;
+            let through = cluster.node(node).tenant_of(&shop);
+            until("writes", async || can_write(&through).await).await;
+            through
+                .deploy(Deploy::new("f", &guests::constant(&node.to_string())))
+                .await;
+        }
+        let shown = operator(cluster.node(2)).run(&["cluster", "status"]).await;
+        assert!(
+            shown.code == 1 && shown.stdout.contains("n1 <-> n2"),
+            "{shown:?}"
+        );
+
+        revoke(cluster.node(0), &key).await.expect(200);
+        for node in [1, 3] {
+            let through = cluster.node(node).tenant_of(&shop);
+            until("the revocation", async || {
+                status_with(&through, &key).await == 401
+            })
+            .await;
+        }
+        cluster.heal();
+        let is_whole = |status: &ClusterStatus| unless(!names_link(status, "n1", "n2"), "the link");
+        cluster.wait_until(2, is_whole).await;
+    });
+}
+
+#[test]
+fn a_node_that_is_cut_off_fails_calls_at_once() {
+    with_worker(&[], async |mut cluster, shop| {
+        cluster.isolate(0);
+        let node = cluster.node(0);
+        until("the probe fails", async || {
+            probe(node, "/quorumz").await == 503
+        })
+        .await;
+        assert_eq!(probe(node, "/readyz").await, 200);
+        let leaderless = async || node.metric("orama_cluster_groups_without_leader").await == 2.0;
+        until("no leader counts", leaderless).await;
+        let visit = json!({"dmap": "counts", "key": "visits"});
+        for (path, body) in [
+            ("/v1/rqlite/exec", json!({"sql": "DELETE FROM seen"})),
+            (
+                "/v1/rqlite/query",
+                json!({"sql": "SELECT 1", "level": "linearizable"}),
+            ),
+            ("/v1/cache/incr", visit.clone()),
+            ("/v1/cache/get", visit),
+        ] {
+            // Waiting for a leader would take five seconds every time.
+            let fails_at_once = async || {
+                let began = Instant::now();
+                let reply = shop.json(Method::POST, path, &body).await.expect(503);
+                reply.text().contains(r#""retryable":true"#)
+                    && began.elapsed() < Duration::from_secs(1)
+            };
+            until(path, fails_at_once).await;
+        }
+        cluster.heal();
+        until("writes", async || can_write(&shop).await).await;
+        until("the probe", async || {
+            probe(cluster.node(0), "/quorumz").await == 200
+        })
+        .await;
+    });
+}
+
+#[test]
+fn a_node_that_is_cut_off_is_named_in_a_revocation_and_stops_trusting_credentials() {
+    with_worker(
+        &["--max-credential-staleness", "15s"],
+        async |mut cluster, shop| {
+            let key = new_key(cluster.node(0)).await;
+            let mut subscriber = Subscriber::open(&shop, "news").await;
+            cluster.isolate(0);
+            let others =
+                |status: &ClusterStatus| unless(is_led_without(status, "n1"), "new leaders");
+            cluster.wait_until(1, others).await;
+            let revoke = ["key", "revoke", &key.id, "--namespace", "shop", "--force"];
+            let said = operator(cluster.node(1)).ok(&revoke).await;
+            assert!(said.contains("Not confirmed by n1"), "{said}");
+            until("503", async || status_with(&shop, &key).await == 503).await;
+            assert_eq!(subscriber.next().await, Heard::Closed(Some(1013)));
+            cluster.status(0).await;
+
+            cluster.heal();
+            let is_rejected = async || {
+                let status = status_with(&shop, &key).await;
+                assert_ne!(status, 200, "the node trusts the revoked key");
+                status == 401
+            };
+            until("401", is_rejected).await;
+            until("writes", async || can_write(&shop).await).await;
+        },
+    );
+}
+
+#[test]
+fn leadership_and_callers_leave_a_node_that_loses_packets() {
+    with_worker(&[], async |mut cluster, shop| {
+        // Few enough that the leader's heartbeats mostly arrive, so that it has to hand over by itself.
+        cluster.lossy(0, 15);
+        let is_avoided = |status: &ClusterStatus| {
+            let is_named = status.network.unstable == ["n1"];
+            unless(
+                is_named && is_led_without(status, "n1"),
+                "n1 is unstable and leads nothing",
+            )
+        };
+        cluster.wait_until(1, is_avoided).await;
+        let unstable = async || cluster.node(0).metric("orama_cluster_node_unstable").await == 1.0;
+        until("the metric", unstable).await;
+        let through = cluster.node(3).tenant_of(&shop);
+        until("writes", async || can_write(&through).await).await;
+    });
+}
+
+#[test]
+fn a_worker_that_was_removed_joins_again_and_no_message_is_lost_or_repeated() {
+    with_worker(&[], async |mut cluster, shop| {
+        let through = cluster.node(3).tenant_of(&shop);
+        let mut ends = [
+            Subscriber::open(&shop, "news").await,
+            Subscriber::open(&through, "news").await,
+        ];
+        let id = cluster.status(0).await.workers[0].id.clone();
+        let hears = async |end: &mut Subscriber, text: &str| {
+            assert_eq!(end.next().await, Heard::Message(text.into()));
+        };
+        ends[1].send("before").await;
+        for end in &mut ends {
+            hears(end, "before").await;
+        }
+        cluster.isolate(3);
+        let texts = ["from the member", "from the worker"];
+        let is_removed = |status: &ClusterStatus| unless(status.workers.is_empty(), "no worker");
+        cluster.wait_until(0, is_removed).await;
+        for (end, text) in ends.iter_mut().zip(texts) {
+            end.send(text).await;
+            hears(end, text).await;
+        }
+        cluster.heal();
+        for (end, text) in ends.iter_mut().zip(texts.into_iter().rev()) {
+            hears(end, text).await;
+        }
+        assert_eq!(cluster.status(0).await.workers[0].id, id);
+        shop.deploy(Deploy::new("f", &guests::constant("1"))).await;
+        until("the deploy", async || {
+            through.invoke("f", "").await.status == 200
+        })
+        .await;
+    });
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn distant_nodes_keep_their_leaders_with_a_longer_heartbeat() {
+    let latency = Latency::default();
+    let args = vec!["--raft-heartbeat".into(), "750ms".into()];
+    let cluster = three(Options {
+        args,
+        latency: Some(latency.clone()),
+        ..Options::default()
+    })
+    .await;
+    let shop = cluster.node(0).tenant("shop").await;
+    let database = Database::of(&shop);
+    database
+        .exec("CREATE TABLE seen (kind, id)", vec![])
+        .await
+        .done();
+    let meta_term = async || cluster.status(0).await.groups[0].term;
+    let term = meta_term().await;
+    latency.set(Duration::from_millis(150));
+    for node in 0..3 {
+        let through = cluster.node(node).tenant_of(&shop);
+        until("writes", async || can_write(&through).await).await;
+        // The lease is often over before the next heartbeat is acknowledged.
+        let (database, count) = (Database::of(&through), "SELECT count(*) FROM seen");
+        assert!(database.value_at("weak", count, vec![]).await.as_u64() > Some(node as u64));
+    }
+    assert_eq!(meta_term().await, term);
+}

@@ -1,0 +1,109 @@
+//! The cluster stays available on a bad network and with wrong clocks. `suite` has the long runs under load.
+
+mod clocks;
+mod links;
+mod suite;
+mod workload;
+
+use std::time::{Duration, Instant};
+
+use orama_proto::api::{ClusterStatus, CreateKeyResponse};
+use orama_tests::cluster::{Cluster, Convergence, Options};
+use orama_tests::sql::{Database, first_column};
+use orama_tests::{Deploy, Node, PATIENCE, Reply, Tenant, guests, http_client};
+use reqwest::Method;
+use serde_json::json;
+
+pub(crate) async fn until(what: &str, holds: impl AsyncFn() -> bool) {
+    let began = Instant::now();
+    while !holds().await {
+        assert!(began.elapsed() < PATIENCE, "not seen: {what}");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
+async fn three(options: Options) -> Cluster {
+    let cluster = Cluster::start(3, options).await;
+    let wanted = Convergence {
+        members: 3,
+        voters: 3,
+    };
+    cluster.converged(wanted).await;
+    cluster
+}
+
+/// A namespace whose function `app` records its events, runs and cron ticks.
+async fn application(node: &Node) -> Tenant {
+    let shop = node.tenant("shop").await;
+    // Without a unique constraint, which would hide a repeated write.
+    let create = "CREATE TABLE seen (kind, id)";
+    Database::of(&shop).exec(create, vec![]).await.done();
+    let module = guests::script(include_str!("../../../guests/scripts/network.js"));
+    let deploy = Deploy::new("app", &module).metadata("reuse", json!(true));
+    shop.deploy(
+        deploy
+            .field("retry_count", 5)
+            .field("retry_delay_seconds", 1),
+    )
+    .await;
+    for trigger in [
+        json!({"topic": "orders"}),
+        json!({"cron_expression": "*/2 * * * * *"}),
+    ] {
+        let path = "/v1/functions/app/triggers";
+        shop.json(Method::POST, path, &trigger).await.expect(201);
+    }
+    shop
+}
+
+/// The number of rows of a kind; 0 if they cannot be read now.
+async fn seen(tenant: &Tenant, kind: &str) -> u64 {
+    let (database, sql) = (
+        Database::of(tenant),
+        "SELECT count(*) FROM seen WHERE kind = ?",
+    );
+    let rows = database.query(sql, vec![json!(kind)]).await.ok();
+    rows.and_then(|rows| first_column(&rows).as_u64())
+        .unwrap_or(0)
+}
+
+async fn probe(node: &Node, path: &str) -> u16 {
+    let response = http_client().get(format!("{}{path}", node.metrics_url()));
+    response.send().await.unwrap().status().as_u16()
+}
+
+async fn new_key(node: &Node) -> CreateKeyResponse {
+    let created = node.admin(Method::POST, "/v1/admin/namespaces/shop/keys", None);
+    created.await.expect(201).parse()
+}
+
+async fn revoke(node: &Node, key: &CreateKeyResponse) -> Reply {
+    let path = format!("/v1/admin/namespaces/shop/keys/{}", key.id);
+    node.admin(Method::DELETE, &path, None).await
+}
+
+/// The status of a request with a key, which needs no quorum.
+async fn status_with(tenant: &Tenant, key: &CreateKeyResponse) -> u16 {
+    tenant
+        .with_credential(&key.api_key)
+        .get("/v1/auth/whoami")
+        .await
+        .status
+}
+
+fn names_link(status: &ClusterStatus, a: &str, b: &str) -> bool {
+    let network = &status.network;
+    let mut links = network.links_down.iter().chain(&network.links_degraded);
+    links.any(|link| *link == [a, b])
+}
+
+/// Whether every group has a leader other than this node.
+fn is_led_without(status: &ClusterStatus, name: &str) -> bool {
+    let node = status.nodes.iter().find(|node| node.name == name).unwrap();
+    let mut leaders = status.groups.iter().map(|group| group.leader.as_ref());
+    leaders.all(|leader| leader.is_some_and(|id| *id != node.id))
+}
+
+fn unless(holds: bool, what: &str) -> Option<String> {
+    (!holds).then(|| what.to_owned())
+}

@@ -1,0 +1,406 @@
+//! Five members in three zones and a worker, with every feature in use, through one network fault per test.
+//!
+//! These tests measure time, so each runs alone.
+
+use std::ops::Range;
+
+use orama_tests::clock::Clock;
+use orama_tests::cluster::{Latency, Net, in_private_network};
+use tokio::time::{sleep, sleep_until};
+
+use super::workload::{Call, Kind, Workload};
+use super::*;
+
+const ZONES: [&str; 5] = ["north", "north", "south", "south", "west"];
+const WORKER: usize = 5;
+const ALL: [usize; 6] = [0, 1, 2, 3, 4, WORKER];
+const BUT_FIRST: [usize; 5] = [1, 2, 3, 4, WORKER];
+const FAULT_TIME: Duration = Duration::from_secs(45);
+
+fn secs(seconds: u64) -> Duration {
+    Duration::from_secs(seconds)
+}
+
+/// At first, `n1` leads the metadata and the application's data group.
+struct Trial {
+    // Before the cluster, so that its clients end first.
+    load: Workload,
+    cluster: Cluster,
+    shop: Tenant,
+    key: CreateKeyResponse,
+    clock: Clock,
+    /// Another voter of the application's group.
+    follower: usize,
+    baseline: Range<Instant>,
+}
+
+fn trial<F: Future<Output = ()>>(options: Options, test: impl FnOnce(Trial) -> F + Send) {
+    in_private_network(async |net| {
+        if net != Net::Loopback {
+            test(Trial::start(Options { net, ..options }).await).await;
+        }
+    });
+}
+
+fn median(calls: &[Call], kind: Kind) -> Duration {
+    let of_kind = calls.iter().filter(|call| call.kind == kind);
+    let mut times = Vec::from_iter(of_kind.map(|call| call.took));
+    times.sort();
+    *times
+        .get(times.len() / 2)
+        .unwrap_or_else(|| panic!("no {kind:?} was made"))
+}
+
+impl Trial {
+    async fn start(mut options: Options) -> Self {
+        options.env.push(("ORAMA_ZONE".into(), ZONES[0].into()));
+        let (mut cluster, clock) = (
+            Cluster::founder(options.several_data_groups()).await,
+            Clock::default(),
+        );
+        cluster.stop(0).await;
+        cluster
+            .node_mut(0)
+            .reconfigure(|builder| clock.install(builder));
+        cluster.start_node(0).await;
+        for zone in &ZONES[1..] {
+            let node = cluster.add_later();
+            cluster
+                .node_mut(node)
+                .reconfigure(|builder| builder.env("ORAMA_ZONE", *zone));
+            cluster.start_node(node).await;
+        }
+        cluster
+            .converged(Convergence {
+                members: 5,
+                voters: 5,
+            })
+            .await;
+        let settled = async || {
+            let epoch = cluster.status(0).await.epoch;
+            sleep(secs(5)).await;
+            cluster.status(0).await.epoch == epoch
+        };
+        until("the placement is settled", settled).await;
+        cluster.add_worker().await;
+        let shop = application(cluster.node(0)).await;
+        let (group, status) = (cluster.group_of(0, "shop").await, cluster.status(0).await);
+        let votes = |node: &usize| {
+            status.groups[group as usize]
+                .voters
+                .contains(&status.nodes[*node].id)
+        };
+        let follower = [2, 3]
+            .into_iter()
+            .find(votes)
+            .expect("a voter in each zone");
+        let load = Workload::start(&cluster, &shop).await;
+        sleep(secs(5)).await;
+        cluster.make_leader(0, 0, 0).await;
+        let own = status
+            .groups
+            .iter()
+            .skip(1)
+            .find(|it| it.voters.contains(&status.nodes[0].id));
+        cluster
+            .make_leader(0, if votes(&0) { group } else { own.unwrap().id }, 0)
+            .await;
+        let key = new_key(cluster.node(0)).await;
+        let began = Instant::now();
+        sleep(secs(8)).await;
+        let baseline = began..Instant::now();
+        Self {
+            cluster,
+            shop,
+            load,
+            key,
+            clock,
+            follower,
+            baseline,
+        }
+    }
+
+    /// Revokes the key, and waits until these nodes reject it. Returns the nodes that the response names.
+    async fn revoke_on(&self, nodes: &[usize]) -> serde_json::Value {
+        let reply = revoke(self.cluster.node(nodes[0]), &self.key)
+            .await
+            .expect(200);
+        for node in nodes {
+            let through = self.cluster.node(*node).tenant_of(&self.shop);
+            assert_eq!(
+                status_with(&through, &self.key).await,
+                401,
+                "on node {node}"
+            );
+        }
+        reply.json()["unconfirmed_nodes"].clone()
+    }
+
+    /// Waits for the end of the fault's time, in which cron must keep running.
+    async fn wait_out(&self, began: Instant) -> Instant {
+        let end = (began + FAULT_TIME).max(Instant::now() + secs(20));
+        let through = self.cluster.node(4).tenant_of(&self.shop);
+        sleep_until((end - secs(15)).into()).await;
+        let ticks = seen(&through, "tick").await;
+        sleep_until(end.into()).await;
+        let ticks = seen(&through, "tick").await - ticks;
+        println!("{ticks} cron runs in 15 s");
+        assert!(ticks >= 3, "cron has stopped");
+        end
+    }
+
+    /// Ends the load and the fault, and checks safety.
+    async fn finish(&mut self) {
+        self.cluster.heal();
+        self.load.stop().await;
+        self.load.verify().await;
+    }
+
+    /// Every call through these nodes succeeded, and the usual one took at most `extra` more than thrice its time.
+    fn assert_available(&self, nodes: &[usize], period: Range<Instant>, extra: Duration) {
+        let calls = self.load.calls(nodes, &period);
+        let failed = Vec::from_iter(calls.iter().filter(|call| call.error.is_some()));
+        assert!(
+            failed.is_empty(),
+            "{} of {} calls failed: {failed:#?}",
+            failed.len(),
+            calls.len()
+        );
+        let before = self.load.calls(&ALL, &self.baseline);
+        for kind in [
+            Kind::Write,
+            Kind::Read,
+            Kind::Cache,
+            Kind::Publish,
+            Kind::Upload,
+            Kind::Deploy,
+        ] {
+            let usual = median(&before, kind);
+            let slowest = nodes
+                .iter()
+                .map(|node| median(&self.load.calls(&[*node], &period), kind));
+            let slowest = slowest.max().unwrap();
+            println!("{kind:?}: {usual:.1?} before, {slowest:.1?} through the slowest node");
+            let may_wait = if kind == Kind::Deploy {
+                secs(3)
+            } else {
+                Duration::ZERO
+            };
+            assert!(slowest <= 3 * usual + extra + may_wait, "{kind:?} is slow");
+        }
+    }
+
+    /// Every call through these nodes that needs a quorum failed quickly and may be retried.
+    fn assert_rejected(&self, nodes: &[usize], period: Range<Instant>) {
+        let calls = self.load.calls(nodes, &period);
+        assert!(calls.len() > 100);
+        for call in calls {
+            let error = call.error.as_deref().unwrap_or_default();
+            let is_retryable = error.starts_with("503") && error.contains("\"retryable\":true");
+            assert!(is_retryable && call.took < secs(1), "{call:?}");
+        }
+    }
+
+    async fn terms(&self) -> Vec<u64> {
+        let status = self.cluster.status(4).await;
+        status.groups.iter().map(|group| group.term).collect()
+    }
+
+    /// `n1` has a bad network from `began` on. It loses its leaderships for good, and the others stay available.
+    async fn avoids_first(&self, began: Instant) -> Range<Instant> {
+        let is_avoided = |status: &ClusterStatus| {
+            let is_named = status.network.unstable == ["n1"];
+            unless(
+                is_named && is_led_without(status, "n1"),
+                "n1 is unstable and leads nothing",
+            )
+        };
+        self.cluster.wait_at_most(secs(40), 4, is_avoided).await;
+        let unstable = async || {
+            self.cluster
+                .node(0)
+                .metric("orama_cluster_node_unstable")
+                .await
+                == 1.0
+        };
+        until("the metric", unstable).await;
+        println!("avoided after {:.1?}", began.elapsed());
+        // Each node judges its own link to n1, and the controller may still balance the other leaders.
+        sleep(secs(10)).await;
+        let (since, terms) = (Instant::now(), self.terms().await);
+        self.revoke_on(&BUT_FIRST).await;
+        let end = self.wait_out(began).await;
+        assert_eq!(self.terms().await, terms);
+        since..end
+    }
+}
+
+const NEARLY_NORMAL: Duration = Duration::from_millis(50);
+
+#[test]
+#[ignore = "takes over a minute; `./check --full` runs it"]
+fn a_zone_is_lost() {
+    trial(Options::default(), async |mut trial| {
+        let rest = [2, 3, 4, WORKER];
+        for (lost, other) in [0, 1]
+            .into_iter()
+            .flat_map(|lost| rest.map(|other| (lost, other)))
+        {
+            trial.cluster.cut(lost, other);
+        }
+        let began = Instant::now();
+        sleep(secs(8)).await;
+        assert_eq!(trial.revoke_on(&rest).await, json!(["n1", "n2"]));
+        let end = trial.wait_out(began).await;
+        trial.finish().await;
+        trial.assert_available(&rest, began + secs(5)..end, NEARLY_NORMAL);
+        trial.assert_rejected(&[0, 1], began + secs(5)..end - secs(1));
+    });
+}
+
+#[test]
+#[ignore = "takes over a minute; `./check --full` runs it"]
+fn one_link_is_cut_and_a_worker_loses_the_leader() {
+    trial(Options::default(), async |mut trial| {
+        let follower = trial.follower;
+        trial.cluster.cut(0, follower);
+        trial.cluster.cut(0, WORKER);
+        let began = Instant::now();
+        sleep(secs(5)).await;
+        for node in ALL {
+            let status = trial.cluster.status(node).await;
+            let name = trial.cluster.name(follower);
+            assert!(
+                names_link(&status, "n1", &name) && status.silent.is_empty(),
+                "{status:#?}"
+            );
+        }
+        assert_eq!(trial.revoke_on(&ALL).await, json!([]));
+        let end = trial.wait_out(began).await;
+        assert_eq!(trial.cluster.status(0).await.workers.len(), 1);
+        trial.finish().await;
+        trial.assert_available(&ALL, began + secs(5)..end, NEARLY_NORMAL);
+    });
+}
+
+#[test]
+#[ignore = "takes over a minute; `./check --full` runs it"]
+fn a_member_and_the_worker_are_cut_off() {
+    trial(Options::default(), async |mut trial| {
+        trial.cluster.isolate(0);
+        trial.cluster.isolate(WORKER);
+        let (began, rest) = (Instant::now(), [1, 2, 3, 4]);
+        sleep(secs(5)).await;
+        for node in ALL {
+            let status = if rest.contains(&node) { 200 } else { 503 };
+            assert_eq!(probe(trial.cluster.node(node), "/quorumz").await, status);
+            assert_eq!(probe(trial.cluster.node(node), "/readyz").await, 200);
+        }
+        assert_eq!(trial.revoke_on(&rest).await, json!(["n1", "n6"]));
+        let end = trial.wait_out(began).await;
+        trial.finish().await;
+        trial.assert_available(&rest, began + secs(5)..end, NEARLY_NORMAL);
+        trial.assert_rejected(&[0, WORKER], began + secs(5)..end - secs(1));
+    });
+}
+
+#[test]
+#[ignore = "takes over a minute; `./check --full` runs it"]
+fn no_quorum_anywhere() {
+    trial(Options::default(), async |mut trial| {
+        for member in 0..WORKER {
+            trial.cluster.isolate(member);
+        }
+        let began = Instant::now();
+        sleep(FAULT_TIME).await;
+        for node in ALL {
+            let leaderless = trial
+                .cluster
+                .node(node)
+                .metric("orama_cluster_groups_without_leader");
+            assert!(leaderless.await > 0.0, "on node {node}");
+        }
+        trial.finish().await;
+        trial.assert_rejected(&ALL, began + secs(5)..began + FAULT_TIME - secs(1));
+    });
+}
+
+#[test]
+#[ignore = "takes over a minute; `./check --full` runs it"]
+fn a_node_flaps() {
+    trial(Options::default(), async |mut trial| {
+        let flapping = trial.cluster.flap(0, secs(4), secs(6));
+        let period = trial.avoids_first(Instant::now()).await;
+        drop(flapping);
+        trial.finish().await;
+        trial.assert_available(&BUT_FIRST, period, NEARLY_NORMAL);
+    });
+}
+
+#[test]
+#[ignore = "takes over a minute; `./check --full` runs it"]
+fn a_node_loses_a_fifth_of_its_packets() {
+    trial(Options::default(), async |mut trial| {
+        trial.cluster.lossy(0, 20);
+        let period = trial.avoids_first(Instant::now()).await;
+        trial.finish().await;
+        trial.assert_available(&BUT_FIRST, period, NEARLY_NORMAL);
+        let recovered =
+            |status: &ClusterStatus| unless(status.network.unstable.is_empty(), "n1 is stable");
+        trial.cluster.wait_until(4, recovered).await;
+    });
+}
+
+#[test]
+#[ignore = "takes over a minute; `./check --full` runs it"]
+fn a_node_drops_large_packets() {
+    trial(Options::default(), async |mut trial| {
+        trial.cluster.drop_large_packets(0);
+        let period = trial.avoids_first(Instant::now()).await;
+        trial.finish().await;
+        trial.assert_available(&BUT_FIRST, period, NEARLY_NORMAL);
+    });
+}
+
+#[test]
+#[ignore = "takes over a minute; `./check --full` runs it"]
+fn a_clock_is_ahead_for_a_while() {
+    trial(Options::default(), async |mut trial| {
+        trial.clock.set_ahead(600);
+        let began = Instant::now();
+        let others = |status: &ClusterStatus| unless(is_led_without(status, "n1"), "other leaders");
+        trial.cluster.wait_at_most(secs(5), 4, others).await;
+        sleep_until((began + secs(15)).into()).await;
+        trial.clock.set_ahead(0);
+        trial.revoke_on(&ALL).await;
+        let end = trial.wait_out(began).await;
+        trial.finish().await;
+        assert!(began.elapsed() < secs(75), "events or runs resumed late");
+        trial.assert_available(&ALL, began + secs(5)..end, NEARLY_NORMAL);
+    });
+}
+
+#[test]
+#[ignore = "takes over a minute; `./check --full` runs it"]
+fn nodes_are_150_ms_apart() {
+    let latency = Latency::default();
+    let args = vec!["--raft-heartbeat".into(), "500ms".into()];
+    let options = Options {
+        args,
+        latency: Some(latency.clone()),
+        ..Options::default()
+    };
+    trial(options, async |mut trial| {
+        // The controller may balance the leaders that the trial has moved.
+        sleep(secs(10)).await;
+        let terms = trial.terms().await;
+        latency.set(Duration::from_millis(150));
+        let began = Instant::now();
+        sleep(secs(5)).await;
+        trial.revoke_on(&ALL).await;
+        let end = trial.wait_out(began).await;
+        assert_eq!(trial.terms().await, terms);
+        trial.finish().await;
+        trial.assert_available(&ALL, began..end, secs(3));
+    });
+}
