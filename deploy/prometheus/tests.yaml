@@ -4,6 +4,22 @@ rule_files: [rules.yaml]
 evaluation_interval: 15s
 
 tests:
+  - interval: 15s
+    input_series:
+      - series: orama_cluster_node_unstable{instance="flaps"}
+        values: 1x40
+      - series: orama_cluster_node_unstable{instance="recovered"}
+        values: 1x8 0x31
+    alert_rule_test:
+      - alertname: OramaNodeUnstable
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: ticket, instance: flaps}
+            exp_annotations:
+              summary: "flaps has an unstable network"
+              description: >-
+                Most of its links flap or lose packets. The other nodes avoid it, but its own clients are affected.
+                `orama cluster status` names the links.
   # One Prometheus discovers two clusters by annotation, so no job is named orama. One pod of the first cluster is
   # deleted after 2 minutes and the other two after 10. Deleted pods leave no `up` series.
   - interval: 15s

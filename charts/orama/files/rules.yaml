@@ -62,6 +62,15 @@ groups:
           description: >-
             This may be a network partition between nodes that are all up. orama_mesh_links_ended_total counts
             dropped connections by reason.
+      - alert: OramaNodeUnstable
+        expr: orama_cluster_node_unstable > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} has an unstable network"
+          description: >-
+            Most of its links flap or lose packets. The other nodes avoid it, but its own clients are affected.
+            `orama cluster status` names the links.
       - alert: OramaVotersEven
         expr: >-
           max by (cluster_id) ((orama_cluster_voters > 0 unless orama_cluster_voters % 2 == 1)
