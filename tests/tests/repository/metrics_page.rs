@@ -5,7 +5,8 @@ use std::fmt::Write;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use orama_tests::{Deploy, Node, PATIENCE, guests};
+use orama_tests::cluster::{Cluster, Options};
+use orama_tests::{Deploy, PATIENCE, guests};
 
 const HEAD: &str = "\
 # Metrics
@@ -67,11 +68,10 @@ fn registered(dir: &Path, names: &mut BTreeSet<String>) {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_page_has_every_metric() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
-    let node = Node::builder()
-        .env("ORAMA_CLUSTER_SECRET", "cluster-secret-of-this-test-9a31")
-        .env("ORAMA_MESH_LISTEN", "/ip4/127.0.0.1/tcp/0")
-        .start()
-        .await;
+    // Links have a series for each peer.
+    let mut cluster = Cluster::start(1, Options::default()).await;
+    cluster.add_worker().await;
+    let node = cluster.node(0);
     // A family whose labels name functions has no series before one ran.
     let tenant = node.tenant("shop").await;
     tenant
@@ -91,7 +91,9 @@ async fn the_page_has_every_metric() {
     suspended.await.expect(200);
     // Storage is sampled in the background.
     let (began, storage) = (Instant::now(), "orama_namespace_storage_bytes{");
-    while !node.metrics_text().await.contains(storage) {
+    let is_complete =
+        |text: String| text.contains(storage) && text.contains("orama_cluster_link_state{");
+    while !is_complete(node.metrics_text().await) {
         assert!(began.elapsed() < PATIENCE, "no {storage}");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
