@@ -33,6 +33,8 @@ CREATE TABLE identities(
     provider TEXT NOT NULL,
     subject TEXT NOT NULL,
     person INTEGER NOT NULL REFERENCES people ON DELETE CASCADE,
+    -- Whether the account was confirmed when this was linked. If not, a password reset removes the link.
+    after_confirmation INTEGER NOT NULL DEFAULT 0,
     PRIMARY KEY (provider, subject)
 );
 CREATE INDEX identities_by_person ON identities(person);

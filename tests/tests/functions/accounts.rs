@@ -49,6 +49,7 @@ async fn scenarios(language: &str) {
     oauth::providers_sign_users_in(&app).await;
     oauth::only_the_starting_browser_finishes(&app).await;
     oauth::linking_needs_a_verified_address(&app).await;
+    oauth::a_reset_locks_out_an_earlier_owner_of_the_address(&app).await;
     let code = app.code("outage@example.com", "confirm").await;
     app.post("/confirm", json!({"code": code}))
         .await

@@ -112,12 +112,14 @@ pub async fn providers_sign_users_in(app: &App) {
         let body = json!({"email": "gus@gmail.com", "password": password});
         app.post("/login", body).await.expect(401);
     }
-    // The provider's ID identifies a known user, and the address links a second provider.
+    // The provider's ID identifies a known user, and a user who is logged in links a second provider.
     let subject = app.subject(&first).await;
-    for (provider, user) in [
-        ("google", verified(1, "new@gmail.com")),
-        ("github", verified(2, "gus@gmail.com")),
-    ] {
+    let github = verified(2, "gus@gmail.com");
+    sign_in(app, "github", github.clone()).await.expect(409);
+    sign_in_as(app, &first, "github", github.clone())
+        .await
+        .expect(200);
+    for (provider, user) in [("google", verified(1, "new@gmail.com")), ("github", github)] {
         let again = sign_in(app, provider, user).await.expect(200).json();
         assert_eq!(app.subject(&again).await, subject);
     }
@@ -147,7 +149,12 @@ pub async fn only_the_starting_browser_finishes(app: &App) {
             .expect(400);
     }
     for (provider, other) in [("google", "github"), ("github", "google")] {
-        let own = authorize(app, provider, verified(3, "ida@gmail.com")).await;
+        let own = authorize(
+            app,
+            provider,
+            verified(3, &format!("ida.{provider}@gmail.com")),
+        )
+        .await;
         let foreign = authorize(app, provider, verified(4, "jo@gmail.com")).await;
         let other_state = json!(text(&own, "state").replace(provider, other));
         for (field, value, error) in [
@@ -188,7 +195,7 @@ pub async fn linking_needs_a_verified_address(app: &App) {
     app.renew(&unconfirmed).await.expect(401);
     app.post("/login", credentials(email)).await.expect(401);
 
-    // A user who is logged in can link, which confirms the address and keeps the password.
+    // A user who is logged in can link, which keeps the password.
     let email = "lee@example.com";
     let lee = app.sign_up(email).await;
     sign_in_as(app, &unconfirmed, "github", verified(6, email))
@@ -199,12 +206,53 @@ pub async fn linking_needs_a_verified_address(app: &App) {
         .expect(200);
     assert_eq!(
         app.me(&app.log_in(email).await).await.json()["confirmed"],
-        true
+        false
     );
+    app.post(
+        "/confirm",
+        json!({"code": app.code(email, "confirm").await}),
+    )
+    .await
+    .expect(200);
     // Google vouches only for the mailboxes that it hosts.
     let mut user = verified(7, email);
     sign_in(app, "google", user.clone()).await.expect(409);
     user["hd"] = json!("example.com");
     let linked = sign_in(app, "google", user).await.expect(200).json();
     assert_eq!(app.subject(&linked).await, app.subject(&lee).await);
+}
+
+pub async fn a_reset_locks_out_an_earlier_owner_of_the_address(app: &App) {
+    for (provider, id, confirms_first) in [("google", 20, false), ("github", 30, true)] {
+        let email = &format!("owner{id}@example.com");
+        let earlier = sign_in(app, provider, verified(id, email)).await;
+        let earlier = earlier.expect(200).json();
+        assert_eq!(app.me(&earlier).await.json()["confirmed"], false);
+        let code = app.code(email, "confirm").await;
+        if confirms_first {
+            app.post("/confirm", json!({"code": code}))
+                .await
+                .expect(200);
+        }
+        let reset = async || {
+            app.post("/forgot", json!({"email": email}))
+                .await
+                .expect(200);
+            let body =
+                json!({"code": app.code(email, "reset").await, "password": "battery staple"});
+            app.post("/reset", body).await.expect(200).json()
+        };
+        let owner = reset().await;
+        sign_in(app, provider, verified(id, email))
+            .await
+            .expect(409);
+        app.renew(&earlier).await.expect(401);
+        // What the owner links afterwards survives the next reset.
+        let own = verified(id + 1, email);
+        sign_in_as(app, &owner, provider, own.clone())
+            .await
+            .expect(200);
+        reset().await;
+        sign_in(app, provider, own).await.expect(200);
+    }
 }

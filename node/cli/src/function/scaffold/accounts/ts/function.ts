@@ -151,21 +151,24 @@ function forgot({ email }: Input) {
 async function reset({ code, password }: Input) {
   const user = await db.first<User>`SELECT people.* FROM letters JOIN people ON id = person
     WHERE hash = ${await hashed(code)} AND purpose = 'reset' AND ends > unixepoch()`;
-  // The code proves that the user owns the address.
-  return setPassword({ ...(user ?? rejectCode()), confirmed: 1 }, password);
+  return setPassword(user ?? rejectCode(), password, true);
 }
 
 async function changePassword({ password, new_password }: Input) {
   const { email } = await currentUser();
-  return setPassword(await authenticate(email, password), new_password);
+  return setPassword(await authenticate(email, password), new_password, false);
 }
 
 /** Replaces the password and starts a session. A database trigger revokes all other sessions and all reset codes. */
-async function setPassword(user: User, password: string) {
-  // Comparing the old hash lets only one of several concurrent requests succeed, so a code works once.
-  const { rows } = await db.exec`UPDATE people
-    SET password = ${await hashNewPassword(password, user.email)}, confirmed = max(confirmed, ${user.confirmed})
-    WHERE id = ${user.id} AND password = ${user.password} RETURNING *`;
+async function setPassword(user: User, password: string, isReset: boolean) {
+  const [hash, reset] = [await hashNewPassword(password, user.email), Number(isReset)];
+  const [{ rows }] = await db.transaction(
+    // Comparing the old hash lets only one of several concurrent requests succeed, so a code works once.
+    sql`UPDATE people SET password = ${hash}, confirmed = max(confirmed, ${reset})
+      WHERE id = ${user.id} AND password = ${user.password} RETURNING *`,
+    // A reset proves who owns the address. An earlier owner may have linked these.
+    sql`DELETE FROM identities WHERE person = ${user.id} AND NOT after_confirmation AND ${reset} AND changes() = 1`,
+  );
   if (rows.length === 0) reject(400, "the password has just been changed by another request");
   console.log("password changed:", subjectOf(user));
   await clearLimit("login", user.email);

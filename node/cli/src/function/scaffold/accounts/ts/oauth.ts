@@ -22,7 +22,7 @@ type Identity = {
   subject: string;
   /** An address that the provider has verified, or "". */
   email: string;
-  /** Whether the provider's verification is enough to enter an existing account with this address. */
+  /** Whether the provider hosts the mailbox. Any other address may have a new owner since it was verified. */
   trusted: boolean;
 };
 
@@ -41,7 +41,7 @@ const PROVIDERS: Record<string, Provider> = {
     async identify(accessToken) {
       const info = await get("https://openidconnect.googleapis.com/v1/userinfo", accessToken);
       const email = info.email_verified === true ? (info.email ?? "") : "";
-      // Google hosts Gmail and Workspace (`hd`) mailboxes. Any other address may have a new owner by now.
+      // Google hosts Gmail and Workspace (`hd`) mailboxes.
       return { subject: info.sub ?? "", email, trusted: email.endsWith("@gmail.com") || Boolean(info.hd) };
     },
   },
@@ -54,7 +54,7 @@ const PROVIDERS: Record<string, Provider> = {
       type Address = { email: string; primary: boolean; verified: boolean };
       const addresses: Address[] = await get("https://api.github.com/user/emails?per_page=100", accessToken);
       const email = addresses.find(({ primary, verified }) => primary && verified)?.email ?? "";
-      return { subject: String(id ?? ""), email, trusted: true };
+      return { subject: String(id ?? ""), email, trusted: false };
     },
   },
 };
@@ -134,16 +134,20 @@ async function link(provider: string, identity: Identity) {
   // unconfirmed account is linked only for a caller who is logged in to it.
   if (existing && !(existing.confirmed && identity.trusted) && caller().subject !== subjectOf(existing))
     reject(409, "this address has an account: log in or reset its password, then link this provider");
+  const confirmed = Number(identity.trusted);
   const [saved] = await db.transaction(
     existing
-      ? sql`UPDATE people SET confirmed = 1 WHERE id = ${existing.id} AND email = ${email} RETURNING *`
-      : sql`INSERT INTO people(email, password, confirmed) VALUES (${email}, '', 1) ON CONFLICT DO NOTHING RETURNING *`,
-    // changes() is 0 if a concurrent request has created or deleted the account.
-    sql`INSERT OR IGNORE INTO identities(provider, subject, person)
-      SELECT ${provider}, ${identity.subject}, id FROM people WHERE email = ${email} AND changes() = 1`,
+      ? sql`UPDATE people SET confirmed = max(confirmed, ${confirmed})
+          WHERE id = ${existing.id} AND email = ${email} AND password = ${existing.password} RETURNING *`
+      : sql`INSERT INTO people(email, password, confirmed) VALUES (${email}, '', ${confirmed})
+          ON CONFLICT DO NOTHING RETURNING *`,
+    // changes() is 0 if a concurrent request has created, reset or deleted the account.
+    sql`INSERT OR IGNORE INTO identities(provider, subject, person, after_confirmation)
+      SELECT ${provider}, ${identity.subject}, id, confirmed FROM people WHERE email = ${email} AND changes() = 1`,
   );
   const user = (saved.rows[0] as User | undefined) ?? reject(409, "the account has just changed; start again");
   console.log(`linked ${provider}:`, subjectOf(user));
   if (existing) await queueEmail(email, "sign-in method added");
+  else if (!confirmed) await queueEmail(email, "confirm");
   return user;
 }
