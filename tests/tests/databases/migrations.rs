@@ -214,3 +214,41 @@ async fn each_file_of_a_directory_happens_once_and_whole() {
     }
     assert_eq!(orama.ok(&count).await, "n\r\n127\r\n");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn migrations_that_other_tools_have_applied_are_not_run_again() {
+    let node = Node::start().await;
+    let orama = Orama::of(&node.tenant("moved").await);
+    let dir = orama.home().join("migrations");
+    let erase = "DROP TABLE IF EXISTS kept;\r\n";
+    for (file, sql) in [
+        ("1_wrangler.sql", "DELETE FROM kept;"),
+        ("2_nested/migration.sql", "DELETE FROM kept;"),
+        ("3_drizzle.sql", erase),
+        ("4_prisma/migration.sql", "DELETE FROM kept;"),
+        ("5_failed/migration.sql", "INSERT INTO kept VALUES (2);"),
+    ] {
+        std::fs::create_dir_all(dir.join(file).parent().unwrap()).unwrap();
+        std::fs::write(dir.join(file), sql).unwrap();
+    }
+    let hash = ring::digest::digest(&ring::digest::SHA256, erase.replace('\r', "").as_bytes());
+    let hash = String::from_iter(hash.as_ref().iter().map(|byte| format!("{byte:02x}")));
+    let export = format!(
+        "CREATE TABLE kept(n); INSERT INTO kept VALUES (1);
+         CREATE TABLE d1_migrations(id INTEGER PRIMARY KEY AUTOINCREMENT, name TEXT UNIQUE);
+         INSERT INTO d1_migrations VALUES (1, '1_wrangler.sql'), (2, '2_nested/migration.sql');
+         CREATE TABLE __drizzle_migrations(id SERIAL PRIMARY KEY, hash text NOT NULL, created_at numeric);
+         INSERT INTO __drizzle_migrations VALUES (NULL, '{hash}', 1);
+         CREATE TABLE _prisma_migrations(migration_name TEXT, finished_at DATETIME, rolled_back_at DATETIME);
+         INSERT INTO _prisma_migrations VALUES ('4_prisma', 1, NULL), ('5_failed', NULL, 1);"
+    );
+    std::fs::write(orama.home().join("export.sql"), export).unwrap();
+    orama.ok(&["db", "import", "export.sql"]).await;
+    assert_eq!(orama.ok(&["db", "migrate"]).await, "Applied 5_failed\n");
+    let again = orama.ok(&["db", "migrate"]).await;
+    assert!(again.contains("all 5 migration(s)"), "{again}");
+    let kept = orama
+        .ok(&["db", "query", "--csv", "SELECT n FROM kept"])
+        .await;
+    assert_eq!(kept, "n\r\n1\r\n2\r\n");
+}

@@ -3,7 +3,7 @@
 //! Each file runs as one transaction, which also records the file in the table `orama_migrations`. A migration is
 //! therefore applied atomically and exactly once, even with concurrent runs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use encoding_rs::UTF_8;
@@ -28,10 +28,39 @@ const DOWN: &str = ".down.sql";
 /// The file name that tools with one directory per migration use.
 const IN_DIRECTORY: &str = "migration.sql";
 
+/// The tables in which Wrangler, Drizzle and Prisma record migrations, and the queries for their names or hashes.
+const OTHER_TOOLS: [(&str, &str); 3] = [
+    ("d1_migrations", "SELECT name FROM d1_migrations"),
+    (
+        "__drizzle_migrations",
+        "SELECT hash AS name FROM __drizzle_migrations",
+    ),
+    (
+        "_prisma_migrations",
+        "SELECT migration_name AS name FROM _prisma_migrations WHERE finished_at NOT NULL AND rolled_back_at IS NULL",
+    ),
+];
+
 /// A file of the directory.
 struct Migration {
     name: String,
     path: PathBuf,
+}
+
+impl Migration {
+    /// Whether another tool has recorded its name, its path or the hash of its text.
+    fn is_among(&self, records: &BTreeSet<String>) -> Result<bool, CliError> {
+        if records.is_empty() {
+            return Ok(false);
+        }
+        let bytes = std::fs::read(&self.path).map_err(CliError::file("cannot read", &self.path))?;
+        let text = String::from_utf8_lossy(&bytes);
+        // git may have converted the line ends since.
+        let lf = text.replace("\r\n", "\n");
+        let hashes = [&text[..], &lf, &lf.replace('\n', "\r\n")].map(sha256);
+        let names = [self.name.clone(), format!("{}/{IN_DIRECTORY}", self.name)];
+        Ok(names.iter().chain(&hashes).any(|it| records.contains(it)))
+    }
 }
 
 /// What a run has done, or would do.
@@ -67,9 +96,18 @@ pub(crate) async fn migrate(
     let dir = args.dir;
     let all = blocking(move || find(&dir)).await??;
     let known = known(client).await?;
-    let mut pending = Vec::new();
+    let has_unknown = all.iter().any(|it| !known.contains_key(&it.name));
+    let imported = match has_unknown {
+        true => applied_by_other_tools(client).await?,
+        false => BTreeSet::new(),
+    };
+    let (mut pending, mut before) = (Vec::new(), known.len());
     for migration in all {
         let path = migration.path.clone();
+        if !known.contains_key(&migration.name) && migration.is_among(&imported)? {
+            before += 1;
+            continue;
+        }
         // All are read first: a mistake in the last one is told before the first one is made.
         let Some(recorded) = known.get(&migration.name).cloned() else {
             let batch = blocking(move || whole(&path)).await??;
@@ -98,10 +136,7 @@ pub(crate) async fn migrate(
             apply(app, client, &migration, batch, &digest).await?;
         }
     }
-    Ok(Migrated {
-        names,
-        before: known.len(),
-    })
+    Ok(Migrated { names, before })
 }
 
 /// How a file compares with the digest that was recorded for it.
@@ -215,17 +250,38 @@ fn explained(
     })
 }
 
+#[derive(Deserialize)]
+struct Rows {
+    items: Vec<Row>,
+}
+
+#[derive(Deserialize)]
+struct Row {
+    name: String,
+    #[serde(default)]
+    digest: String,
+}
+
+/// The records that came with an imported database.
+async fn applied_by_other_tools(client: &Client) -> Result<BTreeSet<String>, CliError> {
+    let names = async |sql: &str| {
+        let response = query(client, &Statement::plain(sql), &ReadArgs::default()).await?;
+        let rows = response.parse::<Rows>()?.items.into_iter();
+        Ok::<_, CliError>(BTreeSet::from_iter(rows.map(|row| row.name)))
+    };
+    let tables = names("SELECT name FROM sqlite_schema WHERE name GLOB '*_migrations'").await?;
+    let mut records = BTreeSet::new();
+    for (_, sql) in OTHER_TOOLS
+        .iter()
+        .filter(|(table, _)| tables.contains(*table))
+    {
+        records.extend(names(sql).await?);
+    }
+    Ok(records)
+}
+
 /// The applied migrations with their digests.
 async fn known(client: &Client) -> Result<BTreeMap<String, String>, CliError> {
-    #[derive(Deserialize)]
-    struct Rows {
-        items: Vec<Row>,
-    }
-    #[derive(Deserialize)]
-    struct Row {
-        name: String,
-        digest: String,
-    }
     match query(client, &Statement::plain(KNOWN), &ReadArgs::default()).await {
         Ok(answer) => {
             let rows = answer.parse::<Rows>()?.items.into_iter();
@@ -270,7 +326,11 @@ fn find(dir: &Path) -> Result<Vec<Migration>, CliError> {
 
 /// The digest of a file's statements, without the comments between them.
 fn digest_of(batch: &Batch) -> String {
-    let digest = digest(&SHA256, batch.json().as_bytes());
+    sha256(batch.json())
+}
+
+fn sha256(text: &str) -> String {
+    let digest = digest(&SHA256, text.as_bytes());
     digest
         .as_ref()
         .iter()
@@ -286,6 +346,7 @@ mod tests {
         400,
         r#"{"error":"no such table: orama_migrations","code":"VALIDATION_FAILED"}"#,
     );
+    const NO_ROWS: (u16, &str) = (200, r#"{"items":[]}"#);
     const OK: (u16, &str) = (200, r#"{"status":"ok"}"#);
 
     #[tokio::test]
@@ -301,15 +362,19 @@ mod tests {
         let prisma = "PRAGMA defer_foreign_keys=ON;\nPRAGMA foreign_keys=OFF;\nDROP TABLE t;\nPRAGMA foreign_keys=ON;\n";
         std::fs::write(dir.path().join("003_prisma/migration.sql"), prisma).unwrap();
         let path = dir.path().to_str().unwrap();
-        let done = ran(&["db", "migrate", path], vec![NONE_YET, OK, OK, OK]).await;
+        let done = ran(
+            &["db", "migrate", path],
+            vec![NONE_YET, NO_ROWS, OK, OK, OK],
+        )
+        .await;
         done.result.unwrap();
         assert_eq!(
             done.out,
             "Applied 001_t.sql\nApplied 002_rows.sql\nApplied 003_prisma\n"
         );
-        assert_eq!(done.asked[2].matches("INSERT INTO t ").count(), 150);
-        assert!(done.asked[2].contains(r#""args":["002_rows.sql""#));
-        let body = done.asked[3].split("\r\n\r\n").nth(1).unwrap();
+        assert_eq!(done.asked[3].matches("INSERT INTO t ").count(), 150);
+        assert!(done.asked[3].contains(r#""args":["002_rows.sql""#));
+        let body = done.asked[4].split("\r\n\r\n").nth(1).unwrap();
         let keys = r#"{"ops":[{"kind":"exec","sql":"PRAGMA defer_foreign_keys=ON"},{"kind":"exec","sql":"PRAGMA foreign_keys=OFF"},{"#;
         assert!(body.starts_with(keys), "{body}");
     }
@@ -320,16 +385,16 @@ mod tests {
         let path = dir.path().to_str().unwrap();
         let deferred = "PRAGMA defer_foreign_keys=ON;\nINSERT INTO child VALUES(1);\nINSERT INTO parent VALUES(1);\n";
         std::fs::write(dir.path().join("1.sql"), deferred).unwrap();
-        let done = ran(&["db", "migrate", path], vec![NONE_YET, OK]).await;
+        let done = ran(&["db", "migrate", path], vec![NONE_YET, NO_ROWS, OK]).await;
         done.result.unwrap();
-        let body = done.asked[1].split("\r\n\r\n").nth(1).unwrap();
+        let body = done.asked[2].split("\r\n\r\n").nth(1).unwrap();
         let first = r#"{"ops":[{"kind":"exec","sql":"PRAGMA defer_foreign_keys=ON"},{"kind":"exec","sql":"INSERT"#;
         assert!(body.starts_with(first), "{body}");
         // What turns them on again must not be left out for want of room.
         let rows = "INSERT INTO t VALUES(1);\n".repeat(1_997);
         let full = format!("PRAGMA foreign_keys=OFF;\n{rows}PRAGMA foreign_keys=ON;\nSELECT 1;\n");
         std::fs::write(dir.path().join("1.sql"), full).unwrap();
-        let refused = ran(&["db", "migrate", path], vec![NONE_YET]).await;
+        let refused = ran(&["db", "migrate", path], vec![NONE_YET, NO_ROWS]).await;
         let error = refused.result.unwrap_err().to_string();
         assert!(error.contains("split the file"), "{error}");
     }
@@ -382,14 +447,22 @@ mod tests {
             409,
             r#"{"status":"rollback","failed_index":0,"error":"near \"TABEL\"","code":"VALIDATION_FAILED"}"#,
         );
-        let wrong = ran(&["db", "migrate", path], vec![NONE_YET, failed, NONE_YET]).await;
+        let wrong = ran(
+            &["db", "migrate", path],
+            vec![NONE_YET, NO_ROWS, failed, NONE_YET],
+        )
+        .await;
         let error = wrong.result.unwrap_err().to_string();
         assert!(
             error.contains("1.sql, line 1") && error.contains("1.sql was rolled back"),
             "{error}"
         );
         // One that another run has made meanwhile is done.
-        let asked = ran(&["db", "migrate", path, "--dry-run"], vec![NONE_YET]).await;
+        let asked = ran(
+            &["db", "migrate", path, "--dry-run"],
+            vec![NONE_YET, NO_ROWS],
+        )
+        .await;
         assert_eq!(asked.out, "To be applied: 1.sql\n");
     }
 }
