@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use orama_proto::sql::StatementUse;
 
-use super::dump::without_literals;
+use super::dump::{without_literals, without_quoted_strings};
 
 /// Statements that are remembered of a database. A new one takes the place of the one that took least.
 pub(super) const STATEMENTS_MAX: usize = 50;
@@ -72,7 +72,12 @@ impl Statements {
     }
 
     pub(super) fn all(&self) -> Vec<StatementUse> {
-        self.0.values().cloned().collect()
+        // Not when a statement runs, because this is slow.
+        let shown = |known: &StatementUse| StatementUse {
+            sql: without_quoted_strings(&known.sql),
+            ..known.clone()
+        };
+        self.0.values().map(shown).collect()
     }
 }
 
@@ -94,6 +99,19 @@ mod tests {
         ] {
             assert_eq!(Ran::new(sql, Duration::ZERO, 0).text, text);
         }
+    }
+
+    #[test]
+    fn strings_in_double_quotes_are_not_shown() {
+        let (mut statements, sql) = (
+            Statements::default(),
+            r#"SELECT "t"."a" FROM "t" WHERE b = "secret""#,
+        );
+        statements.add(vec![Ran::new(sql, Duration::ZERO, 0)]);
+        assert_eq!(
+            statements.all()[0].sql,
+            r#"SELECT "t"."a" FROM "t" WHERE b = ?"#
+        );
     }
 
     #[test]
