@@ -37,6 +37,15 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut source = fs::read_to_string(Path::new(&dir).join("sqlite3.c"))?;
     let patches = [
         (READS_INTEGER_ARGUMENT, "if( 0 ){"),
+        // What `orama_begin_statement` sets.
+        (
+            "i64 lastRowid;                /* ROWID",
+            "i64 oramaRowid; int oramaTokenLists; @",
+        ),
+        (
+            "sqlite3_result_int64(context, sqlite3_last_insert_rowid(db));",
+            "sqlite3_result_int64(context, db->lastRowid ? db->lastRowid : db->oramaRowid);",
+        ),
         (FTS5_BEGINS, concat!(include_str!("fts5_hooks.c"), "@")),
     ];
     for (old, new) in patches.iter().chain(FTS5_PATCHES) {

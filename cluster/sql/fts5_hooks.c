@@ -37,9 +37,21 @@ static int oramaToken(void *pTokens, int flags, const char *pToken, int nToken, 
   return rc ? rc : p->xToken(p->pCtx, flags, pToken, nToken, iStart, iEnd);
 }
 
+/* Sets what the next statement sees of its session, and where it may write token lists (src/raw/search.rs). */
+void orama_begin_statement(sqlite3 *db, i64 iRowid, i64 nChange, int eTokenLists){
+  db->oramaRowid = iRowid;
+  if( nChange>=0 ) db->nChange = nChange;
+  db->oramaTokenLists = eTokenLists;
+}
+
 /* Whether a document is a token list from a dump: 0x1d 0x1c, a separator, then tokens that each end with it. */
-static int oramaIsTokenList(const char *pText, int nText){
-  return nText>=3 && pText[0]==0x1d && pText[1]==0x1c;
+static int oramaIsTokenList(sqlite3 *db, const char *pText, int nText){
+  Vdbe *p;
+  if( nText<3 || pText[0]!=0x1d || pText[1]!=0x1c || db->oramaTokenLists==2 ) return 0;
+  for(p=db->pVdbe; p && db->oramaTokenLists==1; p=p->pVNext){
+    if( p->pFrame ) return 0;
+  }
+  return 1;
 }
 
 static int oramaSplitTokenList(OramaTokens *p, const char *pText, int nText){

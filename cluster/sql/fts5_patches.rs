@@ -49,7 +49,8 @@ const FTS5_PATCHES: &[(&str, &str)] = &[
      r#"OramaTokens tokens = { pConfig->db, pCtx, xToken };
         pCtx = &tokens; xToken = oramaToken;
         if( (rc = oramaWork(pConfig->db, 1 + nText/8)) ) return rc;
-        if( flags==FTS5_TOKENIZE_DOCUMENT && pConfig->eContent!=FTS5_CONTENT_NORMAL && oramaIsTokenList(pText, nText) ){
+        if( flags==FTS5_TOKENIZE_DOCUMENT && pConfig->eContent!=FTS5_CONTENT_NORMAL
+         && oramaIsTokenList(pConfig->db, pText, nText) ){
           return oramaSplitTokenList(&tokens, pText, nText);
         } @"#),
     // An index without positions does not know how long its documents were, and neither does its dump.

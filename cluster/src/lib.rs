@@ -39,8 +39,8 @@ pub use orama_raft::{HEARTBEAT_DEFAULT, HEARTBEAT_MAX};
 pub use orama_sql::HistoryOptions;
 pub use orama_sql::disk::{free_bytes, has_space_for_bulk};
 pub use orama_sql::{
-    Dump, DumpError, DumpStatement, KeyPragma, PlatformRows, SQL_STACK_BYTES, SqlLines, SqlPiece,
-    SqlStatement, SqlTooLong, builds_index, first_word, refused_pragma, restoring, split_sql,
-    sql_pieces, turns_foreign_keys_off, with_arguments,
+    Dump, DumpError, DumpStatement, KeyPragma, PlatformRows, SQL_STACK_BYTES, SessionUse, SqlLines,
+    SqlPiece, SqlStatement, SqlTooLong, builds_index, first_word, refused_pragma, restoring,
+    split_sql, sql_pieces, turns_foreign_keys_off, with_arguments,
 };
 pub use pubsub::{PubSub, Subscription};

@@ -167,15 +167,19 @@ pub enum SqlRules {
     /// A restore keeps `AUTOINCREMENT` counters, and is rejected if it breaks a trigger, a view or a search index.
     /// Since release 0.2.16.
     CheckedRestores,
+    /// A statement may carry a [`SessionState`], only imports write token lists to a full-text index, and foreign keys
+    /// can be turned off anywhere in a transaction. Since release 0.2.17.
+    Sessions,
 }
 
 impl SqlRules {
     /// The newest rules that this binary knows.
-    pub const NEWEST: Self = Self::CheckedRestores;
+    pub const NEWEST: Self = Self::Sessions;
 
     /// The newest rules that a binary of this version knows. An unknown version gets [`Self::First`].
     pub fn known_by(version: &str) -> Self {
         match Release::of(version) {
+            release if release >= Release::SQL_SESSIONS => Self::Sessions,
             release if release >= Release::CHECKED_RESTORES => Self::CheckedRestores,
             release if release >= Release::DATABASE_HISTORY => Self::Search,
             release if release >= Release::ASYNC_IO => Self::ArrayRows,
@@ -309,6 +313,38 @@ impl RowFormat {
     }
 }
 
+/// What the earlier calls of an invocation have left for `last_insert_rowid()` and `changes()`. It travels as a prefix
+/// of a statement's text, after that of [`RowFormat`]. Older releases reject it as a syntax error.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct SessionState {
+    /// It counts until the transaction inserts a row.
+    pub rowid: i64,
+    /// `None` if an earlier statement of the transaction has set it.
+    pub changes: Option<u64>,
+}
+
+impl SessionState {
+    /// The first character of the prefix, which begins no valid statement.
+    pub const MARK: char = '\u{1}';
+
+    pub fn prefix(self) -> String {
+        let changes = self.changes.map(|count| count.to_string());
+        let (mark, rowid, changes) = (Self::MARK, self.rowid, changes.unwrap_or_default());
+        format!("{mark}{rowid},{changes}{mark}")
+    }
+
+    /// The state that a statement carries, and its text without the prefix.
+    pub fn of(sql: &str) -> (Option<Self>, &str) {
+        let parse = || {
+            let (prefix, rest) = sql.strip_prefix(Self::MARK)?.split_once(Self::MARK)?;
+            let (rowid, changes) = prefix.split_once(',')?;
+            let (rowid, changes) = (rowid.parse().ok()?, changes.parse().ok());
+            Some((Some(Self { rowid, changes }), rest))
+        };
+        parse().unwrap_or((None, sql))
+    }
+}
+
 /// Encoded rows.
 #[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Rows {
@@ -425,7 +461,8 @@ mod tests {
             ("0.2.12", SqlRules::CallUsage),
             ("0.2.13", SqlRules::ArrayRows),
             ("0.2.15", SqlRules::Search),
-            ("1.0.0", SqlRules::CheckedRestores),
+            ("0.2.16", SqlRules::CheckedRestores),
+            ("1.0.0", SqlRules::Sessions),
             ("dev", SqlRules::First),
             ("", SqlRules::First),
         ] {

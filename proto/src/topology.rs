@@ -139,6 +139,8 @@ impl Release {
     pub const LINK_HEALTH: Self = Self(0, 2, 17);
     /// Adds data groups to a running cluster, and records the group of each new namespace.
     pub const ADDED_GROUPS: Self = Self(0, 2, 17);
+    /// Carries `last_insert_rowid()` and `changes()` from one SQL call of an invocation to the next.
+    pub const SQL_SESSIONS: Self = Self(0, 2, 17);
 
     /// The release of a version. An unknown version counts as the first release.
     pub fn of(version: &str) -> Self {

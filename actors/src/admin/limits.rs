@@ -36,11 +36,7 @@ impl Admin {
                     (quota, source) = (Some(size(ceiling)), Some("node"));
                 }
                 if let Some(namespace) = namespace {
-                    let caller = SqlCaller {
-                        namespace,
-                        request_id,
-                        fence: None,
-                    };
+                    let caller = SqlCaller::new(namespace, request_id);
                     used = self
                         .stored_bytes(caller, limit)
                         .await

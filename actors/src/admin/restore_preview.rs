@@ -49,11 +49,7 @@ impl Admin {
         named: &[String],
     ) -> Result<DatabaseRestorePreview, ApiError> {
         let then = tables(self.query_at(namespace, at, schema_query()).await?)?;
-        let caller = SqlCaller {
-            namespace,
-            request_id,
-            fence: None,
-        };
+        let caller = SqlCaller::new(namespace, request_id);
         let (read, deadline) = (ReadOptions::default(), Instant::now() + SCHEMA_TIMEOUT);
         let now = self.sql.query(caller, vec![schema_query()], read, deadline);
         let mut now = now.await.map_err(|error| api_error(&error))?;

@@ -85,11 +85,7 @@ impl Admin {
         if flag.is_some_and(|flag| self.meta.setting(namespace, &flag).is_none()) {
             return 0;
         }
-        let caller = SqlCaller {
-            namespace,
-            request_id,
-            fence: None,
-        };
+        let caller = SqlCaller::new(namespace, request_id);
         self.storage.used(caller).await.unwrap_or(0)
     }
 

@@ -261,11 +261,7 @@ impl Auth {
     fn sessions<'a>(&'a self, request_id: &'a RequestId, namespace: &'a Namespace) -> Sessions<'a> {
         Sessions {
             sql: &self.sql,
-            caller: SqlCaller {
-                namespace,
-                request_id,
-                fence: None,
-            },
+            caller: SqlCaller::new(namespace, request_id),
         }
     }
 

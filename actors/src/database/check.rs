@@ -6,7 +6,7 @@ use orama_proto::limits::{
     SQL_INDEX_STEPS_MAX, SQL_PARAMETERS_MAX, SQL_REQUEST_MAX_BYTES, SQL_STATEMENT_MAX_BYTES,
     SQL_STEPS_MAX, SQL_TRANSACTION_OPS_MAX,
 };
-use orama_proto::sql::{RowFormat, SqlCode, SqlError, SqlOp, SqlValue};
+use orama_proto::sql::{RowFormat, SessionState, SqlCode, SqlError, SqlOp, SqlValue};
 
 /// Bytes of a value in a log entry besides its content: tag and length, or tag and number.
 const VALUE_FRAME_BYTES: usize = 10;
@@ -65,6 +65,12 @@ pub(super) fn statements<'a>(
         if statement.sql.starts_with(RowFormat::ARRAYS_PREFIX) {
             return Err(SqlError::invalid(format!(
                 "{}: it holds a NUL character",
+                path("sql")
+            )));
+        }
+        if statement.sql.starts_with(SessionState::MARK) {
+            return Err(SqlError::invalid(format!(
+                "{}: it begins with a control character",
                 path("sql")
             )));
         }

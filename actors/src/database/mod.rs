@@ -13,6 +13,7 @@ pub(crate) mod host;
 mod json;
 mod metrics;
 mod platform_tables;
+mod session;
 mod statements;
 #[cfg(test)]
 mod tests;
@@ -44,6 +45,7 @@ pub use json::{
 pub(crate) use json::{array_read_envelope, array_write_envelope, cut, only, published_envelope};
 pub use statements::ReadOrWrite;
 
+use crate::hostfn::sql_session::SqlSession;
 use crate::telemetry::Span;
 use check::Statement;
 use databases::{Databases, Node};
@@ -69,6 +71,20 @@ pub struct SqlCaller<'a> {
     pub request_id: &'a RequestId,
     /// With a token, writes are rejected once their attempt is superseded.
     pub fence: Option<Fence>,
+    /// The state that a function's earlier calls have left.
+    pub session: Option<&'a SqlSession>,
+}
+
+impl<'a> SqlCaller<'a> {
+    /// A caller that is no function.
+    pub fn new(namespace: &'a Namespace, request_id: &'a RequestId) -> Self {
+        Self {
+            namespace,
+            request_id,
+            fence: None,
+            session: None,
+        }
+    }
 }
 
 /// The SQL databases. Cheap to clone.
@@ -166,6 +182,7 @@ impl Sql {
         let database = self.database(caller.namespace, deadline).await?;
         let statements = ops.iter().map(|op| &op.sql);
         let span = Span::sql(caller.request_id, caller.namespace, statements);
+        let writes = self.prepare_writes(caller, &mut ops)?;
         ask_for(format, ops.iter_mut().map(|op| &mut op.sql));
         let count = ops.len();
         ops.extend(caller.fence.map(fence::check_attempt));
@@ -178,6 +195,9 @@ impl Sql {
         let mut result = self.make(transaction, deadline).await;
         if caller.fence.is_some() {
             result = result.and_then(|written| fence::without_check(written, count));
+        }
+        if let (Some(session), Ok(written)) = (caller.session, &result) {
+            session.note(&writes, &written.outcome);
         }
         span.end_write(&result);
         result
@@ -248,6 +268,7 @@ impl Sql {
         deadline: Instant,
     ) -> Result<QueryResponse, SqlError> {
         check::statements(queries.iter().map(Statement::from))?;
+        self.prepare_reads(caller, &mut queries)?;
         ask_for(format, queries.iter_mut().map(|query| &mut query.sql));
         let database = self.database(caller.namespace, deadline).await?;
         let read = self.0.databases.query(&database, queries, read, deadline);

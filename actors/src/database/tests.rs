@@ -135,11 +135,7 @@ impl Under {
     }
 
     fn caller(&self) -> SqlCaller<'_> {
-        SqlCaller {
-            namespace: &self.namespace,
-            request_id: &self.request_id,
-            fence: None,
-        }
+        SqlCaller::new(&self.namespace, &self.request_id)
     }
 
     async fn execute(&self, ops: Vec<SqlOp>) -> Result<Written, SqlError> {

@@ -206,11 +206,7 @@ impl Queue {
         level: ReadLevel,
     ) -> Result<Vec<Rows>, SqlError> {
         let request_id = RequestId::random();
-        let caller = SqlCaller {
-            namespace,
-            request_id: &request_id,
-            fence: None,
-        };
+        let caller = SqlCaller::new(namespace, &request_id);
         let read = ReadOptions {
             level,
             ..ReadOptions::default()

@@ -2,7 +2,6 @@
 
 use orama_cluster::Written;
 use orama_cluster::pubsub::Message;
-use orama_proto::invocation::Fence;
 use orama_proto::limits::{MESSAGE_MAX_BYTES, SQL_OPS_MAX, TRIGGER_DEPTH_MAX};
 use orama_proto::sql::{OpDone, SqlCode, SqlError, SqlOp, SqlOutcome, SqlValue};
 use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace, RequestId, Timestamp, Topic};
@@ -86,7 +85,7 @@ impl Events {
         mut ops: Vec<SqlOp>,
         topic: Topic,
         template: &str,
-        (deadline, fence): (std::time::Instant, Option<Fence>),
+        (deadline, caller): (std::time::Instant, SqlCaller<'_>),
     ) -> Result<TransactionAndMessage, SqlError> {
         #[derive(Deserialize)]
         struct SequenceRow {
@@ -105,11 +104,6 @@ impl Events {
         ops.push(queue::next_sequence());
         let input = std::iter::once_with(|| SqlValue::Text(template.to_owned()));
         ops.extend(events.queue_events(by, &topic, input));
-        let caller = SqlCaller {
-            namespace: by.namespace,
-            request_id: by.request_id,
-            fence,
-        };
         let written = events
             .queue
             .sql

@@ -331,11 +331,7 @@ impl Queue {
         request_id: &RequestId,
         ops: Vec<SqlOp>,
     ) -> Result<Written, SqlError> {
-        let caller = SqlCaller {
-            namespace,
-            request_id,
-            fence: None,
-        };
+        let caller = SqlCaller::new(namespace, request_id);
         let written = self.sql.execute_own(
             caller,
             ops,
@@ -380,11 +376,7 @@ impl Queue {
         args: Vec<SqlValue>,
     ) -> Result<(Vec<T>, bool), SqlError> {
         let request_id = RequestId::random();
-        let caller = SqlCaller {
-            namespace,
-            request_id: &request_id,
-            fence: None,
-        };
+        let caller = SqlCaller::new(namespace, &request_id);
         let queries = vec![platform_query(sql, args)];
         let until = Instant::now() + DATABASE_TIMEOUT;
         let found = self

@@ -7,6 +7,7 @@ use orama_proto::function::FunctionVersion;
 use orama_proto::invocation::{Lineage, Principal};
 use orama_proto::{Namespace, RequestId};
 
+use super::sql_session::SqlSession;
 use crate::runtime::guest::Guest;
 
 /// The invocation in whose name the node does something.
@@ -19,6 +20,8 @@ pub struct CallerContext {
     pub lineage: Lineage,
     /// When the function must have ended.
     pub deadline: Instant,
+    /// Only set for calls that run the function's SQL.
+    pub sql_session: Option<Arc<SqlSession>>,
 }
 
 impl CallerContext {
@@ -30,6 +33,7 @@ impl CallerContext {
             principal: Arc::clone(&guest.principal),
             lineage: guest.lineage,
             deadline: guest.deadline.at,
+            sql_session: None,
         })
     }
 

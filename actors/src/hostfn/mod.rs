@@ -8,6 +8,7 @@ pub(crate) mod context;
 pub(crate) mod crypto;
 pub(crate) mod log;
 pub(crate) mod not_offered;
+pub(crate) mod sql_session;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod trigger;

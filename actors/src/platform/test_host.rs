@@ -81,6 +81,7 @@ impl HostForTests {
         let bytes: Result<Vec<_>, _> = bytes.collect();
         let bytes = bytes.map_err(|_| ApiError::validation("bytes must be in base64"))?;
         let context = CallerContext {
+            sql_session: None,
             request_id: request_id.clone(),
             function: Arc::new(stand_in(namespace)?),
             principal,
@@ -109,11 +110,7 @@ impl HostForTests {
         bytes: &[Bytes],
     ) -> Result<Vec<u8>, String> {
         let (sql, deadline) = (&self.sql, context.deadline);
-        let caller = SqlCaller {
-            namespace: context.namespace(),
-            request_id: &context.request_id,
-            fence: None,
-        };
+        let caller = SqlCaller::new(context.namespace(), &context.request_id);
         let args = |json: &Bytes| match json.is_empty() {
             true => Ok(Vec::new()),
             false => parse_args(json),

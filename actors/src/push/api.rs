@@ -313,11 +313,8 @@ impl Push {
 pub(crate) async fn follow_receipts(push: Arc<Push>) {
     loop {
         for (namespace, device) in push.sender.read_receipts().await {
-            let caller = SqlCaller {
-                namespace: &namespace,
-                request_id: &RequestId::random(),
-                fence: None,
-            };
+            let request_id = RequestId::random();
+            let caller = SqlCaller::new(&namespace, &request_id);
             push.forget(caller, std::iter::once(device)).await;
         }
     }
@@ -330,11 +327,7 @@ impl PushSender for Push {
         user: &'a str,
         notification: &'a Notification,
     ) -> BoxFuture<'a, Result<PushReport, String>> {
-        let caller = SqlCaller {
-            namespace: context.namespace(),
-            request_id: &context.request_id,
-            fence: None,
-        };
+        let caller = SqlCaller::new(context.namespace(), &context.request_id);
         Box::pin(async move {
             let sent = self.send(caller, user, notification).await;
             sent.map_err(|error| error.message)

@@ -219,11 +219,7 @@ async fn delete(
 }
 
 fn caller(context: &CallerContext) -> SqlCaller<'_> {
-    SqlCaller {
-        namespace: context.namespace(),
-        request_id: &context.request_id,
-        fence: None,
-    }
+    SqlCaller::new(context.namespace(), &context.request_id)
 }
 
 impl FileStore for Storage {

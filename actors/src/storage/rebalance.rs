@@ -41,11 +41,7 @@ impl Inner {
             return Ok(None);
         }
         let request_id = RequestId::random();
-        let caller = SqlCaller {
-            namespace: &of.namespace,
-            request_id: &request_id,
-            fence: None,
-        };
+        let caller = SqlCaller::new(&of.namespace, &request_id);
         let until = Instant::now() + TURN;
         loop {
             let args = vec![SqlValue::Text(after.clone())];

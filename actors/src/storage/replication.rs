@@ -185,11 +185,7 @@ impl Inner {
     /// Makes missing copies. Returns how many are still missing, and the bytes of all files.
     async fn tend(&self, of: &DatabaseId, nodes: &Nodes) -> Result<(u64, u64), StorageError> {
         let request_id = RequestId::random();
-        let caller = SqlCaller {
-            namespace: &of.namespace,
-            request_id: &request_id,
-            fence: None,
-        };
+        let caller = SqlCaller::new(&of.namespace, &request_id);
         let sets: Vec<FileSet> = self.rows(caller, SETS, Vec::new()).await?;
         if sets.is_empty() {
             return Ok((0, 0));
@@ -358,11 +354,7 @@ impl Inner {
             .collect();
         for of in NamespaceFlag::FILES.databases(self.cluster.meta(), &groups) {
             let request_id = RequestId::random();
-            let caller = SqlCaller {
-                namespace: &of.namespace,
-                request_id: &request_id,
-                fence: None,
-            };
+            let caller = SqlCaller::new(&of.namespace, &request_id);
             let here = SqlValue::Text(self.cluster.node_id().to_string());
             let named: Result<Vec<Row>, _> = self.rows(caller, NAMED, vec![here]).await;
             match named.map_err(|error| error.to_string())?.is_empty() {

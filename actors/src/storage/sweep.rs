@@ -122,11 +122,7 @@ impl Inner {
         ids: HashSet<FileId>,
     ) -> Result<HashSet<FileId>, StorageError> {
         let request_id = RequestId::random();
-        let caller = SqlCaller {
-            namespace: &of.namespace,
-            request_id: &request_id,
-            fence: None,
-        };
+        let caller = SqlCaller::new(&of.namespace, &request_id);
         let here = self.cluster.node_id();
         let names: Vec<String> = ids.iter().map(FileId::to_string).collect();
         let mut unused = ids;

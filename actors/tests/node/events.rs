@@ -401,11 +401,8 @@ fn a_schedule_runs_once_for_each_time() {
 
 /// Runs a statement on the platform's own tables, and returns how many rows it changed.
 async fn change_own(node: &Node, sql: &str) -> u64 {
-    let caller = SqlCaller {
-        namespace: &ns("tenant"),
-        request_id: &RequestId::random(),
-        fence: None,
-    };
+    let (namespace, request_id) = (ns("tenant"), RequestId::random());
+    let caller = SqlCaller::new(&namespace, &request_id);
     let op = SqlOp {
         kind: OpKind::Own,
         sql: sql.into(),

@@ -33,11 +33,7 @@ fn a_device_is_forgotten_when_a_receipt_says_that_its_app_is_gone() {
         let node = Node::start(dir.path(), &settings).await;
         let (platform, shop, id) = (&node.platform, ns("shop"), RequestId::random());
         platform.admin().create_namespace(&id, &shop).await.unwrap();
-        let caller = SqlCaller {
-            namespace: &shop,
-            request_id: &id,
-            fence: None,
-        };
+        let caller = SqlCaller::new(&shop, &id);
         let phone = RegisterDeviceRequest {
             device_id: "phone".into(),
             provider: Provider::Expo,

@@ -368,9 +368,8 @@ impl Connection {
         raw::set_clock(None);
         *self.scratch.borrow_mut() = raw::limit_scratch(ScratchLimits::none(self.dir.clone()));
     }
-    /// Whether the entry's statements are held to foreign keys; `begin_entry` says yes. Comes before the
-    /// entry's first statement. (The PRAGMA does nothing inside of a transaction, because violations may
-    /// be counted by then. None are here: every entry ends with [`Self::settle_foreign_keys`].)
+    /// Whether the entry's statements are held to foreign keys; `begin_entry` says yes. (The PRAGMA does
+    /// nothing inside of a transaction. Violations that are counted by now still fail the entry.)
     pub(super) fn enforce_foreign_keys(&self, on: bool) -> Result<(), EngineFault> {
         self.conn
             .set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY, on)

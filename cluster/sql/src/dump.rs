@@ -22,8 +22,8 @@ pub use self::lines::{SqlLines, SqlStatement, SqlTooLong};
 pub use self::literals::with_arguments;
 use self::pieces::Pieces;
 use self::schema::{Schema, Table};
-pub(super) use self::search::external_content;
 pub use self::search::is_search_table;
+pub(super) use self::search::{external_content, inserts_document};
 pub use self::split::{
     KeyPragma, SqlPiece, builds_index, first_word, split_sql, sql_pieces, turns_foreign_keys_off,
 };

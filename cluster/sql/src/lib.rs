@@ -24,6 +24,7 @@ mod reader;
 mod restore;
 mod rows;
 mod scrub;
+mod session_use;
 mod statements;
 mod tokens;
 mod writer;
@@ -46,6 +47,7 @@ pub use platform_rows::{PlatformRows, restoring};
 pub use reader::{Query, query_file};
 pub use restore::{Restore, RestoreError, RestoreFile, read_copy, restores};
 pub use scrub::{SCRUB, scrubs};
+pub use session_use::SessionUse;
 pub use writer::{Applied, Item, Mark};
 
 use reader::Reader;

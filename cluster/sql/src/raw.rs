@@ -67,7 +67,7 @@ pub(super) use rows::{RowChange, RowObserver, observe_rows};
 #[cfg(test)]
 pub(super) use scratch::refuse_scratch_memory;
 pub(super) use scratch::{Scratch, ScratchLimits, limit_scratch, scratch_on_disk};
-pub(super) use search::observe_search;
+pub(super) use search::{TokenLists, begin_statement, observe_search};
 pub(super) use vfs::set_clock;
 pub(super) use writes::take_disk_full;
 #[cfg(test)]

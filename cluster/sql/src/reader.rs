@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use orama_proto::sql::{RowFormat, Rows, SqlCode, SqlError, SqlHint, SqlValue};
+use orama_proto::sql::{RowFormat, Rows, SessionState, SqlCode, SqlError, SqlHint, SqlValue};
 
 use super::connection::{Connection, Failure};
 use super::rows::{self, Caps};
@@ -163,6 +163,10 @@ impl Reader {
     fn answer(&self, query: &Query, caps: Caps) -> Result<Rows, Failure> {
         let _platform = query.own.then(|| self.conn.as_platform());
         let (format, sql) = RowFormat::of(&query.sql);
+        let (session, sql) = SessionState::of(sql);
+        let mut session = session.unwrap_or_default();
+        session.changes.get_or_insert(0);
+        raw::begin_statement(self.conn.sql(), session, raw::TokenLists::Nowhere);
         let mut statement = match query.own {
             true => self.conn.prepare_platform(sql)?,
             false => self.conn.prepare(sql)?,

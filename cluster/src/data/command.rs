@@ -40,6 +40,8 @@ const VERSION_ARRAY_ROWS: u8 = 10;
 const VERSION_SEARCH: u8 = 11;
 /// Version of transactions under [`SqlRules::CheckedRestores`].
 const VERSION_CHECKED_RESTORES: u8 = 12;
+/// Version of transactions under [`SqlRules::Sessions`].
+const VERSION_SESSIONS: u8 = 13;
 /// Version of a reply.
 const REPLY_VERSION: u8 = 2;
 const KIND_REGISTER: u8 = 1;
@@ -74,7 +76,7 @@ pub(super) enum Command {
 pub(super) enum CommandError {
     #[error("it is shorter than a command")]
     Short,
-    #[error("it has version {0}, this binary reads {VERSION} to {VERSION_CHECKED_RESTORES}")]
+    #[error("it has version {0}, this binary reads {VERSION} to {VERSION_SESSIONS}")]
     Version(u8),
     #[error("it is of the unknown kind {0}")]
     Kind(u8),
@@ -140,6 +142,7 @@ fn rules(version: u8) -> Result<SqlRules, CommandError> {
         VERSION_ARRAY_ROWS => SqlRules::ArrayRows,
         VERSION_SEARCH => SqlRules::Search,
         VERSION_CHECKED_RESTORES => SqlRules::CheckedRestores,
+        VERSION_SESSIONS => SqlRules::Sessions,
         other => return Err(CommandError::Version(other)),
     })
 }
@@ -250,6 +253,7 @@ impl Stamper {
                 SqlRules::ArrayRows => VERSION_ARRAY_ROWS,
                 SqlRules::Search => VERSION_SEARCH,
                 SqlRules::CheckedRestores => VERSION_CHECKED_RESTORES,
+                SqlRules::Sessions => VERSION_SESSIONS,
             };
         }
     }

@@ -162,6 +162,7 @@ fn golden_entries() {
             SqlRules::CheckedRestores,
             "transaction-checked-restores",
         ),
+        (13, SqlRules::Sessions, "transaction-sessions"),
     ] {
         let mut transaction = transaction();
         transaction.ops[0].kind = OpKind::Own;

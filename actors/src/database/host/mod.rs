@@ -16,7 +16,9 @@ use wasmtime::Caller;
 
 use super::{SqlCaller, execute_envelope, parse_args, query_envelope, told_to_guests};
 use crate::database;
+use crate::hostfn::CallerContext;
 use crate::hostfn::bytes::{give, give_sized, warn};
+use crate::hostfn::sql_session::SqlSession;
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{Import, import};
 use crate::runtime::memory::split;
@@ -41,6 +43,28 @@ pub(crate) struct DatabaseUse {
     pub(crate) written: u64,
     /// How many failures were logged.
     pub(crate) told: u32,
+    pub(crate) session: Arc<SqlSession>,
+}
+
+impl CallerContext {
+    /// Like [`Self::of`], for a call that runs the function's SQL.
+    pub(crate) fn for_sql(guest: &mut Guest) -> Option<Self> {
+        let sql_session = Some(Arc::clone(&guest.notes.of::<DatabaseUse>().session));
+        Self::of(guest).map(|context| Self {
+            sql_session,
+            ..context
+        })
+    }
+
+    /// The caller of the function's SQL.
+    pub(crate) fn sql_caller(&self) -> SqlCaller<'_> {
+        SqlCaller {
+            namespace: self.namespace(),
+            request_id: &self.request_id,
+            fence: self.lineage.fence,
+            session: self.sql_session.as_deref(),
+        }
+    }
 }
 
 type Store = Arc<dyn SqlStore>;
@@ -188,10 +212,10 @@ async fn read(
         at_least: guest.notes.of::<DatabaseUse>().written,
         ..ReadOptions::default()
     };
+    let session = Arc::clone(&guest.notes.of::<DatabaseUse>().session);
     let who = SqlCaller {
-        namespace: &function.namespace,
-        request_id: &request_id,
-        fence: None,
+        session: Some(&session),
+        ..SqlCaller::new(&function.namespace, &request_id)
     };
     let sql = shown(queries.iter().map(|query| &query.sql));
     let answer = store.query(who, queries, options, deadline);
@@ -238,13 +262,15 @@ async fn write(
     store: &dyn SqlStore,
     ops: Vec<SqlOp>,
 ) -> Result<Written, SqlError> {
-    let guest = caller.data();
+    let guest = caller.data_mut();
+    let session = Arc::clone(&guest.notes.of::<DatabaseUse>().session);
     let (function, request_id) = (guest.function.clone(), guest.request_id.clone());
     let (deadline, fence) = (guest.deadline.at, guest.lineage.fence);
     let who = SqlCaller {
         namespace: &function.namespace,
         request_id: &request_id,
         fence,
+        session: Some(&session),
     };
     let sql = shown(ops.iter().map(|op| &op.sql));
     let written = store.execute(who, ops, deadline);

@@ -17,8 +17,8 @@ use super::{
     return_envelope, shown, tell_read, tell_write, wait,
 };
 use crate::database::{
-    BatchRequest, ReadOrWrite, SqlCaller, TransactionRequest, array_read_envelope,
-    array_write_envelope, batch_envelope, transaction_envelope,
+    BatchRequest, ReadOrWrite, TransactionRequest, array_read_envelope, array_write_envelope,
+    batch_envelope, transaction_envelope,
 };
 use crate::hostfn::CallerContext;
 use crate::runtime::guest::Guest;
@@ -81,7 +81,7 @@ impl Request {
             Kind::Statements => BatchRequest::parse(bytes).map(Self::Statements),
         };
         let request = json(caller, Text { ptr, len }, "the request", parse)?;
-        let context = CallerContext::of(caller.data());
+        let context = CallerContext::for_sql(caller.data_mut());
         let context = context.ok_or_else(|| SqlError::invalid("the function has no caller yet"))?;
         Ok((request, context))
     }
@@ -97,12 +97,7 @@ impl Request {
 
     /// Reads see the log entry `at_least`, at every level of consistency.
     async fn run(self, store: &dyn SqlStore, context: &CallerContext, at_least: u64) -> Response {
-        let who = SqlCaller {
-            namespace: context.namespace(),
-            request_id: &context.request_id,
-            fence: context.lineage.fence,
-        };
-        let deadline = context.deadline;
+        let (who, deadline) = (context.sql_caller(), context.deadline);
         match self {
             Self::Queries(BatchRequest { queries, read }) => {
                 let read = ReadOptions { at_least, ..read };

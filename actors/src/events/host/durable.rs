@@ -65,8 +65,8 @@ fn arguments<'a>(
     [request, request_len, payload, payload_len]: [u32; 4],
 ) -> Result<(&'a Events, CallerContext, Bytes, Bytes), String> {
     let events = callees.durable().ok_or("there is no event queue here")?;
-    let context =
-        CallerContext::of(caller.data()).ok_or("not available while the module initializes")?;
+    let context = CallerContext::for_sql(caller.data_mut())
+        .ok_or("not available while the module initializes")?;
     let request = bytes(caller, request, request_len, INVOKE_BODY_MAX_BYTES)?;
     let payload = bytes(caller, payload, payload_len, INVOKE_BODY_MAX_BYTES)?;
     Ok((events, context, request, payload))
@@ -188,6 +188,9 @@ async fn run_step(
     }
     let database = guest.notes.of::<DatabaseUse>();
     database.written = database.written.max(execution.written);
+    if matches!(response, StepResponse::Loaded { .. }) {
+        database.session.forget();
+    }
     *guest.notes.of::<Execution>() = execution;
     if let (StepResponse::Loaded { id, .. }, Some(extension)) = (&response, &mut guest.extension) {
         let events = events.clone();

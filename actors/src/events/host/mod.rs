@@ -131,7 +131,7 @@ impl Messages for Events {
                 ops,
                 topic,
                 template,
-                (context.deadline, context.lineage.fence),
+                (context.deadline, context.sql_caller()),
             );
             let done = done.await?;
             Ok(Published {

@@ -66,7 +66,7 @@ async fn publish(
         count(&mut caller, 1).map_err(SqlError::invalid)?;
         Ok((request.ops, topic, template))
     });
-    let result = match (asked, CallerContext::of(caller.data())) {
+    let result = match (asked, CallerContext::for_sql(caller.data_mut())) {
         (Ok((ops, topic, template)), Some(context)) => {
             kinds.extend(ops.iter().map(|op| op.kind));
             let sql = shown(ops.iter().map(|op| &op.sql));

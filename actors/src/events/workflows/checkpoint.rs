@@ -70,9 +70,8 @@ impl Stepper<'_> {
             ops.push(platform_op(SET_ERROR, args));
         }
         let caller = SqlCaller {
-            namespace,
-            request_id: &self.context.request_id,
             fence: Some(self.fence),
+            ..self.context.sql_caller()
         };
         let deadline = Instant::now() + DATABASE_TIMEOUT;
         let written = sql.execute_own(caller, ops, headroom, deadline).await?;

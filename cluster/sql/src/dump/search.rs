@@ -59,6 +59,22 @@ pub fn is_search_table(sql: &str) -> bool {
     module(sql).is_some()
 }
 
+/// Whether a statement has a form in which an import inserts documents: as values, or with `--replace` from its staging
+/// table. Part of the replicated rules.
+pub(crate) fn inserts_document(sql: &str) -> bool {
+    let mut tokens = Tokens(sql.as_bytes());
+    let is = |token: Option<Token<'_>>, word: &[u8]| token.is_some_and(|token| token.is(word));
+    let is_stage = |table: Token<'_>| {
+        table
+            .name()
+            .is_some_and(|it| it.starts_with(b"orama_import_"))
+    };
+    is(tokens.next(), b"insert")
+        && is(tokens.nth(3), b"rowid")
+        && tokens.any(|token| matches!(token, Token::Other(b')')))
+        && (is(tokens.next(), b"values") || tokens.nth(2).is_some_and(is_stage))
+}
+
 /// The table or view that `content=` names in a CREATE VIRTUAL TABLE.
 pub(crate) fn external_content(sql: &str) -> Option<String> {
     let mut tokens = Tokens(sql.as_bytes());
@@ -195,10 +211,18 @@ impl Dump {
         let file = |e: rusqlite::Error| DumpError::from(e);
         let (table, name) = (&search.table, quoted(&search.table.name));
         take(plain(table.sql.clone()))?;
-        // Fails for a view, which a dump does not run, and for a table that is gone.
+        // Fails for a view, which a dump does not run, and for a table that is gone. Text that an import would take
+        // for a token list does not count either.
         let has_text = || {
-            let first = self.conn.prepare(&format!("SELECT * FROM {name}"));
-            first.and_then(|mut first| first.exists([])).is_ok()
+            let starts = table.columns.iter();
+            let starts = starts.map(|it| format!("substr(CAST({} AS BLOB), 1, 2)", quoted(it)));
+            let starts = Vec::from_iter(starts).join(", ");
+            let sql = format!("SELECT 1 FROM {name} WHERE ?1 IN ({starts})");
+            let lookalikes = self.conn.prepare(&sql);
+            matches!(
+                lookalikes.and_then(|mut it| it.exists([TOKEN_LIST])),
+                Ok(false)
+            )
         };
         match search.content {
             None => return Ok(()),
@@ -269,7 +293,9 @@ impl Dump {
             for (cell, tokens) in cells.iter_mut().skip(1).zip(columns) {
                 if !tokens.is_empty() {
                     *cell = match search.is_trigram.then(|| text_of_trigrams(tokens)) {
-                        Some(Some(text)) => Cell::text(text.as_bytes()),
+                        Some(Some(text)) if !text.as_bytes().starts_with(TOKEN_LIST) => {
+                            Cell::text(text.as_bytes())
+                        }
                         _ => token_list(&table.name, tokens)?,
                     };
                     tokens.clear();

@@ -4,6 +4,7 @@ use std::ffi::{c_int, c_void};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use orama_proto::sql::SessionState;
 use rusqlite::{Connection, ffi};
 
 use crate::meter;
@@ -13,6 +14,22 @@ const STEPS_A_CHECK: u64 = 16_384;
 
 unsafe extern "C" {
     fn orama_fts5_set_meter(meter: extern "C" fn(i64) -> c_int);
+    fn orama_begin_statement(db: *mut ffi::sqlite3, rowid: i64, changes: i64, token_lists: c_int);
+}
+
+/// Where a document that looks like a dump's token list is indexed as one.
+#[derive(Clone, Copy)]
+pub(crate) enum TokenLists {
+    Anywhere = 0,
+    OutsideTriggers = 1,
+    Nowhere = 2,
+}
+
+/// Sets what the next statement sees besides the database.
+pub(crate) fn begin_statement(conn: &Connection, session: SessionState, lists: TokenLists) {
+    let changes = session.changes.map_or(-1, u64::cast_signed);
+    // SAFETY: the handle is open for as long as `conn` is borrowed; the call only stores numbers.
+    unsafe { orama_begin_statement(conn.handle(), session.rowid, changes, lists as c_int) }
 }
 
 /// # Safety

@@ -4,14 +4,15 @@ use std::time::Instant;
 
 use orama_proto::limits::{SQL_ROWS_MAX, SQL_TRANSACTION_RESULT_MAX_BYTES};
 use orama_proto::sql::{
-    OpDone, OpKind, RowFormat, Rows, SqlCode, SqlError, SqlOp, SqlOutcome, SqlRules,
+    OpDone, OpKind, RowFormat, Rows, SessionState, SqlCode, SqlError, SqlOp, SqlOutcome, SqlRules,
 };
 use rusqlite::Statement;
 
 use super::{Item, fault};
 use crate::EngineFault;
 use crate::connection::{Connection, Failure};
-use crate::dump::KeyPragma;
+use crate::dump::{KeyPragma, inserts_document};
+use crate::raw::{self, TokenLists};
 use crate::rows::{self, Caps};
 
 /// The result of an entry inside the transaction.
@@ -79,23 +80,28 @@ pub(super) fn internal(
     conn.internal(sql, params).map(drop).map_err(fault)
 }
 
-/// The format of an op's rows, and its statement. Under older rules the prefix stays, and the statement is rejected.
-fn statement_of(op: &SqlOp, rules: SqlRules) -> (RowFormat, &str) {
-    match rules >= SqlRules::ArrayRows {
+/// An op's row format, session and statement. Under older rules a prefix stays, and the statement is rejected.
+fn statement_of(op: &SqlOp, rules: SqlRules) -> (RowFormat, Option<SessionState>, &str) {
+    let (format, sql) = match rules >= SqlRules::ArrayRows {
         true => RowFormat::of(&op.sql),
-        false => (RowFormat::Objects, &op.sql),
-    }
+        false => (RowFormat::Objects, &op.sql[..]),
+    };
+    let (session, sql) = match rules >= SqlRules::Sessions {
+        true => SessionState::of(sql),
+        false => (None, sql),
+    };
+    (format, session, sql)
 }
 
 /// The PRAGMA about foreign keys that an op consists of, if it is one.
 fn key_pragma(op: &SqlOp, rules: SqlRules) -> Option<KeyPragma> {
     match op.kind == OpKind::Exec && op.args.is_empty() {
-        true => KeyPragma::of(statement_of(op, rules).1),
+        true => KeyPragma::of(statement_of(op, rules).2),
         false => None,
     }
 }
 
-/// The op that asks not to be held to foreign keys, which is the first but for others of the kind: what an
+/// Before [`SqlRules::Sessions`]: the op that asks not to be held to foreign keys, which is the first but for others of the kind: what an
 /// import needs, whose rows may refer to ones of a later transaction, and a migration that makes a table anew.
 /// As the last op it would do nothing, and is refused.
 fn unchecked(ops: &[SqlOp], rules: SqlRules) -> Option<usize> {
@@ -107,21 +113,31 @@ fn unchecked(ops: &[SqlOp], rules: SqlRules) -> Option<usize> {
     (at + 1 < ops.len() && off(&ops[at])).then_some(at)
 }
 
-/// Answers what needs no SQLite: those PRAGMAs that change nothing here, which scripts of other tools
-/// have at their ends. `None`: the op is to be run.
+/// Answers what needs no SQLite: the PRAGMAs about foreign keys. `None`: the op is to be run. `is_off` says whether
+/// the keys are turned off.
 fn without_sqlite(
     conn: &Connection,
-    op: &SqlOp,
-    off: Option<usize>,
-    at: usize,
+    (ops, at): (&[SqlOp], usize),
+    is_off: &mut bool,
     rules: SqlRules,
-) -> Result<Option<OpDone>, EngineFault> {
+) -> Result<Option<OpDone>, Failure> {
+    let op = &ops[at];
     match key_pragma(op, rules) {
+        Some(KeyPragma::Enforce(false)) if rules >= SqlRules::Sessions => {
+            // Code that sends it alone expects it to last, and would cascade a table's rebuild into child rows.
+            if !is_of_tenant(&ops[at + 1..]) {
+                return Err(Failure::Statement(SqlError::invalid(
+                    "PRAGMA foreign_keys = OFF ends with its transaction: send it in one batch with the statements that need it",
+                )));
+            }
+            conn.enforce_foreign_keys(false)?;
+            *is_off = true;
+        }
         // It was heeded before the first op.
-        Some(KeyPragma::Enforce(false)) if off == Some(at) => {}
+        Some(KeyPragma::Enforce(false)) if unchecked(ops, rules) == Some(at) => *is_off = true,
         // They are enforced in every transaction, until one says that they are not: from here on they are again.
         Some(KeyPragma::Enforce(true)) => {
-            if off.is_some_and(|off| off < at) {
+            if std::mem::take(is_off) {
                 conn.enforce_foreign_keys(true)?;
             }
         }
@@ -139,14 +155,13 @@ fn without_sqlite(
 }
 
 fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<Ran, EngineFault> {
-    let off = unchecked(ops, rules);
-    if off.is_some() {
+    if rules < SqlRules::Sessions && unchecked(ops, rules).is_some() {
         conn.enforce_foreign_keys(false)?;
     }
     internal(conn, "SAVEPOINT entry", &[])?;
     let mut done = Vec::with_capacity(ops.len());
     let mut room = SQL_TRANSACTION_RESULT_MAX_BYTES;
-    let mut error = None;
+    let (mut error, mut is_off) = (None, false);
     if ops.iter().any(|op| op.kind == OpKind::Own) {
         match conn.make_own_tables(rules_of_own_tables(ops, rules)) {
             Ok(()) => {}
@@ -158,9 +173,9 @@ fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<Ran, EngineF
         if error.is_some() {
             break;
         }
-        let ran = match without_sqlite(conn, op, off, at, rules)? {
-            Some(answer) => Ok(answer),
-            None => run_op(conn, op, rules, &mut room),
+        let ran = match without_sqlite(conn, (ops, at), &mut is_off, rules).transpose() {
+            Some(answer) => answer,
+            None => run_op(conn, op, rules, is_off, &mut room),
         };
         match ran {
             Ok(answer) => done.push(answer),
@@ -227,9 +242,18 @@ fn run_op(
     conn: &Connection,
     op: &SqlOp,
     rules: SqlRules,
+    has_keys_off: bool,
     room: &mut usize,
 ) -> Result<OpDone, Failure> {
-    let (format, sql) = statement_of(op, rules);
+    let (format, session, sql) = statement_of(op, rules);
+    // An import turns foreign keys off. If a function does, its statements carry a session.
+    let lists = if rules < SqlRules::Sessions {
+        TokenLists::Anywhere
+    } else if has_keys_off && session.is_none() && inserts_document(sql) {
+        TokenLists::OutsideTriggers
+    } else {
+        TokenLists::Nowhere
+    };
     let platform = (op.kind == OpKind::Own).then(|| conn.as_platform());
     let mut statement = match platform {
         Some(_) => conn.prepare_platform(sql)?,
@@ -250,6 +274,7 @@ fn run_op(
         )));
     }
     rows::bind(conn, &mut statement, &op.args)?;
+    raw::begin_statement(conn.sql(), session.unwrap_or_default(), lists);
     let changes = conn.sql().total_changes();
     let begun = Instant::now();
     let note = |statement: &Statement<'_>| {

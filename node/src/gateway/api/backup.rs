@@ -59,11 +59,7 @@ impl Api {
 
     pub(super) async fn backup_database(&self, call: &Call) -> Result<HttpResponse, ApiError> {
         let namespace = Namespace::parse(call.capture(0))?;
-        let caller = SqlCaller {
-            namespace: &namespace,
-            request_id: &call.request_id,
-            fence: None,
-        };
+        let caller = SqlCaller::new(&namespace, &call.request_id);
         let export = self.platform.admin().backup_database(caller).await?;
         Ok(database_file(export, &namespace))
     }
@@ -137,11 +133,7 @@ impl Api {
             .large_body(&mut call, limit, namespace.as_str())
             .await?;
         let rows: OwnRows = decode(&body)?;
-        let caller = SqlCaller {
-            namespace: &namespace,
-            request_id: &call.request_id,
-            fence: None,
-        };
+        let caller = SqlCaller::new(&namespace, &call.request_id);
         self.platform.admin().restore_rows(caller, rows).await?;
         message("Rows restored")
     }

@@ -135,11 +135,7 @@ fn user(call: &Call) -> Result<(&Namespace, &str), ApiError> {
 }
 
 fn asker<'a>(call: &'a Call, namespace: &'a Namespace) -> SqlCaller<'a> {
-    SqlCaller {
-        namespace,
-        request_id: &call.request_id,
-        fence: None,
-    }
+    SqlCaller::new(namespace, &call.request_id)
 }
 
 /// The error for the client when not all devices got the notification.

@@ -245,11 +245,7 @@ impl Api {
 }
 
 pub(super) fn caller<'a>(call: &'a Call, namespace: &'a orama_proto::Namespace) -> SqlCaller<'a> {
-    SqlCaller {
-        namespace,
-        request_id: &call.request_id,
-        fence: None,
-    }
+    SqlCaller::new(namespace, &call.request_id)
 }
 
 /// The name as the client sent it, without the directories that some clients add.

@@ -1,7 +1,7 @@
 //! The bounded list of statements that someone may want to undo.
 
 use orama_proto::Timestamp;
-use orama_proto::sql::{OpKind, RowFormat, SqlOutcome, SqlTransaction};
+use orama_proto::sql::{OpKind, RowFormat, SessionState, SqlOutcome, SqlTransaction};
 use orama_proto::sql_history::{ChangeKind, HistoryChange};
 use serde::{Deserialize, Serialize};
 
@@ -67,7 +67,7 @@ impl Changes {
                 let results = done.iter().skip(position).take(ops.len());
                 results.map(|op| op.rows_affected).sum::<u64>()
             });
-            let sql = RowFormat::of(&ops[0].sql).1;
+            let sql = SessionState::of(RowFormat::of(&ops[0].sql).1).1;
             if ops[0].kind == OpKind::Exec
                 && let Some((kind, sweeping)) = classify(sql, rows)
             {

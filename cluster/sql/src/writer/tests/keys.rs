@@ -101,7 +101,7 @@ fn a_transaction_may_leave_foreign_keys() {
 }
 
 #[test]
-fn only_the_first_of_several_ops_turns_them_off() {
+fn under_older_rules_only_the_first_of_several_ops_turns_them_off() {
     let mut db = Db::new();
     db.done(TABLES.map(exec).to_vec());
     let insert = "INSERT INTO child VALUES(1, 7)";
@@ -125,16 +125,41 @@ fn only_the_first_of_several_ops_turns_them_off() {
         (vec![query(ON)], 0),
         (vec![op(OpKind::Exec, ON, vec![SqlValue::Null])], 0),
     ] {
+        let transaction = transaction(ops);
+        let mut item = item(db.next, &transaction);
+        (item.stamp.rules, db.next) = (SqlRules::CheckedRestores, db.next + 1);
+        let outcome = db.writer.apply(&[item]).unwrap().remove(0).outcome;
+        assert!(matches!(outcome, Some(SqlOutcome::RolledBack { failed, .. }) if failed == at));
+    }
+}
+
+#[test]
+fn they_are_turned_off_at_any_position_that_a_tenants_statement_follows() {
+    let mut db = Db::new();
+    db.done(TABLES.map(exec).to_vec());
+    let insert = "INSERT INTO child VALUES(1, 7)";
+    let own = op(OpKind::Own, "SELECT 1", vec![]);
+    for (ops, at) in [
+        (vec![exec("SELECT 1"), exec(OFF)], 1),
+        (vec![exec(OFF), own], 0),
+        (vec![exec(OFF), exec(ON), exec(insert)], 2),
+        // What was violated before still counts.
+        (
+            vec![exec(DEFER), exec(insert), exec(OFF), exec("SELECT 1")],
+            3,
+        ),
+    ] {
         assert_eq!(db.fails(ops).0, at);
     }
     let done = db.done(vec![
+        exec("SELECT 1"),
         exec(OFF),
         exec(insert),
         query("PRAGMA foreign_key_check"),
     ]);
-    assert_eq!(done.len(), 3);
-    assert_eq!((done[0].rows_affected, &done[0].rows), (0, &None));
-    let rows = done[2].rows.as_ref().unwrap();
+    assert_eq!(done.len(), 4);
+    assert_eq!((done[1].rows_affected, &done[1].rows), (0, &None));
+    let rows = done[3].rows.as_ref().unwrap();
     assert!(String::from_utf8_lossy(&rows.json).contains("\"table\":\"child\""));
 }
 

@@ -169,11 +169,7 @@ impl Api {
 
     pub(super) async fn db_export(&self, call: &Call) -> Result<HttpResponse, ApiError> {
         let namespace = call.namespace()?;
-        let caller = SqlCaller {
-            namespace: &namespace,
-            request_id: &call.request_id,
-            fence: None,
-        };
+        let caller = SqlCaller::new(&namespace, &call.request_id);
         let export = self.platform.sql().export(caller).await.map_err(refused)?;
         Ok(database_file(export, &namespace))
     }
@@ -224,11 +220,7 @@ impl Api {
     ) -> Result<Rows, ApiError> {
         let read: ReadOptions = wanted.options(call.request.query_string())?;
         let namespace = call.namespace()?;
-        let caller = SqlCaller {
-            namespace: &namespace,
-            request_id: &call.request_id,
-            fence: None,
-        };
+        let caller = SqlCaller::new(&namespace, &call.request_id);
         let deadline = within(SQL_READ_MAX_SECS);
         let answer = self
             .platform
@@ -243,11 +235,7 @@ impl Api {
 
     async fn execute(&self, call: &Call, ops: Vec<SqlOp>) -> Result<SqlOutcome, ApiError> {
         let namespace = call.namespace()?;
-        let caller = SqlCaller {
-            namespace: &namespace,
-            request_id: &call.request_id,
-            fence: None,
-        };
+        let caller = SqlCaller::new(&namespace, &call.request_id);
         schema_audit::describe(&ops);
         // Most transactions have less.
         let deadline = within(SQL_INDEX_MAX_SECS);

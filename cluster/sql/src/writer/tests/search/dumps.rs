@@ -5,6 +5,81 @@ use super::*;
 const TEXTS: &str =
     "(1, 'They agreed: running dogs | agreed'), (-5, 'Größe isn''t a ~size'), (7, ''), (9, 'dogs')";
 
+fn imported(statements: &[String]) -> Vec<SqlOp> {
+    let statements = statements.iter().map(|sql| exec(sql));
+    [exec("PRAGMA foreign_keys=OFF")]
+        .into_iter()
+        .chain(statements)
+        .collect()
+}
+
+/// Begins like a token list.
+const LOOKALIKE: &str = "char(29, 28) || 'xRunning dogs'";
+
+fn indexed_by_trigger() -> Db {
+    let mut db = Db::new();
+    db.done(execs(&[
+        "CREATE TABLE notes(a)",
+        "CREATE VIRTUAL TABLE f USING fts5(a, content=notes)",
+        "CREATE TRIGGER added AFTER INSERT ON notes BEGIN INSERT INTO f(rowid, a) VALUES (new.rowid, new.a); END",
+    ]));
+    db
+}
+
+#[test]
+fn a_users_text_is_never_taken_for_a_token_list() {
+    let mut db = indexed_by_trigger();
+    let insert =
+        |table: &str, id: u32| format!("INSERT INTO {table}(rowid, a) VALUES ({id}, {LOOKALIKE})");
+    let of_function = orama_proto::sql::SessionState::default().prefix();
+    db.done(execs(&[
+        "CREATE VIRTUAL TABLE bare USING fts5(a, content='')",
+        "CREATE VIRTUAL TABLE parts USING fts5(a, content='', tokenize=trigram)",
+        &insert("notes", 1),
+        &insert("bare", 1),
+        &insert("parts", 1),
+    ]));
+    db.done(imported(&[
+        insert("notes", 2),
+        "INSERT INTO f(f) VALUES ('rebuild')".into(),
+        insert("notes", 3),
+        "INSERT INTO bare(rowid, a) SELECT 2, a FROM notes LIMIT 1".into(),
+        of_function + &insert("bare", 3),
+    ]));
+    let mut copy = Db::new();
+    copy.done(imported(&dump(&db.path())));
+    for db in [&mut db, &mut copy] {
+        for table in ["f", "bare"] {
+            let found = db.json(&format!(
+                "SELECT count(*) AS n FROM {table}('xrunning dogs')"
+            ));
+            assert_eq!(found, r#"[{"n":3}]"#, "{table}");
+        }
+        assert_eq!(
+            db.json("SELECT rowid FROM parts('xrun')"),
+            r#"[{"rowid":1}]"#
+        );
+        db.done(execs(&[
+            "INSERT INTO f(f, rank) VALUES ('integrity-check', 1)",
+        ]));
+    }
+}
+
+#[test]
+fn older_entries_replay_as_before_and_a_rebuild_repairs_their_index() {
+    let mut db = indexed_by_trigger();
+    let old = transaction(vec![exec(&format!(
+        "INSERT INTO notes VALUES ({LOOKALIKE})"
+    ))]);
+    let mut item = item(db.next, &old);
+    item.stamp.rules = SqlRules::CheckedRestores;
+    db.writer.apply(&[item]).unwrap();
+    db.next += 1;
+    assert_eq!(db.json("SELECT rowid FROM f('dogs')"), "[]");
+    db.done(execs(&["INSERT INTO f(f) VALUES ('rebuild')"]));
+    assert_eq!(db.json("SELECT rowid FROM f('dogs')"), r#"[{"rowid":1}]"#);
+}
+
 #[test]
 fn every_kind_of_table_is_dumped_with_its_index() {
     let kinds = [
@@ -50,7 +125,7 @@ fn every_kind_of_table_is_dumped_with_its_index() {
     crate::make_plain(&exported).unwrap();
     let statements = dump(&exported);
     let mut copy = Db::new();
-    copy.done(statements.iter().map(|sql| exec(sql)).collect());
+    copy.done(imported(&statements));
     assert_eq!(dump(&copy.path()), statements);
 
     let mut queries = vec![

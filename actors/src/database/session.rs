@@ -1,0 +1,137 @@
+//! Makes `last_insert_rowid()` and `changes()` work across the calls of an invocation, which may use different
+//! connections and nodes. A statement that calls them carries their values.
+
+use orama_cluster::{SessionUse, SqlQuery, turns_foreign_keys_off};
+use orama_proto::sql::{OpKind, SessionState, SqlCode, SqlError, SqlOp, SqlOutcome, SqlRules};
+
+use super::{Sql, SqlCaller};
+use crate::hostfn::sql_session::{Known, SqlSession};
+
+impl SqlSession {
+    /// Like SQLite, it keeps the rowid of an insert that was rolled back.
+    pub(super) fn note(&self, uses: &[SessionUse], outcome: &SqlOutcome) {
+        let (SqlOutcome::Committed(done) | SqlOutcome::RolledBack { before: done, .. }) = outcome;
+        let mut known = self.0.lock();
+        for (statement, done) in uses.iter().zip(done) {
+            if statement.sets_rowid && done.last_insert_id != 0 {
+                known.rowid = Some(done.last_insert_id);
+            }
+            if statement.sets_changes {
+                known.changes = Some(done.rows_affected);
+            }
+        }
+        if uses
+            .get(done.len())
+            .is_some_and(|failed| failed.sets_changes)
+        {
+            known.changes = Some(0);
+        }
+    }
+}
+
+/// The session's state during one call.
+struct Call {
+    known: Known,
+    has_inserted: bool,
+    has_changed: bool,
+}
+
+impl Call {
+    fn new(caller: SqlCaller<'_>) -> Self {
+        Self {
+            known: caller.session.map(|it| *it.0.lock()).unwrap_or_default(),
+            has_inserted: false,
+            has_changed: false,
+        }
+    }
+
+    /// The state that the next statement needs, if the call's own statements have not set it.
+    fn state_for(&mut self, statement: SessionUse) -> Result<SessionState, SqlError> {
+        let unknown = |function: &str, write: &str| {
+            SqlError::invalid(format!(
+                "{function}() needs an earlier {write} in the same transaction: use RETURNING to get what a write changed"
+            ))
+        };
+        if statement.reads_total_changes {
+            let message =
+                "total_changes() is not available, because each call may use another connection";
+            return Err(SqlError::invalid(message));
+        }
+        let mut state = SessionState::default();
+        if statement.reads_rowid {
+            // The call's own INSERT may have been ignored.
+            let rowid = self.known.rowid.or(self.has_inserted.then_some(0));
+            state.rowid = rowid.ok_or_else(|| unknown("last_insert_rowid", "INSERT"))?;
+        }
+        if statement.reads_changes && !self.has_changed {
+            state.changes = Some(
+                self.known
+                    .changes
+                    .ok_or_else(|| unknown("changes", "write"))?,
+            );
+        }
+        self.has_inserted |= statement.sets_rowid;
+        self.has_changed |= statement.sets_changes;
+        Ok(state)
+    }
+}
+
+impl Sql {
+    fn has_sessions(&self) -> bool {
+        self.0.databases.rules() >= SqlRules::Sessions
+    }
+
+    fn attach(&self, state: SessionState, sql: &mut String) -> Result<(), SqlError> {
+        if !self.has_sessions() {
+            let message = "last_insert_rowid() and changes() work across calls once all nodes run release 0.2.17";
+            return Err(SqlError::new(SqlCode::Unavailable, message));
+        }
+        sql.insert_str(0, &state.prefix());
+        Ok(())
+    }
+
+    /// Returns what [`SqlSession::note`] needs to know of each statement.
+    pub(super) fn prepare_writes(
+        &self,
+        caller: SqlCaller<'_>,
+        ops: &mut [SqlOp],
+    ) -> Result<Vec<SessionUse>, SqlError> {
+        let (mut call, mut uses) = (Call::new(caller), Vec::with_capacity(ops.len()));
+        let mut resembles_import = false;
+        for op in ops {
+            let statement = match op.kind {
+                OpKind::Own => SessionUse::default(),
+                _ => SessionUse::of(&op.sql),
+            };
+            let follows_insert = call.has_inserted;
+            let mut state = call.state_for(statement)?;
+            if state.rowid != 0 && follows_insert && !self.has_sessions() {
+                // During an upgrade, it sees only the inserts of its own transaction.
+                state.rowid = 0;
+            }
+            // A replica takes no text for a token list in a statement that has a session.
+            if state != SessionState::default() || (resembles_import && statement.sets_rowid) {
+                self.attach(state, &mut op.sql)?;
+            } else if caller.session.is_some() && !statement.sets_changes {
+                resembles_import |= turns_foreign_keys_off(&op.sql) && self.has_sessions();
+            }
+            uses.push(statement);
+        }
+        Ok(uses)
+    }
+
+    pub(super) fn prepare_reads(
+        &self,
+        caller: SqlCaller<'_>,
+        queries: &mut [SqlQuery],
+    ) -> Result<(), SqlError> {
+        let mut call = Call::new(caller);
+        for query in queries {
+            let state = call.state_for(SessionUse::of(&query.sql))?;
+            if state.rowid != 0 || state.changes.is_some_and(|count| count != 0) {
+                self.attach(state, &mut query.sql)?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,30 @@
+//! The state of an invocation's SQL. `database/session.rs` uses and updates it.
+
+use parking_lot::Mutex;
+
+/// The results of `last_insert_rowid()` and `changes()`, where they are known.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Known {
+    pub(crate) rowid: Option<i64>,
+    pub(crate) changes: Option<u64>,
+}
+
+/// What one SQLite connection would remember of an invocation's statements.
+#[derive(Debug)]
+pub struct SqlSession(pub(crate) Mutex<Known>);
+
+impl Default for SqlSession {
+    fn default() -> Self {
+        Self(Mutex::new(Known {
+            rowid: Some(0),
+            changes: Some(0),
+        }))
+    }
+}
+
+impl SqlSession {
+    /// For a workflow, whose earlier steps may have run in another invocation.
+    pub(crate) fn forget(&self) {
+        *self.0.lock() = Known::default();
+    }
+}

@@ -1,0 +1,110 @@
+//! Finds out from a statement's text what it reads and writes of its connection's state.
+
+use crate::tokens::{Token, Tokens};
+
+const WRITES: [&[u8]; 4] = [b"insert", b"replace", b"update", b"delete"];
+
+/// A statement's use of `last_insert_rowid()`, `changes()` and `total_changes()`. Calls in views, triggers and
+/// defaults are not seen.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct SessionUse {
+    pub reads_rowid: bool,
+    pub reads_changes: bool,
+    pub reads_total_changes: bool,
+    /// It is an INSERT or a REPLACE.
+    pub sets_rowid: bool,
+    /// It is one of those, an UPDATE or a DELETE.
+    pub sets_changes: bool,
+}
+
+impl SessionUse {
+    pub fn of(sql: &str) -> Self {
+        let mut tokens = Tokens(sql.as_bytes());
+        let mut verb = tokens.next();
+        let is_verb = |verb: &Option<Token<'_>>, words: &[&[u8]]| {
+            verb.as_ref().is_some_and(|it| it.among(words))
+        };
+        if is_verb(&verb, &[b"with"]) {
+            let mut depth = 0;
+            verb = tokens.find(|token| {
+                depth += i32::from(matches!(token, Token::Other(b'(')));
+                depth -= i32::from(matches!(token, Token::Other(b')')));
+                depth == 0 && (token.among(&WRITES) || token.among(&[b"select", b"values"]))
+            });
+        }
+        let mut found = Self {
+            sets_rowid: is_verb(&verb, &WRITES[..2]),
+            sets_changes: is_verb(&verb, &WRITES),
+            ..Self::default()
+        };
+        // Most statements call nothing without arguments, and need not be tokenized.
+        let mut ends = memchr::memchr_iter(b')', sql.as_bytes());
+        if is_verb(&verb, &[b"create", b"alter"])
+            || !ends.any(|at| sql[..at].trim_ascii_end().ends_with('('))
+        {
+            return found;
+        }
+        let mut last = [Token::Other(b' '), Token::Other(b' ')];
+        for token in Tokens(sql.as_bytes()) {
+            if let ([name, Token::Other(b'(')], Token::Other(b')')) = (&last, &token) {
+                found.reads_rowid |= name.name() == Some(b"last_insert_rowid");
+                found.reads_changes |= name.name() == Some(b"changes");
+                found.reads_total_changes |= name.name() == Some(b"total_changes");
+            }
+            last[0] = std::mem::replace(&mut last[1], token);
+        }
+        found
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn calls_and_writes_are_found_outside_of_strings_and_definitions() {
+        for (sql, expected) in [
+            ("SELECT LAST_INSERT_ROWID ( ), \"changes\"()", "rc"),
+            (
+                "SELECT 'changes()', changes, random() -- last_insert_rowid()",
+                "",
+            ),
+            (
+                "/* a */ insert into changes(a) values (total_changes())",
+                "tRC",
+            ),
+            ("WITH a(n) AS (SELECT changes()) DELETE FROM t", "cC"),
+            ("WITH a AS (SELECT 1) SELECT replace('a', 'b', 'c')", ""),
+            (
+                "CREATE TRIGGER a AFTER INSERT ON t BEGIN SELECT changes(); END",
+                "",
+            ),
+        ] {
+            let it = SessionUse::of(sql);
+            let flags = [
+                it.reads_rowid,
+                it.reads_changes,
+                it.reads_total_changes,
+                it.sets_rowid,
+                it.sets_changes,
+            ];
+            let letters = "rctRC".chars().zip(flags).filter(|(_, is_set)| *is_set);
+            assert_eq!(
+                String::from_iter(letters.map(|(letter, _)| letter)),
+                expected,
+                "{sql}"
+            );
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn a_string_never_counts(text in "(changes|last_insert_rowid|insert|[()é' \n])*") {
+            let sql = format!("SELECT random(), '{}'", text.replace('\'', "''"));
+            prop_assert_eq!(SessionUse::of(&sql), SessionUse::default());
+            SessionUse::of(&text);
+        }
+    }
+}
