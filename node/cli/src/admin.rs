@@ -42,6 +42,11 @@ pub(super) fn named(app: &mut App, argument: Option<&str>) -> Result<Option<Name
     }
 }
 
+/// The namespace of an argument, unless `--namespace` names another.
+fn only(app: &mut App, argument: &str) -> Result<Namespace, CliError> {
+    named(app, Some(argument))?.map_or_else(|| checked(argument), Ok)
+}
+
 /// The client of a command that shows something both to the operator and to the tenant.
 pub(super) enum Viewer {
     Operator(Client),
@@ -78,7 +83,7 @@ pub(super) fn done(app: &mut App, answer: &Response, sentence: String) -> Result
 pub async fn namespace(app: &mut App, command: NamespaceCommand) -> Result<(), CliError> {
     match command {
         NamespaceCommand::Create { name, save } => {
-            let name = checked(&name)?.to_string();
+            let name = only(app, &name)?.to_string();
             let (target, client) = operator(app)?;
             let body = CreateNamespaceRequest { name };
             let answer = client
@@ -151,7 +156,7 @@ pub async fn namespace(app: &mut App, command: NamespaceCommand) -> Result<(), C
         NamespaceCommand::Pause { name } => change_state(app, &name, "pause").await,
         NamespaceCommand::Resume { name } => change_state(app, &name, "resume").await,
         NamespaceCommand::Delete { name, force } => {
-            let name = checked(&name)?;
+            let name = only(app, &name)?;
             let (target, client) = operator(app)?;
             let question = format!(
                 "Delete namespace {name:?} with all its functions, secrets, keys and logs?"
@@ -190,7 +195,7 @@ async fn change_suspension(
 
 /// Pauses, resumes, suspends or unsuspends a namespace.
 async fn change_state(app: &mut App, name: &str, what: &str) -> Result<(), CliError> {
-    let name = checked(name)?;
+    let name = only(app, name)?;
     let (_, client) = operator(app)?;
     let path = ["admin", "namespaces", name.as_str(), what];
     let answer = client

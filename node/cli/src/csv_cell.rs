@@ -2,10 +2,14 @@
 
 use std::borrow::Cow;
 
-/// Quotes the text as RFC 4180 requires. Text that a spreadsheet would evaluate as a formula gets a leading `'`.
+/// Whether a spreadsheet would evaluate the text.
+pub(crate) fn is_formula(text: &str) -> bool {
+    text.starts_with(['\t', '\r', '\n']) || text.trim_start().starts_with(['=', '+', '-', '@'])
+}
+
+/// Quotes the text as RFC 4180 requires. A formula gets a leading `'`.
 pub(crate) fn csv_cell(text: &str) -> Cow<'_, str> {
-    let is_formula =
-        text.starts_with(['\t', '\r', '\n']) || text.trim_start().starts_with(['=', '+', '-', '@']);
+    let is_formula = is_formula(text);
     // Spreadsheets also split at semicolons or tabs, depending on the locale.
     if !is_formula && !text.contains(['"', ',', ';', '\t', '\r', '\n']) {
         return Cow::Borrowed(text);

@@ -23,6 +23,9 @@ pub enum DbCommand {
         /// Print the rows as CSV (RFC 4180) with a header; NULL is an empty field, an empty string is ""
         #[arg(long, conflicts_with = "json")]
         csv: bool,
+        /// Do not put ' before text that a spreadsheet would run as a formula; for files that programs read
+        #[arg(long, requires = "csv")]
+        verbatim: bool,
         /// Read the database as of this time: 2026-01-31T18:00:00Z, or 10m for ten minutes ago
         #[arg(long, value_name = "TIME", value_parser = past_time, conflicts_with_all = ["level", "freshness"])]
         at: Option<Timestamp>,

@@ -4,59 +4,82 @@
 //! one empty field, and PostgreSQL's COPY reads it as one. In quotes it would be a text.
 
 use super::response::{Items, Text};
+use crate::csv_cell::{csv_cell, is_formula};
 use crate::error::CliError;
 use crate::output::{Output, printable};
 
 /// Lines are written together when they have this many bytes.
 const WRITTEN_BYTES: usize = 64 << 10;
 
-/// Writes a line of column names and the rows. On a terminal, control characters are escaped.
-pub(super) fn write(out: &mut Output, rows: &Items<'_>) -> Result<(), CliError> {
-    write_part(out, rows, true)
+/// Writes a line of column names and the rows, which may come in parts. On a terminal, control characters are escaped.
+#[derive(Default)]
+pub(super) struct CsvWriter {
+    /// Whether formulas are written as they are.
+    verbatim: bool,
+    has_header: bool,
+    has_warned: bool,
 }
 
-/// The same for some of the rows; only the first part has the line of names.
-pub(super) fn write_part(out: &mut Output, rows: &Items<'_>, first: bool) -> Result<(), CliError> {
-    let columns = rows.columns();
-    if columns.is_empty() {
-        return Ok(());
-    }
-    let terminal = out.is_terminal();
-    let field = |text: &str| match terminal {
-        true => field(&printable(text)),
-        false => field(text),
-    };
-    let mut lines = String::new();
-    if first {
-        let head: Vec<String> = columns.iter().map(|name| field(name)).collect();
-        lines = format!("{}\r\n", head.join(","));
-    }
-    for row in &rows.items {
-        let line = &mut lines;
-        for (index, name) in columns.iter().enumerate() {
-            if index > 0 {
-                line.push(',');
-            }
-            let json = row.value(index, name).map_or("null", |value| value.get());
-            match serde_json::from_str::<Text<'_>>(json) {
-                Ok(Text(text)) => line.push_str(&field(&text)),
-                Err(_) if json == "null" => {}
-                Err(_) => line.push_str(&field(json)),
-            }
-        }
-        line.push_str("\r\n");
-        if line.len() >= WRITTEN_BYTES {
-            out.raw(line.as_bytes())?;
-            line.clear();
+impl CsvWriter {
+    pub(super) fn new(verbatim: bool) -> Self {
+        Self {
+            verbatim,
+            ..Self::default()
         }
     }
-    out.raw(lines.as_bytes())
+
+    fn text(&mut self, out: &mut Output, text: &str) -> String {
+        let text = match out.is_terminal() {
+            true => &printable(text),
+            false => text,
+        };
+        if self.verbatim || !is_formula(text) {
+            return field(text);
+        }
+        if !std::mem::replace(&mut self.has_warned, true) {
+            out.warn("text that a spreadsheet would run as a formula gets a leading '; --verbatim keeps it unchanged");
+        }
+        csv_cell(text).into_owned()
+    }
+
+    pub(super) fn write(&mut self, out: &mut Output, rows: &Items<'_>) -> Result<(), CliError> {
+        let columns = rows.columns();
+        if columns.is_empty() {
+            return Ok(());
+        }
+        let mut lines = String::new();
+        if !std::mem::replace(&mut self.has_header, true) {
+            let head: Vec<String> = columns.iter().map(|name| self.text(out, name)).collect();
+            lines = format!("{}\r\n", head.join(","));
+        }
+        for row in &rows.items {
+            let line = &mut lines;
+            for (index, name) in columns.iter().enumerate() {
+                if index > 0 {
+                    line.push(',');
+                }
+                let json = row.value(index, name).map_or("null", |value| value.get());
+                match serde_json::from_str::<Text<'_>>(json) {
+                    Ok(Text(text)) => line.push_str(&self.text(out, &text)),
+                    Err(_) if json == "null" => {}
+                    Err(_) if out.is_terminal() => line.push_str(&field(&printable(json))),
+                    Err(_) => line.push_str(&field(json)),
+                }
+            }
+            line.push_str("\r\n");
+            if line.len() >= WRITTEN_BYTES {
+                out.raw(line.as_bytes())?;
+                line.clear();
+            }
+        }
+        out.raw(lines.as_bytes())
+    }
 }
 
-/// Whether a field needs quotes.
+/// Whether a field needs quotes. Spreadsheets also split at semicolons or tabs, depending on the locale.
 pub(super) fn needs_quotes(text: &str) -> bool {
     let edges = text.starts_with(' ') || text.ends_with(' ');
-    text.is_empty() || edges || text.contains(['"', ',', '\r', '\n'])
+    text.is_empty() || edges || text.contains(['"', ',', ';', '\t', '\r', '\n'])
 }
 
 fn field(text: &str) -> String {
@@ -78,8 +101,25 @@ mod tests {
     fn written(json: &str, on: impl FnOnce(Output) -> Output) -> String {
         let (out, err) = (Shared::default(), Shared::default());
         let rows: Items<'_> = serde_json::from_str(json).unwrap();
-        write(&mut on(Output::to(false, out.clone(), err)), &rows).unwrap();
+        let mut output = on(Output::to(false, out.clone(), err));
+        CsvWriter::new(true).write(&mut output, &rows).unwrap();
         out.text()
+    }
+
+    #[test]
+    fn text_is_no_formula_unless_it_is_written_verbatim() {
+        let json =
+            r#"{"columns":["=a","b"],"items":[{"=a":"@SUM(1)","b":-5},{"=a":"x;=1","b":"-5"}]}"#;
+        let (out, err) = (Shared::default(), Shared::default());
+        let mut output = Output::to(false, out.clone(), err.clone());
+        let rows = serde_json::from_str(json).unwrap();
+        CsvWriter::new(false).write(&mut output, &rows).unwrap();
+        assert_eq!(
+            out.text(),
+            "\"'=a\",b\r\n\"'@SUM(1)\",-5\r\n\"x;=1\",\"'-5\"\r\n"
+        );
+        assert_eq!(err.text().matches("--verbatim").count(), 1);
+        assert_eq!(csv(json), "=a,b\r\n@SUM(1),-5\r\n\"x;=1\",-5\r\n");
     }
 
     /// Reads CSV by the grammar of RFC 4180. An empty field without quotes is NULL.

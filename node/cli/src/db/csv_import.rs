@@ -5,6 +5,7 @@ mod columns;
 mod file;
 mod records;
 mod staged;
+mod thousands;
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -134,11 +135,13 @@ fn say_types(app: &mut App, sheet: &CsvFile, columns: &[Column]) {
     for (name, exception) in sheet.exceptions() {
         let chosen = columns.iter().find(|column| column.name == name);
         if chosen.is_some_and(|column| column.declared == "TEXT") {
+            let (line, text) = (exception.line, &exception.text);
+            let advice = match exception.is_ambiguous {
+                true => "if that is a number, save the file without thousands separators".into(),
+                false => format!("--null {text:?} imports such cells as NULL"),
+            };
             app.out.warn(format_args!(
-                "column {name:?} becomes TEXT instead of numeric because line {line} has {text:?}; --null {text:?} \
-                 imports such cells as NULL",
-                line = exception.line,
-                text = exception.text,
+                "column {name:?} becomes TEXT instead of numeric because line {line} has {text:?}; {advice}"
             ));
         }
     }

@@ -28,6 +28,7 @@ pub(super) async fn write(
     client: &Client,
     statement: Statement,
     at: Option<Timestamp>,
+    mut writer: csv::CsvWriter,
     interrupt: &mut Interrupt,
 ) -> Result<(), CliError> {
     app.out
@@ -55,13 +56,11 @@ pub(super) async fn write(
         })
     });
     let writing = async {
-        let mut first = true;
         while let Some(rows) = received.recv().await {
             let items = serde_json::from_slice(&rows.json)
                 .map_err(|e| CliError::Failed(format!("a row cannot be read: {e}")))?;
             let columns = rows.columns.clone();
-            csv::write_part(&mut app.out, &response::Items { items, columns }, first)?;
-            first = false;
+            writer.write(&mut app.out, &response::Items { items, columns })?;
         }
         Ok::<(), CliError>(())
     };

@@ -56,10 +56,12 @@ pub async fn run(app: &mut App, command: DbCommand) -> Result<(), CliError> {
             statement,
             read,
             csv,
+            verbatim,
             at,
         } => {
             let statement = Statement::of(statement)?;
             let began = Instant::now();
+            let mut writer = csv::CsvWriter::new(verbatim);
             let answer = match at {
                 Some(at) => history::query(&client, &statement, at).await,
                 None => query(&client, &statement, &read).await,
@@ -67,7 +69,7 @@ pub async fn run(app: &mut App, command: DbCommand) -> Result<(), CliError> {
             let answer = match answer {
                 Err(error) if csv && large_csv::is_too_long(&error) => {
                     let interrupt = &mut Interrupt::new()?;
-                    return large_csv::write(app, &client, statement, at, interrupt).await;
+                    return large_csv::write(app, &client, statement, at, writer, interrupt).await;
                 }
                 answer => answer.map_err(advised)?,
             };
@@ -76,7 +78,7 @@ pub async fn run(app: &mut App, command: DbCommand) -> Result<(), CliError> {
             }
             if csv {
                 let rows: response::Items<'_> = answer.parse_borrowed()?;
-                return csv::write(&mut app.out, &rows);
+                return writer.write(&mut app.out, &rows);
             }
             show_rows(&mut app.out, &answer, Some(began.elapsed()))
         }

@@ -9,6 +9,7 @@ use orama_proto::sql::SqlValue;
 
 use super::records::Cell;
 use super::staged::quoted;
+use super::thousands::{self, Thousands};
 
 /// Integers up to this are exact as a REAL.
 const REAL_EXACT: u64 = 1 << 53;
@@ -61,6 +62,8 @@ pub(super) struct Column {
     empty_texts: bool,
     /// Whether its decimals are written with a comma.
     commas: bool,
+    /// The decimal mark, if its numbers have thousands separators.
+    grouped_with: Option<char>,
 }
 
 impl Column {
@@ -88,6 +91,16 @@ impl Column {
             // In a column without NULL, empty quotes can only mean an empty text.
             empty_texts: texts && (empty_texts || not_null),
             commas,
+            grouped_with: None,
+        }
+    }
+
+    /// The same column, for cells that may have thousands separators.
+    pub(super) fn for_cells(self, seen: &CellSummary) -> Self {
+        let grouped_with = seen.thousands.mark();
+        Self {
+            grouped_with,
+            ..self
         }
     }
 
@@ -109,7 +122,10 @@ impl Column {
                 _ => SqlValue::Text(String::new()),
             });
         }
-        let number = with_point(text.trim(), self.commas);
+        let ungrouped = self
+            .grouped_with
+            .and_then(|mark| thousands::plain(text.trim(), mark));
+        let number = ungrouped.map_or_else(|| with_point(text.trim(), self.commas), Cow::Owned);
         let number = number.as_ref();
         let as_text = || Ok(SqlValue::Text(text.to_owned()));
         // Numbers are sent as text, which SQLite converts as exactly as the column allows.
@@ -177,6 +193,8 @@ impl ParsedNumber {
 pub(super) struct Exception {
     pub(super) line: usize,
     pub(super) text: String,
+    /// Whether it may be a number with thousands separators.
+    pub(super) is_ambiguous: bool,
 }
 
 /// What the cells of a column have had in common so far.
@@ -194,6 +212,7 @@ pub(super) struct CellSummary {
     long: bool,
     /// Whether there was an empty text in quotes.
     empties: bool,
+    thousands: Thousands,
 }
 
 impl CellSummary {
@@ -204,6 +223,8 @@ impl CellSummary {
             return;
         }
         let text = cell.text.trim();
+        let shown = || cell.text.chars().take(EXCEPTION_CHARS).collect();
+        self.thousands.cell(line, text, shown);
         let comma = commas && text.contains(',');
         match ParsedNumber::of(&with_point(text, comma)) {
             ParsedNumber::Whole(whole) => {
@@ -219,7 +240,8 @@ impl CellSummary {
                 self.texts += 1;
                 self.text.get_or_insert_with(|| Exception {
                     line,
-                    text: cell.text.chars().take(EXCEPTION_CHARS).collect(),
+                    text: shown(),
+                    is_ambiguous: false,
                 });
             }
         }
@@ -235,18 +257,26 @@ impl CellSummary {
         let mixed = self.commas && self.points;
         let texts = self.texts > 0 || mixed || (self.empties && empty_texts);
         let declared = match (texts, self.wholes > 0, self.reals > 0) {
+            _ if self.thousands.mark().is_some() && !(self.empties && empty_texts) => "REAL",
             (false, _, true) if !self.long => "REAL",
             (false, true, false) => "INTEGER",
             _ => "TEXT",
         };
-        Column::of_table(name, declared, false, empty_texts, self.has_commas())
+        Column::of_table(name, declared, false, empty_texts, self.has_commas()).for_cells(self)
     }
 
     /// The first text of a column that has hardly any besides its numbers.
-    pub(super) fn exception(&self) -> Option<&Exception> {
+    pub(super) fn exception(&self) -> Option<Exception> {
         let numbers = self.wholes + self.reals;
-        let few = self.texts.saturating_mul(NUMBERS_A_TEXT) <= numbers;
-        self.text.as_ref().filter(|_| few)
+        let texts_max = (numbers + self.texts) / (NUMBERS_A_TEXT + 1);
+        match self.thousands.obstacle(texts_max) {
+            Some(((line, text), is_ambiguous)) => Some(Exception {
+                line: *line,
+                text: text.clone(),
+                is_ambiguous,
+            }),
+            None => self.text.clone().filter(|_| self.texts <= texts_max),
+        }
     }
 }
 
@@ -338,8 +368,37 @@ mod tests {
             prices.value(&cell("1,50")),
             Ok(SqlValue::Text("1.50".into()))
         );
-        for unclear in [&["1,5", "1.234"][..], &["1.234,56"], &["1,234,567"]] {
+        for unclear in [&["1,5", "1.234"][..], &["1,234,567"]] {
             assert_eq!(summary(unclear).column("a", true).declared, "TEXT");
+        }
+    }
+
+    #[test]
+    fn thousands_separators_give_a_number_or_a_warning() {
+        for (cells, expected) in [
+            (&["1,200", "1,200.25"][..], Ok("1200")),
+            (&["-1.200,25", "7,5", "3"], Ok("-1200.25")),
+            (&["1 200,25", "1\u{202f}000"], Ok("1200.25")),
+            (&["1'200'300.5"], Ok("1200300.5")),
+            (&["7", "1,200,300"], Err(Some("1,200,300"))),
+            (&["1,5", "1.200"], Err(Some("1.200"))),
+            (&["1,200.25", "1", "2", "3", "4", "n/a"], Err(Some("n/a"))),
+            (&["10.200.30.1", "Ada"], Err(None)),
+        ] {
+            let mut seen = CellSummary::default();
+            cells
+                .iter()
+                .for_each(|text| seen.cell(1, &cell(text), true));
+            let column = seen.column("a", true);
+            let found = match &column.declared[..] {
+                "REAL" => Ok(column.value(&cell(cells[0])).unwrap()),
+                _ => Err(seen.exception().map(|it| it.text)),
+            };
+            let expected = expected.map(|number| SqlValue::Text(number.into()));
+            assert!(
+                found == expected.map_err(|text| text.map(String::from)),
+                "{cells:?}: {found:?}"
+            );
         }
     }
 

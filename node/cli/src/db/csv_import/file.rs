@@ -265,6 +265,7 @@ impl CsvFile {
             match types.find(|given| given.name.eq_ignore_ascii_case(name)) {
                 Some(ColumnType { declared, .. }) => {
                     Column::of_table(name, declared, false, self.empty_texts, seen.has_commas())
+                        .for_cells(seen)
                 }
                 None => seen.column(name, self.empty_texts),
             }
@@ -278,7 +279,7 @@ impl CsvFile {
     }
 
     /// The columns that would have numbers if it were not for a few cells, with the first of these.
-    pub(super) fn exceptions(&self) -> impl Iterator<Item = (&str, &Exception)> {
+    pub(super) fn exceptions(&self) -> impl Iterator<Item = (&str, Exception)> {
         let columns = self.names.iter().zip(&self.seen);
         columns.filter_map(|(name, seen)| Some((name.as_str(), seen.exception()?)))
     }
@@ -306,13 +307,7 @@ impl CsvFile {
             let (name, declared) = (&known.name, &known.declared);
             let commas = seen.has_commas();
             let empty_texts = self.empty_texts;
-            Ok(Column::of_table(
-                name,
-                declared,
-                not_null,
-                empty_texts,
-                commas,
-            ))
+            Ok(Column::of_table(name, declared, not_null, empty_texts, commas).for_cells(seen))
         };
         let named = self.names.iter().zip(&self.seen);
         let named = named.filter(|(name, _)| !name.is_empty());

@@ -1,0 +1,91 @@
+//! Recognizes numbers with thousands separators. `1,200` can be read in two ways, so a whole column decides.
+
+const MARKS: [char; 2] = ['.', ','];
+const SEPARATORS: [char; 7] = ['.', ',', ' ', '\u{a0}', '\u{202f}', '\'', '\u{2019}'];
+/// A REAL holds this many digits exactly.
+const DIGITS_MAX: usize = 15;
+
+/// A number without its separators and with a point, if `mark` stands before its decimals.
+pub(super) fn plain(text: &str, mark: char) -> Option<String> {
+    let is_digits = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
+    let (sign, text) = text.split_at(usize::from(text.starts_with('-')));
+    let (whole, decimals) = text.split_once(mark).unzip();
+    let mut groups = whole.unwrap_or(text).split(SEPARATORS);
+    let first = groups.next().filter(|first| is_digits(first))?;
+    let mut digits = first.to_owned();
+    for group in groups {
+        (first.len() <= 3 && group.len() == 3 && is_digits(group))
+            .then(|| digits.push_str(group))?;
+    }
+    let is_padded = digits.len() > 1 && digits.starts_with('0');
+    (!is_padded && digits.len() <= DIGITS_MAX && decimals.is_none_or(is_digits)).then(|| {
+        format!(
+            "{sign}{digits}{}",
+            decimals.map(|it| format!(".{it}")).unwrap_or_default()
+        )
+    })
+}
+
+/// How the cells of a column read with one decimal mark.
+#[derive(Debug, Clone, Default)]
+struct Reading {
+    failures: usize,
+    /// Whether a cell has both a separator and the mark.
+    is_certain: bool,
+    /// The lines and texts of the first cell with a separator, and of the first that is no number.
+    grouped: Option<(usize, String)>,
+    failed: Option<(usize, String)>,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Thousands([Reading; 2]);
+
+impl Thousands {
+    pub(super) fn cell(&mut self, line: usize, text: &str, shown: impl Fn() -> String) {
+        for (reading, mark) in self.0.iter_mut().zip(MARKS) {
+            match plain(text, mark) {
+                Some(number) if number.len() == text.len() => {}
+                Some(_) => {
+                    reading.is_certain |= text.contains(mark);
+                    reading.grouped.get_or_insert_with(|| (line, shown()));
+                }
+                None => {
+                    reading.failures += 1;
+                    reading.failed.get_or_insert_with(|| (line, shown()));
+                }
+            }
+        }
+    }
+
+    /// The decimal mark, if the column certainly has numbers with separators.
+    pub(super) fn mark(&self) -> Option<char> {
+        let mut readings = self.0.iter().zip(MARKS);
+        readings.find_map(|(it, mark)| (it.is_certain && it.failures == 0).then_some(mark))
+    }
+
+    /// The cell that keeps the column from having such numbers, and whether it is only ambiguous.
+    pub(super) fn obstacle(&self, failures_max: usize) -> Option<(&(usize, String), bool)> {
+        let readings = self
+            .0
+            .iter()
+            .filter(|it| it.grouped.is_some() && it.failures <= failures_max);
+        let best = readings.min_by_key(|it| it.failures)?;
+        Some((
+            best.failed.as_ref().or(best.grouped.as_ref())?,
+            best.failures == 0,
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    proptest::proptest! {
+        #[test]
+        fn only_separators_are_removed(text in "-?[0-9.,' \u{a0}é]{0,12}") {
+            let digits = |text: &str| String::from_iter(text.chars().filter(char::is_ascii_digit));
+            for number in super::MARKS.into_iter().filter_map(|mark| super::plain(&text, mark)) {
+                assert!(number.parse::<f64>().is_ok() && digits(&number) == digits(&text), "{text} {number}");
+            }
+        }
+    }
+}
