@@ -5,6 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use bytes::Bytes;
+use ignore::gitignore::{Gitignore, GitignoreBuilder};
 use orama_proto::asset_archive::{self, AssetArchiveError};
 use orama_proto::asset_rules;
 use orama_proto::limits::ASSETS_MAX_BYTES;
@@ -19,6 +20,10 @@ use crate::prompt::file_bytes;
 pub const PUBLIC: &str = "public";
 /// The only name with a dot in front that is published (RFC 8615). Others, such as `.env`, are left out.
 const WELL_KNOWN: &str = ".well-known";
+/// Lists what is not published, in the syntax of `.gitignore`.
+const IGNORE_FILE: &str = ".assetsignore";
+/// The server's code, which frameworks put next to their assets.
+const WORKER: &str = "_worker.js";
 
 /// The module of a project that has static assets and no code. It returns 404 for every other path.
 pub const NOT_FOUND_MODULE: &[u8] = b"\0asm\x01\0\0\0\
@@ -53,7 +58,16 @@ pub fn archive(project: &Project, out: &mut Output) -> Result<Option<Bytes>, Cli
     let dir = project.dir.join(PUBLIC);
     let (mut files, mut left) = (BTreeMap::new(), ASSETS_MAX_BYTES as u64);
     if dir.is_dir() {
-        collect(&dir, "", &mut files, &mut left)?;
+        collect(&dir, "", &ignored(&dir)?, &mut files, &mut left)?;
+    }
+    if files
+        .keys()
+        .any(|name| name.split('/').next() == Some(WORKER))
+    {
+        out.warn(format_args!(
+            "{} is published: if it is server code, list it in {PUBLIC}/{IGNORE_FILE}",
+            dir.join(WORKER).display()
+        ));
     }
     let options = &project.manifest.spec.options;
     for file in asset_rules::FILES {
@@ -86,10 +100,27 @@ fn refused(path: &Path, error: &AssetArchiveError) -> CliError {
     CliError::Failed(format!("{}: {error}", path.display()))
 }
 
+fn ignored(dir: &Path) -> Result<Gitignore, CliError> {
+    let (path, mut patterns) = (dir.join(IGNORE_FILE), GitignoreBuilder::new(dir));
+    let wrong =
+        |error: &dyn std::fmt::Display| CliError::Failed(format!("{}: {error}", path.display()));
+    if path.exists() {
+        let bytes = file_bytes(&path, ASSETS_MAX_BYTES)?;
+        let text = crate::text::decode(&bytes).map_err(|error| wrong(&error))?;
+        for line in text.split(['\r', '\n']) {
+            patterns
+                .add_line(None, line)
+                .map_err(|error| wrong(&error))?;
+        }
+    }
+    patterns.build().map_err(|error| wrong(&error))
+}
+
 /// Reads the files of a directory, as long as they have no more than `left` bytes.
 fn collect(
     dir: &Path,
     above: &str,
+    ignored: &Gitignore,
     files: &mut BTreeMap<String, Vec<u8>>,
     left: &mut u64,
 ) -> Result<(), CliError> {
@@ -103,8 +134,11 @@ fn collect(
         let found = entry
             .metadata()
             .map_err(CliError::file("cannot read", &path))?;
+        if ignored.matched(&path, found.is_dir()).is_ignore() {
+            continue;
+        }
         if found.is_dir() {
-            collect(&path, &format!("{above}{name}/"), files, left)?;
+            collect(&path, &format!("{above}{name}/"), ignored, files, left)?;
         } else if found.is_file() {
             let rest = left.checked_sub(found.len());
             *left = rest.ok_or_else(|| refused(&path, &AssetArchiveError::TooLarge))?;
@@ -142,6 +176,29 @@ pub fn unpack(archive: &[u8], dir: &Path) -> Result<(), CliError> {
 
 #[cfg(test)]
 mod tests {
+    use super::*;
+
+    #[test]
+    fn ignored_files_are_not_published() {
+        let dir = tempfile::tempdir().unwrap();
+        let patterns = "\u{feff}_worker.js\r\n# maps\r\n*.map\r\n!keep.map\r\n/top.txt";
+        fs::write(dir.path().join(IGNORE_FILE), patterns).unwrap();
+        for name in [
+            "_worker.js/index.js",
+            "a/b.map",
+            "a/keep.map",
+            "a/top.txt",
+            "top.txt",
+        ] {
+            let path = dir.path().join(name);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, "").unwrap();
+        }
+        let (ignored, mut files) = (ignored(dir.path()).unwrap(), BTreeMap::new());
+        collect(dir.path(), "", &ignored, &mut files, &mut 1).unwrap();
+        assert_eq!(Vec::from_iter(files.keys()), ["a/keep.map", "a/top.txt"]);
+    }
+
     #[test]
     fn the_module_of_a_project_without_code_is_this_program() {
         let text = r#"(module

@@ -98,7 +98,14 @@ pub async fn a_worker_in_a_monorepo_is_bundled(tenant: &Tenant) {
         fails(&without_node, &["needs Node.js"]).await;
     }
     entry("import 'node:stream'");
-    fails(&orama, &["npm install --save-dev readable-stream@4`"]).await;
+    fails(
+        &orama,
+        &[
+            ": the script or one of its packages uses Node's streams",
+            "npm install --save-dev readable-stream@4`",
+        ],
+    )
+    .await;
     entry("import 'absent';\nimport './a.wasm';\nimport 'cloudflare:email'");
     let words = [
         "\"absent\"",

@@ -42,13 +42,17 @@ enum Outcome {
     },
 }
 
+pub fn has_own_node_env(project: &Project) -> bool {
+    let node_env = project.manifest.spec.env_vars.get("NODE_ENV");
+    node_env.is_some_and(|value| value != "production")
+}
+
 /// Bundles the script that begins with `entry`. `reason` says why it needs that, for errors about missing tools.
 pub async fn bundle(project: &Project, entry: &str, reason: &str) -> Result<Bundle, CliError> {
-    let node_env = project.manifest.spec.env_vars.get("NODE_ENV");
     let options = json!({
         "entry": entry,
         "outfile": BUNDLE,
-        "ownNodeEnv": node_env.is_some_and(|value| value != "production"),
+        "ownNodeEnv": has_own_node_env(project),
         "builtins": orama_js::builtin_modules().collect::<Vec<_>>(),
         "shims": {
             "@noble/hashes/scrypt.js": include_str!("esbuild/shims/noble-scrypt.js"),
@@ -106,13 +110,17 @@ pub async fn bundle(project: &Project, entry: &str, reason: &str) -> Result<Bund
                 hint: "run `npm install` in the project".into(),
             })
         }
-        Ok(Outcome::Missing { missing, .. }) => Err(lacks(
-            "packages that are not installed",
-            format!(
-                "run `npm install --save-dev {}` in the project",
-                missing.join(" ")
-            ),
-        )),
+        Ok(Outcome::Missing { missing, .. }) => {
+            let packages = missing.join(" ");
+            let hint = format!("run `npm install --save-dev {packages}` in the project");
+            Err(match packages.starts_with("readable-stream") {
+                true => CliError::Toolchain {
+                    message: "the script or one of its packages uses Node's streams, which need readable-stream".into(),
+                    hint,
+                },
+                false => lacks("packages that are not installed", hint),
+            })
+        }
         Err(e) => Err(CliError::Build(format!(
             "build failed: the output of esbuild cannot be read: {e}"
         ))),

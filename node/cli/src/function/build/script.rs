@@ -19,6 +19,7 @@ use super::esbuild;
 pub const BUNDLE: &str = "function.bundle.js";
 /// The bundle's source map, by which errors name the author's own lines.
 pub const SOURCE_MAP: &str = "function.bundle.js.map";
+const NODE_ENV_FILE: &str = "function.node-env.js";
 /// The modules of the runtime that use the global `Buffer`, which only a bundle has.
 const NEED_BUFFER: [&str; 2] = ["node:crypto", "node:zlib"];
 
@@ -66,7 +67,28 @@ pub async fn build(
 pub fn pack_bundle(project: &Project, module: &Path) -> Result<(), CliError> {
     let map = project.has(SOURCE_MAP).then(|| project.read(SOURCE_MAP));
     let map = map.transpose().map_err(CliError::Build)?;
-    write(&read_bundle(project)?, map.as_deref(), module)
+    write(&read_bundle(&WithNodeEnv(project))?, map.as_deref(), module)
+}
+
+/// A project whose bundle sets `NODE_ENV` first. Packages such as better-auth accept insecure defaults without it.
+struct WithNodeEnv<'a>(&'a Project);
+
+impl Files for WithNodeEnv<'_> {
+    fn has(&self, name: &str) -> bool {
+        name == NODE_ENV_FILE || self.0.has(name)
+    }
+
+    fn read(&self, name: &str) -> Result<String, String> {
+        Ok(match name {
+            // Imports run first wherever they stand, and at the end this one moves no position of the source map.
+            BUNDLE => format!("{}\n;import './{NODE_ENV_FILE}';", self.0.read(name)?),
+            NODE_ENV_FILE if esbuild::has_own_node_env(self.0) => {
+                "process.env.NODE_ENV ||= 'production'".into()
+            }
+            NODE_ENV_FILE => "process.env.NODE_ENV = 'production'".into(),
+            _ => self.0.read(name)?,
+        })
+    }
 }
 
 fn read_bundle(files: &impl Files) -> Result<Script, CliError> {
