@@ -110,7 +110,7 @@ impl InvocationStatus {
 pub enum LogLevel {
     /// Written by `log_info`.
     Info,
-    /// A warning from the platform for the function's author.
+    /// A warning from the platform for the function's author, or from `console.warn`.
     Warn,
     /// Written by `log_error`, or by the function to stderr.
     Error,
@@ -125,6 +125,9 @@ pub struct LogLine {
     pub message: String,
     /// When it was written.
     pub timestamp: Timestamp,
+    /// Set for the platform's warnings, which may quote SQL. It is not stored.
+    #[serde(skip)]
+    pub is_from_platform: bool,
 }
 
 /// The record of one attempt of an invocation.

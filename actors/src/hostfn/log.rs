@@ -7,6 +7,9 @@ use crate::runtime::guest::Guest;
 use crate::runtime::import::{Import, import};
 use crate::runtime::memory::split;
 
+/// Turns a line of `log_error` into a warning. A new import would keep scripts from running on older nodes.
+const WARNING: u8 = 0xff;
+
 pub(crate) const FAMILY: &[Import] = &[
     import!(log_info(message: u32, message_len: u32) = info),
     import!(log_error(message: u32, message_len: u32) = error),
@@ -23,6 +26,9 @@ fn error(caller: &mut Caller<'_, Guest>, ptr: u32, len: u32) {
 fn write(caller: &mut Caller<'_, Guest>, level: LogLevel, ptr: u32, len: u32) {
     let (memory, guest) = split(caller);
     match memory.read(ptr, len) {
+        Ok(&[WARNING, ref message @ ..]) if level == LogLevel::Error => {
+            guest.log.push_bytes(LogLevel::Warn, message)
+        }
         Ok(message) => guest.log.push_bytes(level, message),
         Err(_) => guest
             .log

@@ -16,6 +16,7 @@ fn heavy(id: &str) -> InvocationRecord {
         level: LogLevel::Info,
         message: "x".repeat(16 * KIB),
         timestamp: Timestamp(0),
+        is_from_platform: false,
     };
     InvocationRecord {
         wasm_logs: vec![line; 16],

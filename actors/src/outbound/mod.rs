@@ -22,7 +22,9 @@ use orama_proto::limits::{
     FETCH_BODY_MAX_BYTES, FETCH_MAX_SECS, FETCH_REDIRECTS_MAX, FETCHES_MAX, FETCHES_PER_NAMESPACE,
 };
 use prometheus::Registry;
-use reqwest::header::{CONNECTION, CONTENT_LENGTH, HeaderMap, HeaderValue, UPGRADE};
+use reqwest::header::{
+    ACCEPT_ENCODING, CONNECTION, CONTENT_LENGTH, HeaderMap, HeaderValue, UPGRADE,
+};
 use reqwest::{Client, Method, Url, redirect};
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout_at};
@@ -186,6 +188,10 @@ impl Outbound {
         let (method, url) = (method(&request.method)?, url(&request.url)?);
         let mut headers = headers::parse(&request.headers)?;
         headers.insert(OF_FUNCTIONS, HeaderValue::from_static("1"));
+        // Brotli is decoded too, but not asked for: its decoder may need 16 MiB for each response.
+        headers
+            .entry(ACCEPT_ENCODING)
+            .or_insert(HeaderValue::from_static("gzip"));
         if mode == Mode::WebSocket {
             headers.insert(CONNECTION, HeaderValue::from_static("Upgrade"));
             headers.insert(UPGRADE, HeaderValue::from_static("websocket"));

@@ -370,13 +370,20 @@ async fn answers_are_unpacked_within_a_limit() {
             "content-encoding: gzip\r\n",
             &packed(4 * FETCH_BODY_MAX_BYTES),
         ),
+        Some("/brotli") if request.contains("accept-encoding: gzip\r\n") => {
+            answer(200, "content-encoding: br\r\n", b"\x0b\x02\x80hello\x03")
+        }
         Some("/broken") => answer(203, "content-encoding: gzip\r\n", b"no gzip"),
         Some("/cut") => answer(203, "content-encoding: gzip\r\n", &packed(100_000)[..60]),
         _ => Reply::Forever(b"HTTP/1.1 203 X\r\n\r\n".to_vec()),
     })
     .await;
     let client = client();
-    for (path, bytes) in [("/small", 100_000), ("/largest", FETCH_BODY_MAX_BYTES)] {
+    for (path, bytes) in [
+        ("/small", 100_000),
+        ("/brotli", 5),
+        ("/largest", FETCH_BODY_MAX_BYTES),
+    ] {
         let response = send(&client, get(upstream.url(path))).await.unwrap();
         assert_eq!(response.body.len(), bytes);
         assert!(response.headers.get("content-encoding").is_none());

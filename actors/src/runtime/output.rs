@@ -71,12 +71,17 @@ impl Log {
             level,
             message: text,
             timestamp: Timestamp::now(),
+            is_from_platform: false,
         });
     }
 
     /// Logs a message of the host for the function's author.
     pub(crate) fn warn(&mut self, message: &str) {
+        let count = self.lines.len();
         self.push_bytes(LogLevel::Warn, message.as_bytes());
+        if let Some(line) = self.lines.get_mut(count) {
+            line.is_from_platform = true;
+        }
     }
 
     /// The last message of a language's runtime, from its first line on, since a long stack trace may follow.

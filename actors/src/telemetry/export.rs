@@ -3,13 +3,14 @@
 use std::error::Error;
 use std::io::Write;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use opentelemetry_proto::tonic::resource::v1::Resource;
 use orama_proto::limits::KIB;
+use prost::Message;
 use reqwest::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderValue, RETRY_AFTER};
 use reqwest::{Certificate, Client, redirect};
 use tokio::time::{Instant, timeout, timeout_at};
@@ -24,6 +25,15 @@ const FIRST_BACKOFF: Duration = Duration::from_millis(250);
 /// The statuses after which OTLP asks for another try.
 const RETRYABLE: [u16; 4] = [429, 502, 503, 504];
 const RESPONSE_MAX_BYTES: usize = 64 * KIB;
+const REASON_MAX_BYTES: usize = 300;
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(600);
+
+/// The body of an error response, `google.rpc.Status`.
+#[derive(Message)]
+struct Status {
+    #[prost(string, tag = "2")]
+    message: String,
+}
 
 /// Starts the exporter and returns its queue. If that fails, the node runs without it.
 pub(super) fn start<T: Entry>(
@@ -114,35 +124,48 @@ impl Exporter {
                 None => continue,
             };
             let result = self.export(T::encode(batch, resource.clone())).await;
-            match &result {
+            let problem = match &result {
                 Ok(response) => {
-                    let rejected = T::rejected(response).and_then(|n| u64::try_from(n).ok());
-                    let rejected = rejected.unwrap_or(0).min(items);
+                    let (rejected, reason) = T::rejected(response).unwrap_or_default();
+                    let rejected = u64::try_from(rejected).unwrap_or(0).min(items);
                     metrics.rejected.inc_by(rejected);
                     metrics.exported.inc_by(items - rejected);
+                    let text = || format!("the collector rejected {rejected} of {items} items");
+                    (rejected > 0).then(|| with_reason(text(), &reason))
                 }
-                Err(_) => metrics.export_failed.inc_by(items),
-            }
-            if logged != Some(result.is_ok()) && limiter.due() {
-                logged = Some(result.is_ok());
-                match &result {
-                    Ok(_) => tracing::info!(signal, endpoint, "the OpenTelemetry export works"),
-                    Err(error) => {
+                Err(failure) => {
+                    metrics.export_failed.inc_by(items);
+                    Some(failure.reason.clone())
+                }
+            };
+            if logged != Some(problem.is_none()) && limiter.due() {
+                logged = Some(problem.is_none());
+                match problem {
+                    None => tracing::info!(signal, endpoint, "the OpenTelemetry export works"),
+                    Some(error) => {
                         tracing::warn!(signal, endpoint, error, "the OpenTelemetry export fails");
                     }
                 }
             }
             queue.is_exporting.send_replace(result.is_ok());
+            // A pause that did not fit into the batch's timeout applies to the next batch.
+            if let Some(pause) = result.err().and_then(|failure| failure.retry_after) {
+                tokio::time::sleep(pause).await;
+            }
         }
         queue.is_exporting.send_replace(false);
     }
 
     /// Sends a batch, with retries until the timeout. Returns the response's body, or the reason for the failure.
-    async fn export(&self, mut body: Vec<u8>) -> Result<Vec<u8>, String> {
+    async fn export(&self, mut body: Vec<u8>) -> Result<Vec<u8>, Failure> {
+        let failed = |reason| Failure {
+            reason,
+            retry_after: None,
+        };
         if self.target.gzip {
             let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
             let packed = encoder.write_all(&body).and_then(|()| encoder.finish());
-            body = packed.map_err(|error| error.to_string())?;
+            body = packed.map_err(|error| failed(error.to_string()))?;
         }
         let (body, limit) = (Bytes::from(body), self.target.timeout);
         let (deadline, mut backoff) = (Instant::now() + limit, FIRST_BACKOFF);
@@ -150,12 +173,12 @@ impl Exporter {
             let failure = match timeout_at(deadline, self.send(body.clone())).await {
                 Ok(Ok(response)) => return Ok(response),
                 Ok(Err(failure)) => failure,
-                Err(_) => return Err(format!("no response within {limit:?}")),
+                Err(_) => return Err(failed(format!("no response within {limit:?}"))),
             };
             let jittered = backoff.mul_f64(0.75 + rand::random::<f64>() / 2.0);
             match failure.retry_after.map(|pause| pause.max(jittered)) {
                 Some(pause) if Instant::now() + pause < deadline => tokio::time::sleep(pause).await,
-                _ => return Err(failure.reason),
+                _ => return Err(failure),
             }
             backoff *= 2;
         }
@@ -165,23 +188,43 @@ impl Exporter {
         let request = self.client.post(self.target.url.clone()).body(body);
         let mut response = request.send().await?;
         let status = response.status();
-        if !status.is_success() {
-            let asked = response.headers().get(RETRY_AFTER);
-            let seconds = asked.and_then(|value| value.to_str().ok()?.parse::<u32>().ok());
-            let pause = Duration::from_secs(seconds.unwrap_or(0).into());
-            return Err(Failure {
-                reason: format!("the collector returned {status}"),
-                retry_after: RETRYABLE.contains(&status.as_u16()).then_some(pause),
-            });
-        }
-        // The batch was accepted, so a body that breaks off is no reason to send it again.
+        let pause = response.headers().get(RETRY_AFTER).and_then(pause_of);
+        // The batch may have been accepted, so a body that breaks off is no reason to send it again.
         let mut body = Vec::new();
         while let Ok(Some(chunk)) = response.chunk().await
             && body.len() + chunk.len() <= RESPONSE_MAX_BYTES
         {
             body.extend_from_slice(&chunk);
         }
-        Ok(body)
+        if status.is_success() {
+            return Ok(body);
+        }
+        let reason = Status::decode(&body[..]).unwrap_or_default().message;
+        let is_retryable = RETRYABLE.contains(&status.as_u16());
+        Err(Failure {
+            reason: with_reason(format!("the collector returned {status}"), &reason),
+            retry_after: is_retryable.then(|| pause.unwrap_or_default()),
+        })
+    }
+}
+
+/// Reads `Retry-After`, which has seconds or a date.
+pub(super) fn pause_of(header: &HeaderValue) -> Option<Duration> {
+    let text = header.to_str().ok()?;
+    let until = || {
+        httpdate::parse_http_date(text)
+            .ok()?
+            .duration_since(SystemTime::now())
+            .ok()
+    };
+    let pause = text.parse().ok().map(Duration::from_secs).or_else(until)?;
+    Some(pause.min(RETRY_AFTER_MAX))
+}
+
+fn with_reason(text: String, reason: &str) -> String {
+    match &reason[..reason.floor_char_boundary(REASON_MAX_BYTES)] {
+        "" => text,
+        reason => format!("{text}: {reason}"),
     }
 }
 

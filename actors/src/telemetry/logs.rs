@@ -33,12 +33,15 @@ impl AttemptLog {
                 whole => whole.to_owned(),
             },
             timestamp,
+            is_from_platform: true,
         };
-        // Only the platform writes warnings.
-        let lines = record.wasm_logs.iter().map(|line| match line.level {
-            LogLevel::Warn => shortened(line.level, &line.message, line.timestamp),
-            LogLevel::Info | LogLevel::Error => line.clone(),
-        });
+        let lines = record
+            .wasm_logs
+            .iter()
+            .map(|line| match line.is_from_platform {
+                true => shortened(line.level, &line.message, line.timestamp),
+                false => line.clone(),
+            });
         let error = Some(&record.error_message).filter(|error| !error.is_empty());
         let error = error.map(|error| shortened(LogLevel::Error, error, record.completed_at));
         Self {
@@ -107,8 +110,9 @@ impl Entry for AttemptLog {
         ExportLogsServiceRequest { resource_logs }.encode_to_vec()
     }
 
-    fn rejected(response: &[u8]) -> Option<i64> {
+    fn rejected(response: &[u8]) -> Option<(i64, String)> {
         let response = ExportLogsServiceResponse::decode(response).ok()?;
-        Some(response.partial_success?.rejected_log_records)
+        let partial = response.partial_success?;
+        Some((partial.rejected_log_records, partial.error_message))
     }
 }

@@ -45,8 +45,8 @@ pub(super) trait Entry: Sized + Send + 'static {
     fn size(&self) -> Size;
     /// The body of an export request.
     fn encode(entries: Vec<Self>, resource: Resource) -> Vec<u8>;
-    /// The number of items that a successful response reports as rejected.
-    fn rejected(response: &[u8]) -> Option<i64>;
+    /// The number of items that a successful response reports as rejected, and the reason.
+    fn rejected(response: &[u8]) -> Option<(i64, String)>;
 }
 
 pub(super) struct Queue<T> {

@@ -23,8 +23,8 @@ impl Sampler {
     /// The decision for the request of a client.
     pub(super) fn samples_request(self, id: &RequestId) -> bool {
         match id.parent() {
-            // The client chose the trace id, so it could choose one that is always sampled.
-            Some(_) if !self.parent_based => self.takes(rand::random()),
+            // As OpenTelemetry specifies: the trace id's last 56 bits are random, and the highest values are sampled.
+            Some(parent) if !self.parent_based => self.takes(!(parent.trace_id() >> 24) as u32),
             _ => self.samples(id),
         }
     }

@@ -211,9 +211,10 @@ impl Entry for SpanData {
         ExportTraceServiceRequest { resource_spans }.encode_to_vec()
     }
 
-    fn rejected(response: &[u8]) -> Option<i64> {
+    fn rejected(response: &[u8]) -> Option<(i64, String)> {
         let response = ExportTraceServiceResponse::decode(response).ok()?;
-        Some(response.partial_success?.rejected_spans)
+        let partial = response.partial_success?;
+        Some((partial.rejected_spans, partial.error_message))
     }
 }
 

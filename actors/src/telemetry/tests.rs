@@ -146,8 +146,12 @@ fn sampling_is_decided_at_entry() {
     assert!(a_quarter.contains(&sampled(&parent_based, RequestId::random)));
     assert_eq!(sampled(&parent_based, &wants), 2_000);
     assert_eq!(sampled(&parent_based, &declines), 0);
-    // Neither the flag nor a low trace id forces sampling.
-    assert!(a_quarter.contains(&sampled(&sampling(false, 0.25), &wants)));
+    // The trace id decides, and not the flag.
+    let in_trace = |id, flags| RequestId::in_trace(TraceParent::new(id, 1, flags));
+    let by_id = sampling(false, 0.25);
+    assert!(a_quarter.contains(&sampled(&by_id, || in_trace(rand::random(), 1))));
+    assert_eq!(sampled(&by_id, || in_trace(0xc0 << 48, 0)), 2_000);
+    assert_eq!(sampled(&by_id, || in_trace((0xc0 << 48) - 1, 1)), 0);
     assert_eq!(sampled(&sampling(false, 1.0), &declines), 2_000);
     assert_eq!(sampled(&Telemetry::default(), &wants), 0);
 }
@@ -168,4 +172,18 @@ fn the_queue_is_bounded_in_items_and_in_bytes() {
         assert!(batches.len() > 1);
         assert_eq!(queue.metrics.queued_bytes.get(), 0);
     }
+}
+
+#[test]
+fn retry_after_has_seconds_or_a_date() {
+    let pause = |text: &str| super::export::pause_of(&text.parse().unwrap()).map(|it| it.as_secs());
+    let in_a_minute = std::time::SystemTime::now() + std::time::Duration::from_secs(60);
+    assert!(matches!(
+        pause(&httpdate::fmt_http_date(in_a_minute)),
+        Some(1..=60)
+    ));
+    assert_eq!(
+        ["7", "99999", "soon"].map(pause),
+        [Some(7), Some(600), None]
+    );
 }

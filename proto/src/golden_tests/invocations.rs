@@ -168,6 +168,7 @@ fn golden_records_of_the_journal() {
         level,
         message: "said".into(),
         timestamp: Timestamp(3),
+        is_from_platform: false,
     };
     let statuses = [
         ("success", InvocationStatus::Success),

@@ -39,6 +39,11 @@ const REPLACEMENTS: &[(&str, &str)] = &[
             stack = stack_with_message(ctx, error_obj, (char *)dbuf.buf, dbuf.size);
         else $0",
     ),
+    // As in V8, it takes any value. React Router sets it to `undefined`.
+    (
+        "return JS_ThrowTypeError(ctx, \"Error.prototype.stack setter expects a string\");",
+        "{}",
+    ),
     // The source text that `Function.prototype.toString` returns.
     (
         "b->source = fd->source;",

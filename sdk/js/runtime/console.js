@@ -1,5 +1,6 @@
 // `console` writes to the log of the invocation.
 import { host, system } from "orama:native";
+import { encode } from "./bytes.js";
 import { withSourcePositions } from "./errors.js";
 import { format } from "./inspect.js";
 
@@ -14,6 +15,10 @@ export function openLog() {
 
 const info = (...values) => void (hasLog && host.log_info(withSourcePositions(format(values))));
 const error = (...values) => void (hasLog && host.log_error(withSourcePositions(format(values))));
+/** The byte 0xFF, which no text has, marks a warning. A node before 0.2.17 logs it as an error. */
+function warn(...values) {
+  if (hasLog) host.log_error(encode(` ${withSourcePositions(format(values))}`).fill(0xff, 0, 1));
+}
 const timeLog = (label = "default") => info(`${label}: ${(system.now() - began.get(`${label}`)).toFixed(3)}ms`);
 
 export const console = {
@@ -25,7 +30,7 @@ export const console = {
   group: info,
   groupCollapsed: info,
   groupEnd() {},
-  warn: error,
+  warn,
   error,
   trace: (...values) => error(Object.assign(new Error(format(values)), { name: "Trace" })),
   assert: (holds, ...values) => void (holds || error("Assertion failed", ...values)),

@@ -26,8 +26,16 @@ function messageOf({ error, code }) {
   if (error === "sql: there is no statement in it") return "No SQL statements detected.";
   const message = error.replace(/use db_transaction$/, "use batch()");
   if (!(code in SQLITE_CODES)) return message;
-  const constraint = /^(UNIQUE|NOT NULL|CHECK|FOREIGN KEY) constraint failed/.exec(error)?.[1].replace(" ", "");
-  return `${message}: ${SQLITE_CODES[code]}${constraint ? ` (extended: SQLITE_CONSTRAINT_${constraint})` : ""}`;
+  if (error === "datatype mismatch") return `${message}: SQLITE_MISMATCH`;
+  const extended = code === "CONSTRAINT_VIOLATION" ? ` (extended: SQLITE_CONSTRAINT_${constraintOf(error)})` : "";
+  return `${message}: ${SQLITE_CODES[code]}${extended}`;
+}
+
+/** @param {string} error A trigger chooses its own text. */
+function constraintOf(error) {
+  if (/^cannot store \w+ value in /.test(error)) return "DATATYPE";
+  if (error === "constraint failed") return "PRIMARYKEY";
+  return /^(UNIQUE|NOT NULL|CHECK|FOREIGN KEY) constraint failed/.exec(error)?.[1].replace(" ", "") ?? "TRIGGER";
 }
 
 const isByte = (item) => typeof item === "number" && item >= 0 && item < 256;

@@ -4,8 +4,10 @@ import { waitUntil } from "./loop.js";
 
 const NAMES = ["fetch", "message", "scheduled", "workflow", "open", "frame", "close"];
 
-/** The `ctx` argument of a handler, as in Cloudflare Workers. */
-const context = Object.freeze({ waitUntil, passThroughOnException() {}, props: Object.freeze({}) });
+function passThroughOnException() {}
+
+/** The `ctx` argument of a handler, as in Cloudflare Workers. Frameworks add their own properties. */
+const context = () => ({ waitUntil, passThroughOnException, props: {} });
 
 /** The base class of a default export that is instantiated for each invocation. */
 export class WorkerEntrypoint {
@@ -30,7 +32,7 @@ export function forgetEntrypoint() {
 export function handlersOf(script) {
   const isClass = typeof script === "function" && script.prototype instanceof WorkerEntrypoint;
   const holder = isClass ? script.prototype : script;
-  const self = isClass ? () => (instance ??= new script(context, environment)) : () => script;
+  const self = isClass ? () => (instance ??= new script(context(), environment)) : () => script;
   /** @type {ReturnType<typeof handlersOf>} */
   const handlers = {};
   for (const name of NAMES) {
@@ -38,10 +40,10 @@ export function handlersOf(script) {
     const handler = name in Object(holder) ? holder[name] : undefined;
     if (typeof handler !== "function") continue;
     if (["open", "frame", "close"].includes(name)) handlers[name] = (...args) => handler.apply(self(), args);
-    else if (name === "workflow") handlers[name] = (...args) => handler.call(self(), ...args, environment, context);
-    else handlers[name] = (first) => handler.call(self(), first, environment, context);
+    else if (name === "workflow") handlers[name] = (...args) => handler.call(self(), ...args, environment, context());
+    else handlers[name] = (first) => handler.call(self(), first, environment, context());
   }
-  if (typeof script === "function" && !isClass) handlers.json = (input) => script(input, environment, context);
+  if (typeof script === "function" && !isClass) handlers.json = (input) => script(input, environment, context());
   if (!["json", "fetch", "message", "scheduled", "workflow", "frame"].some((name) => handlers[name])) {
     throw new TypeError(
       "the default export must be a function, or an object with a handler `fetch`, `message`, `scheduled`, " +

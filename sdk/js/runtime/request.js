@@ -4,6 +4,7 @@ import { Body, copyContent, extract, hasContent, setContent, takeContent } from 
 import { decode, tag } from "./bytes.js";
 import { AbortSignal } from "./events.js";
 import { Headers, headersFrom, listsOf, lowerToken } from "./headers.js";
+import { isWorkers } from "./loop.js";
 import { dictionary } from "./streams/arguments.js";
 import { URL } from "./url.js";
 
@@ -20,6 +21,9 @@ const CHOICES = {
   redirect: ["follow", "error", "manual"],
 };
 const OPTIONS = [...Object.keys(CHOICES), "cf", "integrity", "keepalive", "referrer", "referrerPolicy"];
+
+/** A proxy passes redirects on to its client. */
+const INCOMING_OPTIONS = { redirect: "manual" };
 
 /** Returns `options` with the changes in `init`. Copies of a request share the object, so it is never modified. */
 function withOptions(options, init) {
@@ -64,6 +68,7 @@ export class Request extends Body {
     incomingRequest = (head, body) => {
       const request = new Request(EMPTY);
       request.#head = head ?? { method: "POST", url: "http://function/", headers: {} };
+      if (isWorkers()) request.#options = INCOMING_OPTIONS;
       if (body.length > 0) setContent(request, body);
       return request;
     };

@@ -70,8 +70,10 @@ export class Response extends Body {
   }
 
   #fill(content, type) {
-    if (this.#status !== 200 && hasNoBody(this.#status))
+    if (this.#status !== 200 && hasNoBody(this.#status)) {
+      if (content.length === 0 && isWorkers()) return;
       throw new TypeError(`a response with the status ${this.#status} cannot have a body`);
+    }
     setContent(this, content);
     this.#contentType ||= type;
     if (type && this.#headers) listsOf(this.#headers)["content-type"] ??= [type];

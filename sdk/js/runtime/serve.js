@@ -62,24 +62,41 @@ function accepted(answer) {
   if (!answer) throw new Error("the Response cannot be sent; the log has the reason");
 }
 
-const respond = (response, body) =>
-  accepted(host.set_http_response(response.status, headersAsJson(response, request), body));
+/**
+ * Cloudflare compresses a body whose headers name an encoding. Here it is sent as it is, so the header must go.
+ * @param {string} headers
+ * @param {string | Uint8Array} start The body, or its first chunk.
+ */
+function withTrueEncoding(headers, start) {
+  if (start.length === 0 || !headers.includes('"content-encoding"')) return headers;
+  const { "content-encoding": encoding, ...others } = JSON.parse(headers);
+  const isGzip = /^(x-)?gzip$/i.test(encoding);
+  const isPlain = isGzip ? start[0] !== 0x1f : typeof start === "string" && /^(br|deflate|zstd)$/i.test(encoding);
+  return isPlain ? JSON.stringify(others) : headers;
+}
+
+const respond = (response, body, start = body) =>
+  accepted(host.set_http_response(response.status, withTrueEncoding(headersAsJson(response, request), start), body));
 const send = (chunk) => accepted(host.stream_http_response(chunk));
 
 /** Streams a response: sends the status and headers immediately, then each chunk as it is written. */
 function stream(response) {
+  if (isWorkers()) return streamWithoutBlocking(response);
   respond(response, "");
-  if (isWorkers()) return streamWithoutBlocking(takeContent(response));
   send("");
   return eachChunk(takeContent(response), send);
 }
 
 /** Waits for a slow client in the event loop, so that timers and operations continue. */
-async function streamWithoutBlocking(content) {
-  reader = content.getReader();
+async function streamWithoutBlocking(response) {
+  reader = takeContent(response).getReader();
   if (disconnect) return waitUntil(reader.cancel(disconnect));
-  // The first, empty chunk sends the head.
-  for (let read = { done: false, value: new Uint8Array() }; !read.done; read = await reader.read()) {
+  // The first chunk sends the head. It is empty, unless it has to show whether the body is encoded.
+  let read = { done: false, value: new Uint8Array() };
+  if (request.method !== "HEAD" && response.headers.has("content-encoding"))
+    while (read.value?.length === 0) read = await reader.read();
+  respond(response, "", isBinary(read.value) ? bytesOf(read.value) : "");
+  for (; !read.done; read = await reader.read()) {
     if (!isBinary(read.value)) throw new TypeError("Received non-Uint8Array chunk");
     const chunk = bytesOf(read.value);
     let at = 0;

@@ -14,7 +14,9 @@ mod own_auth;
 mod platform;
 mod projects;
 mod reuse;
+mod sql_session;
 mod web_apis;
+mod workers;
 
 use orama_tests::{Deploy, Node, guests};
 
@@ -43,6 +45,10 @@ scenarios! {
     platform::clients_have_an_instance_each(tenant),
     platform::an_answer_begins_before_it_ends(tenant),
     database::the_binding_behaves_like_d1(tenant),
+    sql_session::calls_share_what_one_connection_would(tenant),
+    sql_session::foreign_keys_are_turned_off_or_the_pragma_is_rejected(tenant),
+    workers::requests_and_responses_behave_as_on_cloudflare(tenant),
+    workers::a_custom_bundle_runs_in_production_mode(tenant),
     database::statements_keep_their_order_and_block_nothing(node, tenant),
     crypto_intl::node_crypto_computes_what_node_does(tenant),
     crypto_intl::they_work_at_the_top_level_and_name_their_limits(tenant),

@@ -238,7 +238,7 @@ async fn a_bad_collector_costs_only_telemetry() {
     let requests = AtomicUsize::new(0);
     let partial_success = Some(ExportLogsPartialSuccess {
         rejected_log_records: 7,
-        error_message: String::new(),
+        error_message: "too old".into(),
     });
     let partial = ExportLogsServiceResponse { partial_success }.encode_to_vec();
     let picky = Upstream::start(move |_| match requests.fetch_add(1, Ordering::Relaxed) {
@@ -268,4 +268,9 @@ async fn a_bad_collector_costs_only_telemetry() {
     tenant.invoke("talker", "").await.expect(200);
     node.stop().await;
     assert_eq!(picky.take().len(), 1);
+    let log = node.log();
+    assert!(
+        log.contains("rejected 7 of 2000 items: too old") && !log.contains("export works"),
+        "{log}"
+    );
 }

@@ -60,6 +60,7 @@ fn with_logs(mut record: InvocationRecord, bytes: usize) -> InvocationRecord {
         level: LogLevel::Info,
         message: "x".repeat(n),
         timestamp: record.started_at,
+        is_from_platform: false,
     };
     let full = bytes / LOG_LINE_MAX_BYTES;
     record.wasm_logs = (0..full).map(|_| line(LOG_LINE_MAX_BYTES)).collect();

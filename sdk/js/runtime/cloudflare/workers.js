@@ -12,7 +12,10 @@ const absent = (name, instead) =>
   };
 
 export const DurableObject = absent("DurableObject", "use the database, or a function with `ws_persistent: true`");
-export const WorkflowEntrypoint = absent("WorkflowEntrypoint", "use invokeAsync or a message trigger");
+export const WorkflowEntrypoint = absent(
+  "WorkflowEntrypoint",
+  "export a `workflow` handler, and start runs with workflows.start",
+);
 export const RpcStub = absent("RpcStub", "call other functions with invoke");
 
 /** Libraries extend it for objects that also work locally. */
