@@ -258,6 +258,9 @@ pub struct FunctionInfo {
     pub version: u64,
     /// The content id of the module.
     pub wasm_cid: String,
+    /// The SHA-256 of the module, in hex.
+    #[serde(default)]
+    pub wasm_sha256: String,
     /// The size of the module in bytes.
     #[serde(default)]
     pub wasm_bytes: u64,
@@ -368,6 +371,11 @@ impl From<&FunctionVersion> for FunctionInfo {
             namespace: v.namespace.to_string(),
             version: v.version,
             wasm_cid: v.wasm_cid.to_string(),
+            wasm_sha256: v
+                .wasm_cid
+                .digest()
+                .map(|byte| format!("{byte:02x}"))
+                .concat(),
             wasm_bytes: v.wasm_bytes,
             memory_limit_mb: v.spec.memory_limit_mb,
             timeout_seconds: v.spec.timeout_seconds,

@@ -63,6 +63,11 @@ async fn a_function_lives_and_ends() {
         "values of the environment are never shown"
     );
     assert!(first["wasm_cid"].as_str().unwrap().starts_with("bafkrei"));
+    let cid: orama_proto::ContentId = serde_json::from_value(first["wasm_cid"].clone()).unwrap();
+    assert_eq!(
+        first["wasm_sha256"],
+        cid.digest().map(|byte| format!("{byte:02x}")).concat()
+    );
     assert!(uuid::Uuid::parse_str(first["id"].as_str().unwrap()).is_ok());
 
     let second = tenant
@@ -476,4 +481,40 @@ async fn health_and_version_are_public() {
         .expect(200)
         .json();
     assert!(actors.to_string().contains("worker"), "{actors}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn versions_are_rolled_back_listed_and_purged_as_in_orama_network() {
+    let node = Node::start().await;
+    let tenant = node.tenant("shop").await;
+    for output in ["1", "2"] {
+        tenant
+            .deploy(Deploy::new("greet", &guests::constant(output)))
+            .await;
+    }
+    let call = async |method, path: &str, body| {
+        tenant
+            .json(method, &format!("/v1/functions{path}"), &body)
+            .await
+    };
+    call(Method::POST, "/greet@1/rollback", json!({"version": 2}))
+        .await
+        .expect(400);
+    call(Method::POST, "/greet@1/rollback", json!({}))
+        .await
+        .expect(200);
+    assert_eq!(tenant.invoke("greet", "").await.output(), b"1");
+    for (query, count) in [("", 1), ("?all=true", 3)] {
+        assert_eq!(
+            call(Method::GET, query, json!({})).await.json()["count"],
+            count
+        );
+    }
+    call(Method::DELETE, "/greet?purge=true", json!({}))
+        .await
+        .expect(200);
+    assert_eq!(
+        call(Method::GET, "?all=true", json!({})).await.json()["count"],
+        0
+    );
 }

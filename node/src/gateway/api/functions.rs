@@ -51,7 +51,14 @@ impl Api {
     pub(super) async fn list_functions(&self, call: &Call) -> Result<HttpResponse, ApiError> {
         self.await_consistency(call).await?;
         let namespace = call.namespace()?;
-        let functions = self.platform.meta().functions(&namespace);
+        let meta = self.platform.meta();
+        let mut functions = meta.functions(&namespace);
+        if path::flag(call.request.query_string(), "all")? {
+            let versions = functions
+                .iter()
+                .filter_map(|it| meta.versions(&namespace, &it.name));
+            functions = versions.flatten().collect();
+        }
         let ((calls, silent), (uses, _)) = match path::flag(call.request.query_string(), "calls")? {
             true => {
                 let calls = self.platform.logs().calls(&namespace);
@@ -195,10 +202,20 @@ impl Api {
 
     pub(super) async fn rollback(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let namespace = call.namespace()?;
-        let name = FunctionRef::without_version(call.capture(0))?;
+        let FunctionRef { name, version, .. } = FunctionRef::parse(call.capture(0))?;
         body::refuse_encoding(call.request.headers())?;
         let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
-        let wanted: RollbackRequest = parse_json("rollback", &body)?;
+        let wanted = match version {
+            Some(version) if matches!(body.trim_ascii(), b"" | b"{}") => {
+                RollbackRequest { version }
+            }
+            _ => parse_json("rollback", &body)?,
+        };
+        if version.is_some_and(|version| version != wanted.version) {
+            return Err(ApiError::validation(
+                "the path and the body name different versions",
+            ));
+        }
         if wanted.version == 0 {
             return Err(ApiError::validation("version must be 1 or more (got 0)"));
         }

@@ -130,7 +130,7 @@ pub(crate) const ROUTES: &[Route] = &[
         .returns("Removes an OIDC provider.", &[(200, json::<IssuerList>)]),
 
     on(GET, "/v1/functions", DEPLOY_OR_READ, Endpoint::ListFunctions)
-        .with(&[CALLS])
+        .with(&[CALLS, query("all", "`1` lists every retained version, and not only the newest of each function.")])
         .returns("Lists the functions of the namespace.", &[(200, json::<FunctionList>)]),
     on(POST, "/v1/functions", DEPLOY, Endpoint::Deploy)
         .with(&[IF_VERSION])
@@ -200,7 +200,7 @@ pub(crate) const ROUTES: &[Route] = &[
         .returns("Disables a function. Its events are queued until it is enabled.", &[(200, json::<EnabledResponse>)]),
     on(POST, "/v1/functions/{function}/rollback", DEPLOY, Endpoint::Rollback)
         .takes(json::<RollbackRequest>)
-        .returns("Rolls back by publishing a copy of an earlier version as a new version.", &[(200, json::<RollbackResponse>)]),
+        .returns("Rolls back by publishing a copy of an earlier version as a new version. With `NAME@VERSION` in the path, the body may be empty.", &[(200, json::<RollbackResponse>)]),
     on(POST, "/v1/invoke/{namespace}/{function}", Optional, Endpoint::InvokeIn)
         .with(OF_INVOKE_IN)
         .takes(input)
