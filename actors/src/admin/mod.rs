@@ -34,6 +34,7 @@ pub struct Admin {
     pub(crate) meta: Metadata,
     pub(crate) auth: Arc<Auth>,
     pub(crate) blobs: BlobNet,
+    pub(crate) runtime: crate::runtime::Runtime,
     pub(crate) vaults: Vaults,
     pub(crate) sql: Sql,
     pub(crate) platform_db: PlatformDb,

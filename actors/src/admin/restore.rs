@@ -80,8 +80,16 @@ impl Admin {
     /// Stores the module of a function that is about to be restored.
     pub async fn restore_module(&self, module: Bytes) -> Result<ContentId, ApiError> {
         let blobs = &self.blobs;
-        let stored = blobs.store().put(module).await;
+        let stored = blobs.store().put(module.clone()).await;
         let id = stored.map_err(|error| errors::blob_at_deploy(&error))?;
+        // Compiling is slow, so imports are checked only beside older nodes. An archive of assets does not compile.
+        let own = Release::of(env!("CARGO_PKG_VERSION"));
+        if !self.meta.topology().everyone_knows(own)
+            && let Ok(module) = self.runtime.prepare(id, module).await
+        {
+            self.meta
+                .require_everywhere(self.runtime.release_needed(&module))?;
+        }
         let spread = blobs.spread(id, Instant::now() + SPREAD_TIMEOUT).await;
         spread.map_err(|error| errors::too_few(&error))?;
         Ok(id)

@@ -270,6 +270,7 @@ impl Platform {
             meta: meta.clone(),
             auth: Arc::clone(&auth),
             blobs,
+            runtime: invoker.runtime.clone(),
             vaults,
             sql: sql.clone(),
             storage: storage.clone(),

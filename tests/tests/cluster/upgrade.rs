@@ -166,9 +166,65 @@ async fn scripts_are_refused_until_every_member_can_run_them() {
             2 => drop(reply.expect(201)),
             _ => drop(reply.expect_error(ErrorCode::ServiceUnavailable, &["older"])),
         }
+        let admin = new.with_credential(cluster.node(upgraded).admin_token());
+        let restored = admin
+            .call(Method::POST, "/v1/admin/restore/modules", echo.clone())
+            .await;
+        assert_eq!(restored.status, if upgraded == 2 { 200 } else { 503 });
     }
     for node in 0..3 {
         let tenant = cluster.node(node).tenant_of(&shop);
         assert_eq!(tenant.invoke("echo", "[1]").await.output(), b"[1]");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs release 0.2.14; `./check --full` runs it"]
+async fn sql_sessions_wait_for_the_last_older_member_and_replicas_stay_equal() {
+    let options = Options {
+        program: Some(orama_tests::older_release("0.2.14")),
+        ..Options::default()
+    };
+    let mut cluster = Cluster::start(3, options).await;
+    let shop = cluster.node(0).tenant("shop").await;
+    let module = guests::script(include_str!("../../guests/scripts/sql-calls.js"));
+    shop.deploy(Deploy::new("calls", &module)).await;
+    let schema = json!([[
+        "CREATE TABLE t(a)",
+        "CREATE VIRTUAL TABLE words USING fts5(a, content='')"
+    ]]);
+    shop.invoke("calls", schema.to_string()).await.expect(200);
+    for upgraded in [0, 1, 2] {
+        cluster.stop(upgraded).await;
+        let node = cluster.node_mut(upgraded);
+        node.reconfigure(|builder| builder.binary(orama_binary()));
+        cluster.start_node(upgraded).await;
+        let (new, id) = (cluster.node(upgraded).tenant_of(&shop), 10 * upgraded + 10);
+        let child = "INSERT INTO t VALUES (last_insert_rowid()) RETURNING a";
+        let calls = json!([
+            [format!(
+                "INSERT INTO words(rowid, a) VALUES ({id}, char(29, 28) || 'red fox')"
+            )],
+            [format!("INSERT INTO t(rowid) VALUES ({id})"), child],
+            [child],
+        ]);
+        let results = new.invoke("calls", calls.to_string()).await.json();
+        assert_eq!(results[1], json!([null, id]));
+        match upgraded {
+            2 => assert_eq!(results[2], json!([id + 1])),
+            _ => assert!(results[2].to_string().contains("0.2.17"), "{results}"),
+        }
+        cluster.replicas_equal(upgraded, "shop", 3, false).await;
+    }
+    // The history replays the older entries under their own rules.
+    let query = "SELECT rowid FROM words('fox')";
+    let orama = orama_tests::Orama::of(&cluster.node(0).tenant_of(&shop));
+    let at = orama_proto::Timestamp::now().to_string();
+    orama.ok(&["db", "exec", "DELETE FROM t"]).await;
+    assert_eq!(
+        orama
+            .ok(&["db", "query", "--csv", "--at", &at, query])
+            .await,
+        "rowid\r\n30\r\n"
+    );
 }
