@@ -358,6 +358,7 @@ def workers() -> None:
     fixed = render("workers.enabled=true", "workers.autoscaling.enabled=false", "workers.replicas=4")
     check(fixed[f"Deployment/{name}-workers"]["spec"]["replicas"] == 4, "the number of workers")
     check(f"HorizontalPodAutoscaler/{name}-workers" not in fixed, "the autoscaler cannot be turned off")
+    refused("workers.enabled=true", "workers.autoscaling.cpuPercent=0", saying="has no metric")
     refused("workers.enabled=true", "cluster.enabled=false", saying="workers.enabled needs cluster.enabled")
 
 
@@ -450,6 +451,8 @@ def ingress_and_route() -> None:
     check(set(paths) == {"/v1/health"} and annotations["mine"] == "kept", f"{paths} {annotations}")
     check(backend["timeoutSec"] == policy["default"]["timeoutSec"] == 3600, "GKE ends requests after 30 s")
     check(health["targetRef"] == policy["targetRef"] == {"group": "", "kind": "Service", "name": name}, f"{health}")
+    times = env(gke, name)["ORAMA_KEEP_ALIVE_TIMEOUT"], env(gke, name)["ORAMA_DRAIN_DELAY"]
+    check(times == ("620s", "40s"), f"{times}")
     refused("ingress.enabled=true", saying="ingress.hosts")
     refused("httpRoute.enabled=true", saying="parentRefs")
 

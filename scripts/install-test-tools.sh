@@ -63,14 +63,16 @@ if [ "$(cat .build/npm/installed 2>/dev/null)" != "$packages" ]; then
     npm install --prefix .build/npm --silent --no-audit --no-fund --ignore-scripts $packages
     echo "$packages" >.build/npm/installed
 fi
-# The proxy of the TLS guide. Unpacked, because installing the package would start a web server on this machine.
-if ! scripts/has-version 2.6 caddy version && [ ! -x .build/caddy/usr/bin/caddy ]; then
+# The proxies of the guides. Unpacked, because installing a package would start a web server on this machine.
+unpack() {
     part="$(mktemp -d)"
     chmod 755 "$part"
-    (cd "$part" && { apt-get download -qq caddy || { apt-get update -qq && apt-get download -qq caddy; }; })
-    dpkg-deb --extract "$part"/*.deb .build/caddy
+    (cd "$part" && { apt-get download -qq "$1" || { apt-get update -qq && apt-get download -qq "$1"; }; })
+    dpkg-deb --extract "$part"/*.deb ".build/$1"
     rm -r "$part"
-fi
+}
+scripts/has-version 2.6 caddy version || [ -x .build/caddy/usr/bin/caddy ] || unpack caddy
+command -v nginx >/dev/null || [ -x .build/nginx/usr/sbin/nginx ] || unpack nginx
 # An S3 service for backups. Without it their tests in a bucket are left out.
 if ! command -v weed >/dev/null && [ ! -x .build/seaweedfs/bin/weed ] && command -v micromamba >/dev/null; then
     micromamba create -y -q -p "$PWD/.build/seaweedfs" -c conda-forge seaweedfs >/dev/null ||

@@ -48,7 +48,7 @@ workers:
     enabled: true
     minReplicas: 1
     maxReplicas: 10
-    # Target average utilization, in percent of the requests in `resources`. 0 disables that metric.
+    # Target average utilization, in percent of the requests in `resources`. 0 disables that metric; one must stay.
     cpuPercent: 70
     memoryPercent: 0
     # Target number of queued invocations per worker; 0 disables it. Needs a custom metrics adapter that exposes the
@@ -156,6 +156,8 @@ gke:
   enabled: false
   # The longest request or WebSocket connection. Replaces httpRoute.requestTimeout.
   timeoutSeconds: 3600
+  # The least drainDelaySeconds: this load balancer takes longer to notice a terminating pod.
+  drainDelaySeconds: 40
 
 # A CronJob that runs `orama backup` and prunes old backups. See docs/operations/kubernetes.md.
 backup:

@@ -24,7 +24,11 @@ spec:
   automountServiceAccountToken: {{ and .Values.cluster.enabled (not .worker) }}
   # A Service named "orama" would otherwise inject its own ORAMA_* variables.
   enableServiceLinks: false
-  {{- $stop := add .Values.drainDelaySeconds .Values.drainTimeoutSeconds 10 }}
+  {{- $delay := int .Values.drainDelaySeconds }}
+  {{- if (.Values.gke).enabled }}
+  {{- $delay = max $delay (dig "drainDelaySeconds" 40 .Values.gke) }}
+  {{- end }}
+  {{- $stop := add $delay .Values.drainTimeoutSeconds 10 }}
   # On a scale-down, a member needs time to move its data. In all other cases it exits as soon as it has drained.
   terminationGracePeriodSeconds: {{ and .Values.cluster.enabled (not .worker) | ternary (add 3600 $stop) $stop }}
   {{- with .Values.priorityClassName }}
@@ -55,7 +59,7 @@ spec:
         - name: ORAMA_METRICS_ADDR
           value: ":9090"
         - name: ORAMA_DRAIN_DELAY
-          value: {{ printf "%ds" (int .Values.drainDelaySeconds) | quote }}
+          value: {{ printf "%ds" $delay | quote }}
         - name: ORAMA_DRAIN_TIMEOUT
           value: {{ printf "%ds" (int .Values.drainTimeoutSeconds) | quote }}
         - name: ORAMA_LOG
@@ -116,6 +120,11 @@ spec:
         {{- with .Values.baseDomain }}
         - name: ORAMA_BASE_DOMAIN
           value: {{ . | quote }}
+        {{- end }}
+        {{- if and (.Values.gke).enabled (not (.Values.settings).keep_alive_timeout) }}
+        # Google's load balancer reuses an idle connection for 600 s.
+        - name: ORAMA_KEEP_ALIVE_TIMEOUT
+          value: 620s
         {{- end }}
         {{- range $name, $value := .Values.settings }}
         - name: ORAMA_{{ upper $name }}

@@ -32,7 +32,10 @@ spec:
     - name: {{ $variable }}Ordinal
       expression: int({{ $pod }}.metadata.labels['{{ $index }}'])
     - name: {{ $variable }}Ready
-      expression: {{ $pod }}.status.?conditions.orValue([]).exists(c, c.type == 'Ready' && c.status == 'True')
+      {{- /* A terminating pod can still have the condition Ready. */}}
+      expression: >-
+        !has({{ $pod }}.metadata.deletionTimestamp)
+        && {{ $pod }}.status.?conditions.orValue([]).exists(c, c.type == 'Ready' && c.status == 'True')
     {{- end }}
   validations:
     # The controller itself waits for the pods with higher ordinals. A scale-down is never paused.

@@ -25,6 +25,9 @@ spec:
   template:
     {{- include "orama.pod" (merge (dict "worker" true) .) | nindent 4 }}
 {{- if $scaling.enabled }}
+{{- if not (or $scaling.cpuPercent $scaling.memoryPercent $scaling.waitingCalls) }}
+{{- fail "workers.autoscaling has no metric, so Kubernetes would scale at 80 % CPU: set one, or set enabled: false" }}
+{{- end }}
 ---
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler

@@ -155,6 +155,10 @@ setting_args! {
         /// Close some HTTP keep-alive connections while this node is much busier than a peer, so that the load balancer moves them [env: ORAMA_REBALANCE_CONNECTIONS] [default: true]
         #[arg(long, value_name = "BOOL")]
         rebalance_connections,
+        /// Close an idle HTTP connection after this time, which must be longer than the load balancer's
+        /// [env: ORAMA_KEEP_ALIVE_TIMEOUT] [default: 75s]
+        #[arg(long, value_name = "TIME")]
+        keep_alive_timeout,
         /// Memory limit of this node, in bytes or with KiB, MiB, GiB [env: ORAMA_MEMORY_LIMIT] [default: its
         /// container's limit, else the machine's memory]
         #[arg(long, value_name = "SIZE")]

@@ -297,6 +297,7 @@ async fn start(mut config: Config, watched: Option<PathBuf>) -> anyhow::Result<R
             workers: config.workers,
             max_connections: config.max_connections,
             rebalance_connections: config.rebalance_connections,
+            keep_alive: config.keep_alive_timeout,
             base_domain: config.base_domain.clone(),
             isolate_cookies: config.isolate_cookies,
             trusted_proxies: config.trusted_proxies.clone(),

@@ -91,6 +91,8 @@ pub struct Config {
     pub shed_above: Option<Duration>,
     /// Whether a node that is much busier than a peer closes keep-alive connections.
     pub rebalance_connections: bool,
+    /// How long an idle HTTP connection is kept.
+    pub keep_alive_timeout: Duration,
     /// Memory that functions, compilers and the bodies of requests share.
     pub memory_budget: u64,
     /// The memory that finished instances may keep resident for the next ones, in bytes.
@@ -243,6 +245,7 @@ impl Config {
             cpu_cores: resources::cpu_cores(),
             shed_above: shed_above(&layers)?,
             rebalance_connections: switch(&layers, "rebalance_connections", true)?,
+            keep_alive_timeout: at_least_a_second(&layers, "keep_alive_timeout", 75)?,
             memory_budget: shares.budget,
             warm_memory: shares.warm,
             cache_memory: shares.cache,

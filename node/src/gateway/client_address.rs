@@ -48,9 +48,11 @@ pub(crate) struct ClientAddress {
 impl ClientAddress {
     pub(crate) fn of(request: &HttpRequest, proxies: &TrustedProxies) -> Self {
         let ip = request.peer_addr().map(|peer| peer.ip());
+        let scheme = request.headers().get(X_FORWARDED_PROTO);
         let Some(mut client) = ip.filter(|peer| proxies.contains(*peer)) else {
             // Without the setting, anybody may name the scheme, because setups behind a TLS proxy rely on that.
-            let https = proxies.0.is_empty() && claims_https(request);
+            let https =
+                proxies.0.is_empty() && scheme.is_some_and(|it| it == "https" || it == "wss");
             let is_unlisted_proxy = proxies.0.is_empty()
                 && ip.is_some_and(is_private)
                 && request.headers().contains_key(X_FORWARDED_FOR);
@@ -70,11 +72,15 @@ impl ClientAddress {
                 break;
             }
         }
-        let schemes = headers.get(X_FORWARDED_PROTO).map(HeaderValue::as_bytes);
-        let first = schemes.and_then(|list| list.split(|byte| *byte == b',').next());
+        let schemes = scheme.map_or(&[][..], HeaderValue::as_bytes);
+        let first = schemes
+            .split(|byte| *byte == b',')
+            .next()
+            .unwrap_or_default()
+            .trim_ascii();
         Self {
             ip: Some(client),
-            https: first.is_some_and(|scheme| scheme.trim_ascii().eq_ignore_ascii_case(b"https")),
+            https: first.eq_ignore_ascii_case(b"https") || first.eq_ignore_ascii_case(b"wss"),
             is_unlisted_proxy: false,
         }
     }
@@ -168,6 +174,8 @@ mod tests {
             (PROXIES, "192.0.2.7", "https", false, Some("http")),
             (PROXIES, "10.0.0.1", "https", true, None),
             (PROXIES, "10.0.0.1", "HTTPS , http", true, Some("https")),
+            (PROXIES, "10.0.0.1", "wss", true, Some("https")),
+            ("", "192.0.2.7", "wss", true, Some("https")),
             (PROXIES, "10.0.0.1", "http", false, None),
         ] {
             let request = from(peer).insert_header((X_FORWARDED_PROTO, header));

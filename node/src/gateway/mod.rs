@@ -68,6 +68,8 @@ pub struct GatewayOptions {
     pub max_connections: usize,
     /// Whether keep-alive connections are closed while this node is much busier than a peer.
     pub rebalance_connections: bool,
+    /// How long an idle connection is kept.
+    pub keep_alive: Duration,
     /// Hosts `ns-NAME.DOMAIN` select a namespace.
     pub base_domain: Option<String>,
     /// Whether responses are kept from setting or clearing the cookies of other namespaces.

@@ -26,8 +26,6 @@ use super::{Gateway, GatewayError, GatewayOptions, Reload};
 
 /// The timeout for the head of a request.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long an idle connection is kept.
-const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(75);
 /// How long closing a connection may take.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Most connections that wait to be accepted.
@@ -60,7 +58,7 @@ where
         .max_concurrent_connections(options.max_connections)
         .shutdown_timeout(options.drain_timeout.as_secs().max(1))
         .disable_signals();
-    let stopping = server.graceful_shutdown_signal();
+    let (stopping, keep_alive) = (server.graceful_shutdown_signal(), options.keep_alive);
     let service = move |reload: Option<Arc<Reload>>, console: Option<Arc<Console>>| {
         let (front, stopping) = (front.clone(), stopping.clone());
         let (reloads, is_console) = (reload.is_some(), console.is_some());
@@ -90,7 +88,7 @@ where
         }));
         let app = app.into_factory().map_err(|error| error.error_response());
         let http = HttpService::build()
-            .keep_alive(KeepAlive::Timeout(KEEP_ALIVE_TIMEOUT))
+            .keep_alive(KeepAlive::Timeout(keep_alive))
             .client_request_timeout(HEAD_TIMEOUT)
             .client_disconnect_timeout(CLOSE_TIMEOUT)
             // A client that closes its side has left: what it asked for is dropped, and the

@@ -46,6 +46,7 @@ fn node() -> Node {
 
 fn node_at(addr: SocketAddr) -> Node {
     let options = GatewayOptions {
+        keep_alive: Duration::from_secs(75),
         addr,
         console: None,
         sign_in: Arc::default(),
@@ -277,6 +278,7 @@ async fn a_stop_ends_idle_connections_and_waits_for_busy_ones() {
 async fn a_used_address_is_named() {
     let first = node();
     let options = GatewayOptions {
+        keep_alive: Duration::from_secs(75),
         addr: first.gateway.addr,
         console: None,
         sign_in: Arc::default(),

@@ -10,6 +10,7 @@ mod example;
 mod host_functions;
 mod installation;
 mod metrics_page;
+mod nginx;
 mod openapi;
 mod packages;
 mod prometheus;

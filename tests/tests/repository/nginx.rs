@@ -1,0 +1,28 @@
+//! The nginx configuration of docs/operations/load-balancer.md works, in a network namespace that has only loopback.
+
+use orama_tests::documented::run;
+use orama_tests::orama_binary;
+
+const GUIDE: &str = include_str!("../../../docs/operations/load-balancer.md");
+
+async fn behind_nginx(function_seconds: u32) {
+    let (_, block) = GUIDE.split_once("```nginx").unwrap();
+    let script = format!(
+        "PATH=\"$PATH:{}/../.build/nginx/usr/sbin\" seconds={function_seconds}\ncat >guide.conf <<'END'{}END\n{}",
+        env!("CARGO_MANIFEST_DIR"),
+        block.split_once("```").unwrap().0,
+        include_str!("nginx.sh"),
+    );
+    run("the nginx settings", &orama_binary(), &script).await;
+}
+
+#[tokio::test]
+async fn the_guides_settings_serve_sites_and_websockets() {
+    behind_nginx(0).await;
+}
+
+#[tokio::test]
+#[ignore = "outlasts the default timeout of nginx; `./check --full` runs it"]
+async fn the_guides_settings_wait_for_a_slow_function() {
+    behind_nginx(65).await;
+}
