@@ -31,7 +31,13 @@ const EDGES: &[(&str, &[&str])] = &[
     ),
     (
         "orama-tests",
-        &["orama-proto", "orama-cluster", "orama-actors", "orama-js"],
+        &[
+            "orama-proto",
+            "orama-cluster",
+            "orama-actors",
+            "orama-js",
+            "orama-raft",
+        ],
     ),
     (
         "orama-benches",
@@ -234,6 +240,7 @@ const MODULES: &[(&str, &[&str])] = &[
             "metadata",
             "platform_db",
             "quotas",
+            "runtime",
             "secrets",
             "storage",
         ],

@@ -375,7 +375,7 @@ fn prose<'a>(name: &str, line: &'a str) -> &'a str {
 #[test]
 fn no_text_cites_a_document_that_is_not_here() {
     /// Words in capitals that a number may follow.
-    const SQL: &[&str] = &["SELECT", "VALUES", "LIMIT", "INTEGER"];
+    const SQL: &[&str] = &["SELECT", "VALUES", "LIMIT", "INTEGER", "DEFAULT"];
     let list = Command::new("git")
         .args(["ls-files", "*.md", "*.rs"])
         .current_dir(root())

@@ -121,6 +121,9 @@ export const queries = {
   },
 };
 
+/** Unlike Node, Workers accept other characters in the value of a header. */
+const latin1 = (text) => text.replace(/[\u0100-\uffff]/g, "?");
+
 export const headers = {
   inputs: TEXTS,
   async run(text) {
@@ -131,7 +134,7 @@ export const headers = {
       ["b", "2"],
       ["A", " 0 "],
     ]);
-    const changes = [await outcome(() => all.append("X", text)), await outcome(() => all.set(text, "v"))];
+    const changes = [await outcome(() => all.append("X", latin1(text))), await outcome(() => all.set(text, "v"))];
     all.delete("a");
     return [
       changes,
@@ -158,7 +161,7 @@ export const headerCharacters = {
     };
     const characters = Array.from({ length: 14 }, (_, n) => String.fromCharCode(first + n));
     const texts = characters.flatMap((c) => [c, `${c}a`, `a${c}`, `a${c}a`]);
-    return texts.map((text) => [stored({ [text]: "v" }), stored({ name: text })]);
+    return texts.map((text) => [stored({ [text]: "v" }), stored({ name: latin1(text) })]);
   },
 };
 

@@ -93,7 +93,7 @@ pub async fn each_has_a_clear_answer(tenant: &Tenant) {
     }
     let record = await_record(tenant, "ends", &end("levels").await.request_id()).await;
     let levels: Vec<_> = record.wasm_logs.iter().map(|line| line.level).collect();
-    assert_eq!(json!(levels), json!(["info", "info", "error", "error"]));
+    assert_eq!(json!(levels), json!(["info", "info", "warn", "error"]));
     end("awaited").await.expect(200);
     assert_eq!(end("cached").await.json(), json!([null, "done", "done"]));
 
