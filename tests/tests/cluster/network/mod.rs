@@ -39,19 +39,20 @@ async fn application(node: &Node) -> Tenant {
     let create = "CREATE TABLE seen (kind, id)";
     Database::of(&shop).exec(create, vec![]).await.done();
     let module = guests::script(include_str!("../../../guests/scripts/network.js"));
-    let deploy = Deploy::new("app", &module).metadata("reuse", json!(true));
-    shop.deploy(
-        deploy
-            .field("retry_count", 5)
-            .field("retry_delay_seconds", 1),
-    )
-    .await;
-    for trigger in [
-        json!({"topic": "orders"}),
-        json!({"cron_expression": "*/2 * * * * *"}),
+    // A tick would wait behind its own function's backlog of events.
+    for (name, trigger) in [
+        ("app", json!({"topic": "orders"})),
+        ("cron", json!({"cron_expression": "*/2 * * * * *"})),
     ] {
-        let path = "/v1/functions/app/triggers";
-        shop.json(Method::POST, path, &trigger).await.expect(201);
+        let deploy = Deploy::new(name, &module).metadata("reuse", json!(true));
+        shop.deploy(
+            deploy
+                .field("retry_count", 5)
+                .field("retry_delay_seconds", 1),
+        )
+        .await;
+        let path = format!("/v1/functions/{name}/triggers");
+        shop.json(Method::POST, &path, &trigger).await.expect(201);
     }
     shop
 }

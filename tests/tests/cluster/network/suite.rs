@@ -141,10 +141,11 @@ impl Trial {
         let end = (began + FAULT_TIME).max(Instant::now() + secs(20));
         let through = self.cluster.node(4).tenant_of(&self.shop);
         sleep_until((end - secs(15)).into()).await;
-        let ticks = seen(&through, "tick").await;
+        let (ticks, events) = (seen(&through, "tick").await, seen(&through, "event").await);
         sleep_until(end.into()).await;
         let ticks = seen(&through, "tick").await - ticks;
-        println!("{ticks} cron runs in 15 s");
+        let events = seen(&through, "event").await - events;
+        println!("{ticks} cron runs and {events} events in 15 s");
         assert!(ticks >= 3, "cron has stopped");
         end
     }
@@ -398,7 +399,12 @@ fn nodes_are_150_ms_apart() {
         let began = Instant::now();
         sleep(secs(5)).await;
         trial.revoke_on(&ALL).await;
-        let end = trial.wait_out(began).await;
+        // Each cron run takes several commits in sequence, so they are too few to count in a fixed time.
+        let through = trial.cluster.node(4).tenant_of(&trial.shop);
+        sleep_until((began + FAULT_TIME).into()).await;
+        let ticks = seen(&through, "tick").await;
+        until("a cron run", async || seen(&through, "tick").await > ticks).await;
+        let end = Instant::now();
         assert_eq!(trial.terms().await, terms);
         trial.finish().await;
         trial.assert_available(&ALL, began..end, secs(3));
