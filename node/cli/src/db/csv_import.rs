@@ -132,9 +132,20 @@ async fn import_atomically(
 
 /// Says which types the columns of a new table get, where another one may be meant.
 fn say_types(app: &mut App, sheet: &CsvFile, columns: &[Column]) {
+    let has_type = |name: &str, declared: &str| {
+        let mut columns = columns.iter();
+        columns.any(|column| column.name == name && column.declared == declared)
+    };
+    for (name, cell) in sheet.ambiguous_decimals() {
+        if has_type(name, "REAL") {
+            app.out.warn(format_args!(
+                "in column {name:?}, {:?} on line {} is read as a decimal number; if it has a thousands separator, save the file without those",
+                cell.text, cell.line
+            ));
+        }
+    }
     for (name, exception) in sheet.exceptions() {
-        let chosen = columns.iter().find(|column| column.name == name);
-        if chosen.is_some_and(|column| column.declared == "TEXT") {
+        if has_type(name, "TEXT") {
             let (line, text) = (exception.line, &exception.text);
             let advice = match exception.is_ambiguous {
                 true => "if that is a number, save the file without thousands separators".into(),

@@ -178,6 +178,19 @@ async fn import(answers: Vec<(u16, &str)>) -> Finished {
     ran(&["db", "import", &path, "--table", "t"], answers).await
 }
 
+#[test]
+fn decimals_that_may_be_thousands_are_reported_in_files_with_semicolons() {
+    for (text, expected) in [
+        ("a;b\n950;1,5\n1.200;1,200\n", &["1.200"][..]),
+        ("a;b\n1.200,5;1\n1.200;2\n", &[]),
+        ("a,b\n950,1\n1.200,2\n", &[]),
+    ] {
+        let file = sheet(text).unwrap();
+        let cells = file.ambiguous_decimals().map(|(_, cell)| cell.text);
+        assert_eq!(Vec::from_iter(cells), expected, "{text}");
+    }
+}
+
 #[tokio::test]
 async fn rows_arrive_together() {
     let done = import(vec![NO_TABLE, OK, OK, OK]).await;

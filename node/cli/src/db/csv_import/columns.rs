@@ -97,7 +97,9 @@ impl Column {
 
     /// The same column, for cells that may have thousands separators.
     pub(super) fn for_cells(self, seen: &CellSummary) -> Self {
-        let grouped_with = seen.thousands.mark();
+        let grouped_with = seen
+            .thousands
+            .mark(matches!(self.rule, Rule::Whole | Rule::Number));
         Self {
             grouped_with,
             ..self
@@ -257,12 +259,17 @@ impl CellSummary {
         let mixed = self.commas && self.points;
         let texts = self.texts > 0 || mixed || (self.empties && empty_texts);
         let declared = match (texts, self.wholes > 0, self.reals > 0) {
-            _ if self.thousands.mark().is_some() && !(self.empties && empty_texts) => "REAL",
+            _ if self.is_grouped() && !(self.empties && empty_texts) => "REAL",
             (false, _, true) if !self.long => "REAL",
             (false, true, false) => "INTEGER",
             _ => "TEXT",
         };
         Column::of_table(name, declared, false, empty_texts, self.has_commas()).for_cells(self)
+    }
+
+    /// Whether its numbers are read with thousands separators.
+    pub(super) fn is_grouped(&self) -> bool {
+        self.thousands.mark(false).is_some()
     }
 
     /// The first text of a column that has hardly any besides its numbers.
@@ -400,6 +407,27 @@ mod tests {
                 "{cells:?}: {found:?}"
             );
         }
+    }
+
+    #[test]
+    fn a_numeric_column_accepts_several_thousands_separators() {
+        let first_of = |cells: &[&str]| {
+            let mut seen = CellSummary::default();
+            for text in cells {
+                seen.cell(1, &cell(text), false);
+            }
+            let column = Column::of_table("a", "INTEGER", false, true, false).for_cells(&seen);
+            column.value(&cell(cells[0]))
+        };
+        assert_eq!(
+            first_of(&["1,200", "2,500,000"]),
+            Ok(SqlValue::Text("1200".into()))
+        );
+        assert_eq!(
+            first_of(&["1.200", "2.500.000"]),
+            Ok(SqlValue::Text("1200".into()))
+        );
+        assert_eq!(first_of(&["1,200"]), Err("a whole number"));
     }
 
     #[test]

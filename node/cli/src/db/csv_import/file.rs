@@ -278,6 +278,16 @@ impl CsvFile {
         Ok(columns)
     }
 
+    /// The first cell of each column that is read as a decimal number, although it may have a thousands separator.
+    pub(super) fn ambiguous_decimals(&self) -> impl Iterator<Item = (&str, Exception)> {
+        let columns = self.names.iter().zip(&self.seen);
+        // In other files, a point is the decimal mark.
+        let columns =
+            columns.filter(|(_, seen)| self.separator == COMMAS_WITH && !seen.is_grouped());
+        let cells = columns.filter_map(|(name, seen)| Some((name.as_str(), seen.exception()?)));
+        cells.filter(|(_, cell)| cell.is_ambiguous)
+    }
+
     /// The columns that would have numbers if it were not for a few cells, with the first of these.
     pub(super) fn exceptions(&self) -> impl Iterator<Item = (&str, Exception)> {
         let columns = self.names.iter().zip(&self.seen);

@@ -32,6 +32,8 @@ struct Reading {
     failures: usize,
     /// Whether a cell has both a separator and the mark.
     is_certain: bool,
+    /// Whether a cell has several separators. It is no decimal number then, but may be a phone number or a list.
+    has_several: bool,
     /// The lines and texts of the first cell with a separator, and of the first that is no number.
     grouped: Option<(usize, String)>,
     failed: Option<(usize, String)>,
@@ -47,6 +49,8 @@ impl Thousands {
                 Some(number) if number.len() == text.len() => {}
                 Some(_) => {
                     reading.is_certain |= text.contains(mark);
+                    let whole = text.split(mark).next().unwrap_or(text);
+                    reading.has_several |= whole.matches(SEPARATORS).count() > 1;
                     reading.grouped.get_or_insert_with(|| (line, shown()));
                 }
                 None => {
@@ -57,10 +61,12 @@ impl Thousands {
         }
     }
 
-    /// The decimal mark, if the column certainly has numbers with separators.
-    pub(super) fn mark(&self) -> Option<char> {
+    /// The decimal mark, if the column certainly has numbers with separators. `is_numeric` says that its type is known.
+    pub(super) fn mark(&self, is_numeric: bool) -> Option<char> {
+        let fits =
+            |it: &Reading| it.failures == 0 && (it.is_certain || is_numeric && it.has_several);
         let mut readings = self.0.iter().zip(MARKS);
-        readings.find_map(|(it, mark)| (it.is_certain && it.failures == 0).then_some(mark))
+        readings.find_map(|(it, mark)| fits(it).then_some(mark))
     }
 
     /// The cell that keeps the column from having such numbers, and whether it is only ambiguous.
