@@ -17,7 +17,8 @@ pub(super) const CLOCK_ERROR_MIN: Duration = Duration::from_secs(30);
 const CORRECTION_INTERVAL: Duration = Duration::from_secs(10);
 
 /// For each table, a query for rows that were written after `?1`, and the statement that makes them due at `?2`. A
-/// delayed invocation stays, because its time may be absolute. A run that wakes early only sleeps again.
+/// delayed invocation stays, because its time may be absolute. A run that wakes early only sleeps again. The due time
+/// 9000000000000000 marks an event that waits for an earlier one with its key, and must stay.
 const CORRECTIONS: [(&str, &str); 2] = [
     (
         "SELECT id FROM _orama_events WHERE due > ?1 AND at > ?1 LIMIT 1",

@@ -348,7 +348,7 @@ impl Inner {
         staying.map(|member| (member.id, member.state)).collect()
     }
 
-    /// Copies a new file from this node, and returns its holders. If this node is none, the sweep deletes its copy.
+    /// Copies a new file from this node, and returns its holders. Unless it is one, the sweep deletes its copy.
     async fn spread(&self, of: &DatabaseId, id: FileId) -> Result<Vec<NodeId>, StorageError> {
         let (here, locations) = (self.cluster.node_id(), self.cluster.locations(false).await);
         let copy =

@@ -4,7 +4,7 @@ use orama_proto::{ClusterId, NodeId, Timestamp};
 
 use super::hello::{Greeting, Hello};
 use super::link_health::Report;
-use super::relay::{Hop, unwrap, wrap};
+use super::relay::{Hop, decode, encode};
 use super::{LinkState, Service};
 use crate::golden::{Golden, has_every_variant};
 
@@ -48,10 +48,10 @@ fn golden_probes() {
         Report::decode(bytes).unwrap().encode().unwrap()
     });
     for (sample, hop) in [("to-relay", Hop::ToRelay), ("to-target", Hop::ToTarget)] {
-        let envelope = wrap(hop, Service::Raft, NodeId(7), b"body");
+        let envelope = encode(hop, Service::Raft, NodeId(7), b"body");
         golden.holds(sample, &envelope, |bytes| {
-            let (hop, service, node, body) = unwrap(&bytes.to_vec().into()).unwrap();
-            wrap(hop, service, node, &body).to_vec()
+            let (hop, service, node, body) = decode(&bytes.to_vec().into()).unwrap();
+            encode(hop, service, node, &body).to_vec()
         });
     }
 }

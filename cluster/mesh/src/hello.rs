@@ -18,7 +18,7 @@ const GREETING_MAX: usize = 8 << 10;
 pub(super) enum Greeting {
     /// Introduces the sender. The answer is empty.
     Hello(Hello),
-    /// Asks whether the peer is alive. The answer is empty. Releases since 0.2.17 send probes instead.
+    /// The liveness check of releases before 0.2.17, which have no probes. The response is empty.
     Ping,
     /// Asks the peer to begin no more calls on this link, because there is a newer one. The answer
     /// is one byte: 1 when no call of the peer is in flight on the link.

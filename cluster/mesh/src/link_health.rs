@@ -95,7 +95,7 @@ struct PeerHealth {
     /// When the link was last up, and when it was last healthy.
     up_at: Instant,
     healthy_at: Instant,
-    /// The peer's own links, and when it was asked for them.
+    /// The peer's own links, and when the probe for them was sent.
     report: Option<(Instant, Arc<LinkStates>)>,
     /// The peer's clock at an instant.
     clock: Option<(Instant, Timestamp)>,
@@ -154,10 +154,10 @@ fn choose_route(me: NodeId, to: NodeId, peers: &HashMap<NodeId, PeerHealth>) -> 
         return None;
     }
     let relays = peers.iter().filter_map(|(relay, first)| {
-        let (asked, links) = first.report.as_ref()?;
+        let (sent_at, links) = first.report.as_ref()?;
         let second = links.get(&to)?;
         // An earlier report may list a node that has died since.
-        let is_current = *asked > direct.healthy_at;
+        let is_current = *sent_at > direct.healthy_at;
         let works = is_current && first.is_up && second.is_up && second.accepts_relays;
         let degraded = u8::from(first.is_degraded) + u8::from(second.is_degraded);
         // Different pairs of nodes prefer different relays.
@@ -326,7 +326,7 @@ pub(super) async fn monitor(shared: Arc<Shared>) {
 
 /// Sends one probe. A release without probes responds with `Busy`, which proves the link as well.
 pub(super) async fn probe(link: Arc<Link>, shared: Arc<Shared>) {
-    let (health, asked) = (&shared.health, Instant::now());
+    let (health, sent_at) = (&shared.health, Instant::now());
     let padding = match health.is_stable(link.node) {
         true => Bytes::new(),
         false => vec![0; PADDING_BYTES].into(),
@@ -336,13 +336,13 @@ pub(super) async fn probe(link: Arc<Link>, shared: Arc<Shared>) {
         Lane::Heartbeat,
         Service::Links,
         padding,
-        asked + PROBE_TIMEOUT,
+        sent_at + PROBE_TIMEOUT,
     );
     let response = response.await;
     if link.has_ended() {
         return;
     }
-    let took = asked.elapsed();
+    let took = sent_at.elapsed();
     let report = response.ok().and_then(|bytes| Report::decode(&bytes).ok());
     let has_excuse = report.as_ref().is_some_and(|report| report.has_lagged)
         || health.has_lagged_within(took)
@@ -351,9 +351,9 @@ pub(super) async fn probe(link: Arc<Link>, shared: Arc<Shared>) {
     if let Some(peer) = health.peers.lock().get_mut(&link.node) {
         peer.note_probe(took, has_excuse);
         if let Some(report) = report {
-            peer.report = Some((asked, Arc::new(report.links)));
+            peer.report = Some((sent_at, Arc::new(report.links)));
             if !peer.is_stall(took) {
-                peer.clock = Some((asked + took / 2, report.clock));
+                peer.clock = Some((sent_at + took / 2, report.clock));
             }
         }
     }

@@ -30,7 +30,7 @@ pub(super) enum Hop {
     ToTarget = 1,
 }
 
-pub(super) fn wrap(hop: Hop, service: Service, node: NodeId, body: &[u8]) -> Bytes {
+pub(super) fn encode(hop: Hop, service: Service, node: NodeId, body: &[u8]) -> Bytes {
     let mut bytes = BytesMut::with_capacity(HEADER_BYTES + body.len());
     bytes.put_slice(&[hop as u8, service as u8]);
     bytes.put_u64_le(node.0);
@@ -38,7 +38,7 @@ pub(super) fn wrap(hop: Hop, service: Service, node: NodeId, body: &[u8]) -> Byt
     bytes.freeze()
 }
 
-pub(super) fn unwrap(bytes: &Bytes) -> Option<(Hop, Service, NodeId, Bytes)> {
+pub(super) fn decode(bytes: &Bytes) -> Option<(Hop, Service, NodeId, Bytes)> {
     let [hop, service, node @ ..] = *bytes.first_chunk::<HEADER_BYTES>()?;
     let hop = *[Hop::ToRelay, Hop::ToTarget].get(usize::from(hop))?;
     let (service, node) = (Service::from_wire(service)?, u64::from_le_bytes(node));
@@ -57,7 +57,7 @@ pub(super) async fn call(
     body: Bytes,
     deadline: Instant,
 ) -> Result<Bytes, CallError> {
-    let request = wrap(Hop::ToRelay, service, to, &body);
+    let request = encode(Hop::ToRelay, service, to, &body);
     let response = shared.call_directly(relay, lane, Service::Relay, request, deadline);
     let response = match response.await {
         Ok(response) => response,
@@ -89,7 +89,7 @@ pub(super) fn serve(
     incoming: Incoming,
 ) -> Option<BoxFuture<'static, Result<Bytes, Declined>>> {
     let Incoming { from, deadline, .. } = incoming;
-    let (hop, service, node, body) = unwrap(&incoming.body)?;
+    let (hop, service, node, body) = decode(&incoming.body)?;
     // A node that was removed from the cluster may still know its secret, and must not speak for a member.
     if !shared.kept.lock().contains_key(&from) {
         return None;
@@ -107,7 +107,7 @@ pub(super) fn serve(
     }
     let shared = Arc::clone(shared);
     Some(Box::pin(async move {
-        let request = wrap(Hop::ToTarget, service, from, &body);
+        let request = encode(Hop::ToTarget, service, from, &body);
         let response = shared.call_directly(node, lane, Service::Relay, request, deadline);
         match response.await {
             Ok(response) => Ok([&[DONE], &response[..]].concat().into()),
@@ -121,10 +121,10 @@ pub(super) fn serve(
 mod tests {
     proptest::proptest! {
         #[test]
-        fn any_bytes_are_rejected_or_wrapped_again(hop in 0u8..3, service in 0u8..24, rest: Vec<u8>) {
+        fn any_bytes_are_rejected_or_encoded_again(hop in 0u8..3, service in 0u8..24, rest: Vec<u8>) {
             let bytes = [&[hop, service], &rest[..]].concat().into();
-            if let Some((hop, service, node, body)) = super::unwrap(&bytes) {
-                assert_eq!(super::wrap(hop, service, node, &body), bytes);
+            if let Some((hop, service, node, body)) = super::decode(&bytes) {
+                assert_eq!(super::encode(hop, service, node, &body), bytes);
             }
         }
     }

@@ -368,7 +368,7 @@ impl DataGroups {
     }
 
     /// Linked nodes that are to hold a replica, the healthy ones first. Their order differs from call to call, so that
-    /// no replica gets all the questions.
+    /// no replica gets all the requests.
     pub(crate) fn others_with(&self, group: GroupId) -> Vec<NodeId> {
         let topology = self.0.meta.topology();
         let replicas = topology.groups.get(&group).map(|p| p.replicas.clone());

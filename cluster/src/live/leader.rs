@@ -297,7 +297,7 @@ impl<S: LeaderEnv> Leader<'_, S> {
         self.local.set_holders(&self.holders, missing);
     }
 
-    /// Every change waits for every holder, so a slow node is none while there is a second one without it.
+    /// Every change waits for all holders. So a slow node gets no copy, as long as a healthy follower has one.
     fn is_left_out(&self, node: NodeId) -> bool {
         self.env.is_slow(node) && self.others().iter().any(|other| !self.env.is_slow(*other))
     }

@@ -49,15 +49,15 @@ pub(super) struct LocationCache(Mutex<BTreeMap<NodeId, (Instant, Location)>>);
 
 impl LocationCache {
     fn all(&self) -> Locations {
-        let answers = self.0.lock();
-        let known = answers.iter();
-        known
+        let cached = self.0.lock();
+        cached
+            .iter()
             .map(|(node, (_, location))| (*node, location.clone()))
             .collect()
     }
 }
 
-/// The last answers, unless a reachable member has never given one.
+/// The cached locations. They are refreshed only if that of a reachable member is missing.
 pub(super) async fn known(core: &Core, topology: &Topology, within: Duration) -> Locations {
     let linked = core.linked(topology);
     let known = core.locations.all();

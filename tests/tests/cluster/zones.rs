@@ -1,4 +1,4 @@
-//! Replicas, voters and files are spread over zones, so that a cluster goes on without any one of them.
+//! Replicas, voters and files are spread over zones, so that a cluster survives the loss of any one zone.
 
 use std::collections::BTreeSet;
 

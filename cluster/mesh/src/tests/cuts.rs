@@ -181,7 +181,7 @@ async fn calls_go_through_a_third_node_while_a_link_is_cut() {
 async fn a_node_that_is_not_kept_cannot_speak_for_another() {
     let (stranger, b) = pair().await;
     b.mesh.serve(Service::Invoke, echo());
-    let forged = relay::wrap(relay::Hop::ToTarget, Service::Invoke, NodeId(7), b"x");
+    let forged = relay::encode(relay::Hop::ToTarget, Service::Invoke, NodeId(7), b"x");
     let call = || {
         stranger
             .mesh

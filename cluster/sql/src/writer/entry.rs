@@ -101,9 +101,8 @@ fn key_pragma(op: &SqlOp, rules: SqlRules) -> Option<KeyPragma> {
     }
 }
 
-/// Before [`SqlRules::Sessions`]: the op that asks not to be held to foreign keys, which is the first but for others of the kind: what an
-/// import needs, whose rows may refer to ones of a later transaction, and a migration that makes a table anew.
-/// As the last op it would do nothing, and is refused.
+/// The position of `PRAGMA foreign_keys=OFF` under the rules before [`SqlRules::Sessions`]. They accept it only if just
+/// other foreign key PRAGMAs precede it, and another op follows.
 fn unchecked(ops: &[SqlOp], rules: SqlRules) -> Option<usize> {
     let off = |op| key_pragma(op, rules) == Some(KeyPragma::Enforce(false));
     let at = ops

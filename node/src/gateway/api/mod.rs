@@ -86,9 +86,7 @@ impl Api {
             sign_in,
         }
     }
-}
 
-impl Api {
     /// Rejects a tenant's credential if this node may have missed its revocation for too long.
     fn unless_stale(&self, principal: Principal) -> Result<Principal, ApiError> {
         if principal.namespace().is_some() && self.platform.cluster().is_stale() {
