@@ -482,39 +482,3 @@ async fn health_and_version_are_public() {
         .json();
     assert!(actors.to_string().contains("worker"), "{actors}");
 }
-
-#[tokio::test(flavor = "multi_thread")]
-async fn versions_are_rolled_back_listed_and_purged_as_in_orama_network() {
-    let node = Node::start().await;
-    let tenant = node.tenant("shop").await;
-    for output in ["1", "2"] {
-        tenant
-            .deploy(Deploy::new("greet", &guests::constant(output)))
-            .await;
-    }
-    let call = async |method, path: &str, body| {
-        tenant
-            .json(method, &format!("/v1/functions{path}"), &body)
-            .await
-    };
-    call(Method::POST, "/greet@1/rollback", json!({"version": 2}))
-        .await
-        .expect(400);
-    call(Method::POST, "/greet@1/rollback", json!({}))
-        .await
-        .expect(200);
-    assert_eq!(tenant.invoke("greet", "").await.output(), b"1");
-    for (query, count) in [("", 1), ("?all=true", 3)] {
-        assert_eq!(
-            call(Method::GET, query, json!({})).await.json()["count"],
-            count
-        );
-    }
-    call(Method::DELETE, "/greet?purge=true", json!({}))
-        .await
-        .expect(200);
-    assert_eq!(
-        call(Method::GET, "?all=true", json!({})).await.json()["count"],
-        0
-    );
-}

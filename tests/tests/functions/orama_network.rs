@@ -1,5 +1,4 @@
-//! Features of Orama Network that a function behind a router relies on: `invocable_by`, and
-//! `function_invoke_last_error`.
+//! Compatibility with Orama Network: `invocable_by`, `function_invoke_last_error`, and its routes for versions.
 
 use std::collections::BTreeMap;
 
@@ -204,4 +203,40 @@ async fn invocable_by_waits_for_older_workers_too() {
             }
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn versions_are_rolled_back_listed_and_purged() {
+    let node = Node::start().await;
+    let tenant = node.tenant("shop").await;
+    for output in ["1", "2"] {
+        tenant
+            .deploy(Deploy::new("greet", &guests::constant(output)))
+            .await;
+    }
+    let call = async |method, path: &str, body| {
+        tenant
+            .json(method, &format!("/v1/functions{path}"), &body)
+            .await
+    };
+    call(Method::POST, "/greet@1/rollback", json!({"version": 2}))
+        .await
+        .expect(400);
+    call(Method::POST, "/greet@1/rollback", json!({}))
+        .await
+        .expect(200);
+    assert_eq!(tenant.invoke("greet", "").await.output(), b"1");
+    for (query, count) in [("", 1), ("?all=true", 3)] {
+        assert_eq!(
+            call(Method::GET, query, json!({})).await.json()["count"],
+            count
+        );
+    }
+    call(Method::DELETE, "/greet?purge=true", json!({}))
+        .await
+        .expect(200);
+    assert_eq!(
+        call(Method::GET, "?all=true", json!({})).await.json()["count"],
+        0
+    );
 }
