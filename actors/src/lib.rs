@@ -3,12 +3,11 @@
 //! This crate has no HTTP server, and only `orama-cluster` opens database files.
 
 pub mod admin;
+pub mod admission;
 pub mod assets;
-pub mod audit;
 pub mod auth;
 pub mod budget;
 pub mod cache;
-pub mod cpu;
 pub mod database;
 pub mod deploy;
 mod errors;
@@ -18,26 +17,20 @@ pub mod events;
 #[path = "../../proto/src/golden.rs"]
 mod golden;
 pub mod hostfn;
+pub mod instrumentation;
 pub mod invoke;
-pub mod journal;
 mod keyed_semaphore;
 mod last_uses;
 mod log_limiter;
 pub mod media_type;
 pub mod metadata;
-pub mod metering;
 pub mod outbound;
 pub mod platform;
-mod platform_db;
 pub mod push;
-pub mod quotas;
-pub mod rate_limit;
+pub mod reports;
 pub mod runtime;
 pub mod secrets;
 pub mod sockets;
-pub mod stats;
 pub mod storage;
-pub mod telemetry;
-pub mod usage;
 
 pub use platform::{Platform, PlatformOptions};

@@ -18,13 +18,13 @@ use orama_cluster::{BlobNet, Cluster, JournalStore};
 use prometheus::IntCounter;
 use tokio::sync::Semaphore;
 
+use crate::admission::quotas::Quotas;
 use crate::auth::Auth;
 use crate::database::Sql;
+use crate::instrumentation::journal::{Gather, Journal};
 use crate::invoke::router::Router;
-use crate::journal::{Gather, Journal};
 use crate::metadata::Metadata;
-use crate::platform_db::PlatformDb;
-use crate::quotas::Quotas;
+use crate::reports::platform_db::PlatformDb;
 use crate::secrets::vault::Vaults;
 use crate::storage::Storage;
 pub(crate) use usage::Stored;

@@ -9,7 +9,7 @@ use orama_proto::{ApiError, KeyLimits, Namespace, RequestId};
 use zeroize::Zeroizing;
 
 use super::Admin;
-use crate::journal::FLUSH_TIMEOUT;
+use crate::instrumentation::journal::FLUSH_TIMEOUT;
 use crate::secrets::vault::{Purpose, new_data_key, wrap};
 use crate::{errors, secrets};
 

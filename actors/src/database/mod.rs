@@ -46,7 +46,7 @@ pub(crate) use json::{array_read_envelope, array_write_envelope, cut, only, publ
 pub use statements::ReadOrWrite;
 
 use crate::hostfn::sql_session::SqlSession;
-use crate::telemetry::Span;
+use crate::instrumentation::telemetry::Span;
 use check::Statement;
 use databases::{Databases, Node};
 pub(crate) use failure::{read_failed, write_failed};

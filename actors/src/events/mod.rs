@@ -36,12 +36,12 @@ use orama_proto::sql::DatabaseId;
 use parking_lot::{Mutex, RwLock};
 use prometheus::Registry;
 
+use crate::admission::quotas::Quotas;
 use crate::database::Sql;
+use crate::instrumentation::metering::Metering;
+use crate::instrumentation::telemetry::Telemetry;
 use crate::invoke::router::Router;
 use crate::metadata::Metadata;
-use crate::metering::Metering;
-use crate::quotas::Quotas;
-use crate::telemetry::Telemetry;
 use metrics::Metrics;
 use queue::Queue;
 use serve::DatabaseServer;

@@ -12,7 +12,7 @@ use super::queue::{self, NewEvent, Receiver, blob, in_entries};
 use super::{Events, Inner};
 use crate::database::{self, Headroom, SqlCaller, read_rows};
 use crate::errors;
-use crate::metering::Quantity;
+use crate::instrumentation::metering::Quantity;
 
 /// Seconds after which a publisher should try again when the queue is full.
 const FULL_RETRY_SECS: f64 = 5.0;

@@ -18,11 +18,11 @@ use super::streaming::fetch_start;
 use super::websocket::{websocket_send, websocket_start};
 use super::{Outbound, Request, Response};
 use crate::hostfn::bytes::{give, give_sized, text, warn};
+use crate::instrumentation::telemetry::Span;
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{Import, import};
 use crate::runtime::memory::split;
 use crate::runtime::slices;
-use crate::telemetry::Span;
 
 type HostResult = Result<u64, wasmtime::Error>;
 

@@ -14,9 +14,9 @@ use super::host::{NOT_IN_CALL, TEXT_MAX_BYTES, json, lists, trace};
 use super::metrics::Running;
 use super::{Begun, Failure, Mode, Outbound, Request};
 use crate::hostfn::bytes::{bytes, text};
+use crate::instrumentation::telemetry::Span;
 use crate::runtime::guest::Guest;
 use crate::runtime::operations::{self, Failed, Frames, Held};
-use crate::telemetry::Span;
 
 /// The kinds of frames.
 pub(super) const HEAD: u8 = 1;

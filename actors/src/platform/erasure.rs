@@ -15,7 +15,7 @@ use tokio::time::sleep;
 
 use crate::admin::Admin;
 use crate::deploy::Deployer;
-use crate::journal::FLUSH_TIMEOUT;
+use crate::instrumentation::journal::FLUSH_TIMEOUT;
 
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(60);

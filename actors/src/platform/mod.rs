@@ -18,26 +18,26 @@ pub use options::{PlatformOptions, StartError};
 pub use test_host::HostForTests;
 
 use crate::admin::Admin;
+use crate::admission::quotas::Quotas;
+use crate::admission::rate_limit::RateLimiter;
 use crate::assets::AssetCache;
-use crate::audit::AuditLog;
 use crate::auth::Auth;
 use crate::cache::Cache;
 use crate::database::Sql;
 use crate::deploy::Deployer;
 use crate::events::Events;
+use crate::instrumentation::journal::LogReader;
+use crate::instrumentation::metering::Metering;
+use crate::instrumentation::telemetry::Telemetry;
 use crate::invoke::{BodyMemory, Invoker};
-use crate::journal::LogReader;
 use crate::metadata::Metadata;
-use crate::metering::Metering;
 use crate::push::Push;
-use crate::quotas::Quotas;
-use crate::rate_limit::RateLimiter;
+use crate::reports::audit::AuditLog;
+use crate::reports::stats::Statistics;
+use crate::reports::usage::Usage;
 use crate::secrets::Secrets;
 use crate::sockets::Clients;
-use crate::stats::Statistics;
 use crate::storage::Storage;
-use crate::telemetry::Telemetry;
-use crate::usage::Usage;
 
 struct Services {
     cluster: Cluster,

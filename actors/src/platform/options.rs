@@ -23,7 +23,7 @@ pub struct PlatformOptions {
     pub max_queued_per_namespace: usize,
     /// How long an invocation waits until it may run.
     pub max_queue_wait: Duration,
-    pub cpu: crate::cpu::CpuOptions,
+    pub cpu: crate::admission::cpu::CpuOptions,
     /// The memory that functions, compilers and the bodies of requests share, in bytes.
     pub memory: u64,
     /// The part of it that the bodies of requests may take together.
@@ -40,7 +40,7 @@ pub struct PlatformOptions {
     pub push: crate::push::PushDefaults,
     /// How long the records of invocations are kept.
     pub logs_kept: Duration,
-    pub telemetry: crate::telemetry::TelemetryOptions,
+    pub telemetry: crate::instrumentation::telemetry::TelemetryOptions,
 }
 
 /// The platform cannot start. The text is for the operator.

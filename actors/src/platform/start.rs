@@ -14,37 +14,37 @@ use super::{
     HostForTests, HostServices, Platform, PlatformOptions, Services, StartError, host_functions,
 };
 use crate::admin::{Admin, master_keys};
-use crate::audit::AuditLog;
+use crate::admission::cpu::Cpu;
+use crate::admission::quotas::Quotas;
+use crate::admission::rate_limit::RateLimiter;
 use crate::auth::Auth;
 use crate::auth::credentials::Credentials;
 use crate::auth::identity::{Passwords, PlatformKeys};
 use crate::auth::tokens::NodeEndUsers;
 use crate::budget::MemoryBudget;
 use crate::cache::Cache;
-use crate::cpu::Cpu;
 use crate::database::Sql;
 use crate::deploy::{Deployer, LOADED_MODULES_MAX};
 use crate::events::Events;
+use crate::instrumentation::journal::{Gather, Journal, JournalOptions, LogReader};
+use crate::instrumentation::metering::Metering;
+use crate::instrumentation::telemetry::Telemetry;
 use crate::invoke::BodyMemory;
 use crate::invoke::router::Router;
 use crate::invoke::worker::{self, Admission, Confirmations, Invoker, Limits, Modules, Workers};
-use crate::journal::{Gather, Journal, JournalOptions, LogReader};
 use crate::last_uses::Uses;
 use crate::metadata::Metadata;
-use crate::metering::Metering;
 use crate::outbound::{Egress, Outbound};
-use crate::platform_db::PlatformDb;
 use crate::push::{Push, Sender};
-use crate::quotas::Quotas;
-use crate::rate_limit::RateLimiter;
+use crate::reports::audit::AuditLog;
+use crate::reports::platform_db::PlatformDb;
+use crate::reports::stats::Statistics;
+use crate::reports::usage::Usage;
 use crate::runtime::{self, Runtime, RuntimeOptions};
 use crate::secrets::vault::{VaultError, VaultOptions, Vaults};
 use crate::secrets::{MasterKeys, Secrets};
 use crate::sockets::Clients;
-use crate::stats::Statistics;
 use crate::storage::Storage;
-use crate::telemetry::Telemetry;
-use crate::usage::Usage;
 
 /// Functions that other functions may call at once on the smallest node.
 const CALLED_MIN: usize = 16;

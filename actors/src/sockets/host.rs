@@ -18,7 +18,7 @@ use wasmtime::Caller;
 
 use super::{Clients, LIVE_STATE_TIMEOUT, client_entries, events};
 use crate::hostfn::bytes::{bytes, give, name, warn};
-use crate::metering::Quantity;
+use crate::instrumentation::metering::Quantity;
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{Import, import};
 use crate::runtime::slices;

@@ -31,9 +31,9 @@ use tokio::task::AbortHandle;
 use client_entries::ClientEntries;
 pub use host::SocketClients;
 
+use crate::admission::quotas::Quotas;
 use crate::database::Sql;
-use crate::metering::Metering;
-use crate::quotas::Quotas;
+use crate::instrumentation::metering::Metering;
 use metrics::Metrics;
 use outbox::{Outbox, OutboxReceiver};
 

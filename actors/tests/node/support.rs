@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use orama_actors::deploy::{Deploy, FunctionSettings, Triggers};
+use orama_actors::instrumentation::journal::Logs;
 use orama_actors::invoke::{Completed, Invoke};
-use orama_actors::journal::Logs;
 use orama_actors::outbound::AllowRule;
 use orama_actors::platform::StartError;
 use orama_actors::push::PushDefaults;

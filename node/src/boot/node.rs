@@ -12,10 +12,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use orama_actors::cpu::CpuOptions;
+use orama_actors::admission::cpu::CpuOptions;
+use orama_actors::instrumentation::telemetry::TelemetryOptions;
 use orama_actors::runtime::Compiler;
 use orama_actors::secrets::MasterKeys;
-use orama_actors::telemetry::TelemetryOptions;
 use orama_actors::{Platform, PlatformOptions};
 use orama_cluster::{BlobStore, Cluster, ClusterOptions, DataDir, JournalStore};
 use orama_proto::RequestId;

@@ -6,7 +6,7 @@
 use std::cell::{Cell, RefCell};
 
 use actix_web::HttpRequest;
-use orama_actors::metering::{Account, Metering, Quantity};
+use orama_actors::instrumentation::metering::{Account, Metering, Quantity};
 use orama_proto::invocation::Principal;
 
 use super::pipeline::Call;

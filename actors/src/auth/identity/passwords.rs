@@ -14,9 +14,9 @@ use orama_proto::limits::{KIB, MIB, PASSWORD_MAX_BYTES};
 use tokio::sync::Semaphore;
 use zeroize::Zeroizing;
 
-use crate::cpu::thread_cpu_time;
+use crate::admission::cpu::thread_cpu_time;
+use crate::instrumentation::metering::{Metering, Quantity};
 use crate::keyed_semaphore::KeyedSemaphore;
-use crate::metering::{Metering, Quantity};
 
 /// Most memory and passes that a hash may ask for. One that comes from another system has its own.
 const MEMORY_MAX_KIB: u32 = (64 * MIB / KIB) as u32;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use orama_proto::load::CpuLoad;
 
-use crate::cpu::{CHEAP, Cost};
+use crate::admission::cpu::{CHEAP, Cost};
 
 /// A peer must be expected to finish within this share of the local time. The margin keeps equally busy nodes from
 /// trading work, and covers the age of the reports.

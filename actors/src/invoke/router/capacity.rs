@@ -8,7 +8,7 @@ use orama_proto::load::CpuLoad;
 use super::Router;
 use super::by_load::Job;
 use super::metrics::Kept;
-use crate::cpu::{Cost, FunctionCost};
+use crate::admission::cpu::{Cost, FunctionCost};
 use crate::invoke::worker::Request;
 
 /// The work that events may queue on each node. It outlasts a period of the kernel's CPU quota (100 ms), in which a

@@ -20,7 +20,7 @@ use tokio::sync::oneshot;
 use super::Shared;
 use super::metrics::ReceivedResult;
 use super::relay::Token;
-use crate::cpu::Meter;
+use crate::admission::cpu::Meter;
 use crate::invoke::worker::{BodyMemoryFull, InFlight, Invoker, Request, Slot};
 use crate::invoke::{Completed, Share};
 use crate::runtime::HttpExchange;

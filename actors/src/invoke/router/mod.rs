@@ -30,7 +30,7 @@ use prometheus::Registry;
 
 use super::worker::Invoker;
 use super::{Completed, Invoke};
-use crate::cpu::Cpu;
+use crate::admission::cpu::Cpu;
 use crate::errors;
 use incoming::{Invocations, LoadingSet, Loads};
 use metrics::Metrics;

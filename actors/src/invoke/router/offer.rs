@@ -17,9 +17,9 @@ use super::peer_load::PeerLoad;
 use super::relay::Token;
 use super::{Router, Shared};
 use crate::errors;
+use crate::instrumentation::telemetry::Span;
 use crate::invoke::worker::Request;
 use crate::invoke::{BodyMemory, Completed, Share};
-use crate::telemetry::Span;
 
 /// Peers that are asked before the invocation waits here.
 const PEERS_ASKED: usize = 2;

@@ -10,10 +10,10 @@ use orama_proto::{ApiError, FunctionName};
 use tokio::sync::{Semaphore, oneshot};
 
 use super::Router;
+use crate::admission::quotas::Running;
 use crate::errors;
 use crate::invoke::worker::{Invoker, Slot};
 use crate::invoke::{Completed, Invoke};
-use crate::quotas::Running;
 
 /// How often a waiting call looks for a free slot. It stays out of the admission queue, which is for clients.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);

@@ -18,9 +18,9 @@ use super::metrics::Metrics;
 use super::rejection::Rejection;
 use super::retry;
 use crate::budget::Reservation;
-use crate::metering::FunctionAccount;
+use crate::instrumentation::metering::FunctionAccount;
+use crate::instrumentation::telemetry::Span;
 use crate::runtime::{GuestError, HttpExchange, Outcome, PartialOutcome};
-use crate::telemetry::Span;
 
 /// Longest error in a record.
 const ERROR_MAX_BYTES: usize = 8 * 1024;

@@ -10,7 +10,7 @@ use orama_proto::invocation::Trigger;
 use super::attempt::Request;
 use super::invoke::Invoker;
 use super::retry;
-use crate::cpu::FunctionCost;
+use crate::admission::cpu::FunctionCost;
 use crate::errors;
 use crate::invoke::router::{Offer, OfferResult, Reason};
 

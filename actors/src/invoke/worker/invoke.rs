@@ -22,15 +22,15 @@ use super::metrics::Metrics;
 use super::modules::Modules;
 use super::resolve::{self, Catalog};
 use super::thread::Workers;
+use crate::admission::cpu::{Cpu, FunctionCost, Meter, billed};
+use crate::admission::quotas::Quotas;
 use crate::budget::MemoryBudget;
-use crate::cpu::{Cpu, FunctionCost, Meter, billed};
 use crate::errors;
+use crate::instrumentation::journal::Journal;
+use crate::instrumentation::telemetry::Telemetry;
 use crate::invoke::router::{OfferResult, Router};
 use crate::invoke::{Completed, Invoke};
-use crate::journal::Journal;
-use crate::quotas::Quotas;
 use crate::runtime::{Call, PartialOutcome, Runtime};
-use crate::telemetry::Telemetry;
 
 /// Everything that invocations use. All threads share it, and nothing in it is locked while a guest runs.
 pub struct Invoker {

@@ -12,11 +12,11 @@ use super::attempt::Request;
 use super::invoke::Invoker;
 use super::rejection::Rejection;
 use super::retry;
-use crate::cpu::{FunctionCost, Meter, Shedder, Work};
+use crate::admission::cpu::{FunctionCost, Meter, Shedder, Work};
+use crate::instrumentation::telemetry::Span;
 use crate::invoke::Completed;
 use crate::log_limiter::LogLimiter;
 use crate::runtime::{Call, Outcome, PartialOutcome, PreparedModule};
-use crate::telemetry::Span;
 
 /// After an invocation that was not measured and took longer than this, the next one is measured.
 pub(super) const SUSPICIOUS_DURATION: Duration = Duration::from_millis(2);

@@ -16,10 +16,10 @@ use super::admission::Ticket;
 use super::attempt::{Attempts, Request};
 use super::invoke::Invoker;
 use super::resolve::seen_by_guest;
+use crate::admission::cpu::billed;
 use crate::budget::Reservation;
-use crate::cpu::billed;
 use crate::errors;
-use crate::metering::FunctionAccount;
+use crate::instrumentation::metering::FunctionAccount;
 use crate::runtime::{Call, ClientEvent, Outcome, PartialOutcome, PreparedModule, Session};
 
 /// An instance with its client.

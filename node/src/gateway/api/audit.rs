@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use actix_web::HttpResponse;
-use orama_actors::audit::AuditQuery;
+use orama_actors::reports::audit::AuditQuery;
 use orama_proto::audit::{AuditPage, PAGE_DEFAULT, PAGE_MAX};
 use orama_proto::{ApiError, Namespace};
 

@@ -2,7 +2,7 @@
 
 use actix_web::http::header::USER_AGENT;
 use actix_web::{HttpRequest, HttpResponse};
-use orama_actors::audit::AuditScope;
+use orama_actors::reports::audit::AuditScope;
 use orama_proto::audit::{AuditRecord, OPERATOR};
 use orama_proto::invocation::Principal;
 use orama_proto::{ApiError, ErrorCode, Namespace, RequestId};

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use actix_web::HttpResponse;
 use actix_web::http::StatusCode;
-use orama_actors::audit::AuditScope;
+use orama_actors::reports::audit::AuditScope;
 use orama_cluster::membership::Departure;
 use orama_proto::api::{
     DataGroupsRequest, DrainRequest, LeaveResponse, RegisterValue, TransferRequest,

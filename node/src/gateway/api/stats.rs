@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use actix_web::HttpResponse;
-use orama_actors::stats::StatsQuery;
+use orama_actors::reports::stats::StatsQuery;
 use orama_cli::{LastBackup, cluster_warnings};
 use orama_proto::backup::LAST_BACKUP;
 use orama_proto::{ApiError, FunctionName, Namespace, Timestamp};

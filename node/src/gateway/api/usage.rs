@@ -1,7 +1,7 @@
 //! `/v1/usage/{month}` and `/v1/admin/usage/{month}`: what namespaces have used.
 
 use actix_web::HttpResponse;
-use orama_actors::usage::{UsageOf, UsageQuery};
+use orama_actors::reports::usage::{UsageOf, UsageQuery};
 use orama_proto::{ApiError, Namespace};
 
 use super::Api;

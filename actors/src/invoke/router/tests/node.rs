@@ -15,13 +15,13 @@ use tokio::sync::Semaphore;
 use super::fakes::{Disk, Functions, Gate, Services, Shared};
 use super::net::{FakePeers, Net};
 use super::{invoke, until};
+use crate::admission::cpu::{Cpu, CpuOptions};
 use crate::budget::MemoryBudget;
-use crate::cpu::{Cpu, CpuOptions};
+use crate::instrumentation::journal::{Journal, JournalOptions};
 use crate::invoke::router::Router;
 use crate::invoke::router::peers::Linked;
 use crate::invoke::worker::{self, Admission, Confirmations, Invoker, Limits, Modules, Workers};
 use crate::invoke::{BodyMemory, Completed, Invoke};
-use crate::journal::{Journal, JournalOptions};
 use crate::platform::HostServices;
 use crate::runtime::{Compiler, Runtime, RuntimeOptions};
 
@@ -117,9 +117,9 @@ impl Node {
             ),
             admission: Admission::new(limits, memory, Arc::clone(&metrics)),
             cpu,
-            quotas: crate::quotas::Quotas::default(),
+            quotas: crate::admission::quotas::Quotas::default(),
             workers: Workers::new(),
-            telemetry: crate::telemetry::Telemetry::default(),
+            telemetry: crate::instrumentation::telemetry::Telemetry::default(),
             journal,
             metrics,
             router: router.clone(),

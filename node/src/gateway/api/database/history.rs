@@ -1,7 +1,7 @@
 //! `/v1/rqlite/history`: point-in-time recovery of the caller's database.
 
 use actix_web::HttpResponse;
-use orama_actors::audit::AuditScope;
+use orama_actors::reports::audit::AuditScope;
 use orama_proto::ApiError;
 use orama_proto::api::database::DatabaseRestored;
 

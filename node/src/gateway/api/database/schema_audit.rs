@@ -1,7 +1,7 @@
 //! Describes schema changes for the audit log. A record gets the verb and the object's name, and never the rest of a
 //! statement, which may hold data.
 
-use orama_actors::audit::AuditScope;
+use orama_actors::reports::audit::AuditScope;
 use orama_cluster::{first_word, sql_pieces};
 use orama_proto::sql::SqlOp;
 

@@ -12,7 +12,7 @@ use parking_lot::{Mutex, RwLock};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::meter::StartQueue;
-use crate::metering::{FunctionAccount, Metering};
+use crate::instrumentation::metering::{FunctionAccount, Metering};
 
 /// The CPU time of one round trip to a peer, on both nodes together. A function that needs less is never
 /// forwarded, queued or shed, and only some of its invocations are measured.

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use rustix::time::ClockId;
 
 use super::{CHEAP, cpu_time};
-use crate::metering::FunctionAccount;
+use crate::instrumentation::metering::FunctionAccount;
 use crate::runtime::operations;
 
 thread_local! {
@@ -50,7 +50,7 @@ mod tests {
     use orama_proto::{FunctionName, Namespace};
 
     use super::*;
-    use crate::metering::{Metering, Quantity};
+    use crate::instrumentation::metering::{Metering, Quantity};
 
     const WORK: Duration = Duration::from_millis(10);
     const PAUSE: Duration = Duration::from_millis(200);

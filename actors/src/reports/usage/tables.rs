@@ -6,7 +6,7 @@ use orama_proto::api::usage::{HOUR_MICROS, Month};
 use orama_proto::sql::{SqlError, SqlValue};
 
 use super::Usage;
-use crate::platform_db::CREATE_RESTORED_NAMESPACES;
+use crate::reports::platform_db::CREATE_RESTORED_NAMESPACES;
 
 const SCHEMA: [&str; 4] = [
     "CREATE TABLE IF NOT EXISTS usage_counts (month INTEGER, namespace TEXT, born INTEGER, hour INTEGER, \

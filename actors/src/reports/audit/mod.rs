@@ -21,7 +21,7 @@ pub use table::AuditQuery;
 
 use crate::database;
 use crate::metadata::Metadata;
-use crate::platform_db::PlatformDb;
+use crate::reports::platform_db::PlatformDb;
 use buffer::Buffer;
 use metrics::Metrics;
 use sampler::Sampler;

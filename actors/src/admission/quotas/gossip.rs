@@ -11,7 +11,7 @@ use orama_proto::{Namespace, NodeId, record};
 use serde::{Deserialize, Serialize};
 
 use super::{Inner, Quotas, Table};
-use crate::metering::{Cursor, Metering, Quantity};
+use crate::instrumentation::metering::{Cursor, Metering, Quantity};
 
 /// The version of [`Report`] on the wire.
 pub(super) const REPORT_VERSION: u8 = 1;

@@ -19,9 +19,9 @@ use prometheus::Registry;
 use tokio::task::AbortHandle;
 
 use crate::admin::Admin;
+use crate::instrumentation::metering::Metering;
 use crate::metadata::Metadata;
-use crate::metering::Metering;
-use crate::platform_db::PlatformDb;
+use crate::reports::platform_db::PlatformDb;
 use backlog::Backlog;
 use flush::Writer;
 use metrics::Metrics;

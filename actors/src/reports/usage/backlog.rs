@@ -9,7 +9,7 @@ use orama_proto::{Namespace, Timestamp};
 
 use super::Usage;
 use super::tables::current_hour;
-use crate::metering::{Cursor, Totals};
+use crate::instrumentation::metering::{Cursor, Totals};
 
 /// Beyond this, the oldest rows are dropped. They take about 10 MB.
 pub(super) const BACKLOG_ROWS_MAX: usize = 50_000;

@@ -10,7 +10,7 @@ use super::backlog::BACKLOG_ROWS_MAX;
 use super::report::PAGE_NAMESPACES;
 use super::*;
 use crate::admin::Stored;
-use crate::metering::{Quantity, Totals};
+use crate::instrumentation::metering::{Quantity, Totals};
 
 const BORN: Timestamp = Timestamp(1_790_000_000_123_456);
 /// February 2026, which has 672 hours.

@@ -7,7 +7,7 @@ use orama_proto::Timestamp;
 use orama_proto::api::stats::NodePoint;
 use rustix::time::{ClockId, clock_gettime};
 
-use crate::metering::history::{HISTORY_MINUTES, minute_of, start_of};
+use crate::instrumentation::metering::history::{HISTORY_MINUTES, minute_of, start_of};
 
 pub(super) const SAMPLE_INTERVAL: Duration = Duration::from_secs(10);
 /// An hour, and the reading before it.

@@ -17,9 +17,11 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::task::AbortHandle;
 
+use crate::instrumentation::metering::Metering;
+use crate::instrumentation::metering::history::{
+    Counts, Excerpt, HISTORY_MINUTES, Selection, minute_of, start_of,
+};
 use crate::invoke::Invoker;
-use crate::metering::Metering;
-use crate::metering::history::{Counts, Excerpt, HISTORY_MINUTES, Selection, minute_of, start_of};
 use process::{Reading, Readings, SAMPLE_INTERVAL};
 
 /// How long a request waits for a node.

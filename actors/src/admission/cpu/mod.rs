@@ -18,7 +18,7 @@ pub(crate) use meter::Meter;
 pub(crate) use node_load::{NodeLoad, Work};
 pub(crate) use shedding::Shedder;
 
-use crate::metering::Metering;
+use crate::instrumentation::metering::Metering;
 use cost::CostTable;
 
 /// The CPU that a node may use, and what it does under overload.

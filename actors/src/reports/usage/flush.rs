@@ -12,7 +12,7 @@ use tokio::time::{sleep, sleep_until, timeout};
 
 use super::Usage;
 use super::tables::{current_hour, integer, month_of};
-use crate::metering::Quantity;
+use crate::instrumentation::metering::Quantity;
 
 /// A crash loses the counts of this much time.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(10);
