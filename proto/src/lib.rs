@@ -38,6 +38,7 @@ pub mod key_limits;
 pub mod limits;
 pub mod load;
 pub mod manifest;
+pub mod metrics;
 pub mod name;
 pub mod quotas;
 pub mod rate_limit;

@@ -1,7 +1,7 @@
 //! Metrics of the caches.
 
-use orama_cluster::Counters;
 use orama_cluster::live::LiveValue;
+use orama_proto::metrics::Counters;
 use prometheus::Registry;
 
 pub(super) struct Metrics {

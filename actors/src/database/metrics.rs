@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use orama_cluster::Counters;
+use orama_proto::metrics::Counters;
 use prometheus::{Histogram, HistogramOpts, HistogramVec, Registry};
 
 #[derive(Debug, Clone, Copy)]

@@ -15,9 +15,10 @@ mod versions;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use orama_cluster::{BlobNet, Cluster, Counters};
+use orama_cluster::{BlobNet, Cluster};
 use orama_proto::function::FunctionSpec;
 use orama_proto::invocation::Principal;
+use orama_proto::metrics::Counters;
 use orama_proto::{ContentId, FunctionName, Namespace};
 use prometheus::Registry;
 use tokio::sync::{Semaphore, watch};

@@ -1,6 +1,6 @@
 //! Metrics of events.
 
-use orama_cluster::Counters;
+use orama_proto::metrics::Counters;
 use prometheus::{Gauge, Histogram, HistogramOpts, IntCounter, IntGauge, Registry};
 
 /// How an attempt to handle an event ended.

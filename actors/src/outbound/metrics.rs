@@ -1,6 +1,6 @@
 //! Metrics of outbound HTTP requests.
 
-use orama_cluster::Counters;
+use orama_proto::metrics::Counters;
 use prometheus::{Histogram, HistogramOpts, HistogramTimer, IntGauge, Registry};
 
 use super::{Failure, Problem};

@@ -1,7 +1,7 @@
 //! Metrics of push notifications.
 
-use orama_cluster::Counters;
 use orama_proto::api::push::Provider;
+use orama_proto::metrics::Counters;
 use prometheus::Registry;
 
 use super::Attempt;

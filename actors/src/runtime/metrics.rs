@@ -1,6 +1,6 @@
 //! Metrics of the runtime.
 
-use orama_cluster::Counters;
+use orama_proto::metrics::Counters;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{Histogram, HistogramOpts, IntCounter, IntGauge, Registry};

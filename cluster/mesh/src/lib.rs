@@ -6,7 +6,6 @@
 
 mod addresses;
 mod admission;
-mod counters;
 #[cfg(test)]
 pub mod fake_network;
 mod frame;
@@ -57,7 +56,6 @@ pub const ITSELF: &str = "the address points at this node itself";
 /// What [`Mesh::find`] says when a node of another cluster is there.
 pub const FOREIGN: &str = "the peer belongs to another cluster";
 
-pub use counters::{Counters, LATER};
 pub use key::NodeKey;
 pub use link_health::{LinkState, LinkStates};
 pub use secrets::ClusterSecrets;

@@ -10,7 +10,7 @@ use prometheus::{
 use super::admission::AdmissionError;
 use super::link::End;
 use super::{CallError, Lane, Service};
-use crate::Counters;
+use orama_proto::metrics::Counters;
 
 /// From a round trip on loopback to a call that waits for a client's deadline.
 const ROUND_TRIPS: [f64; 14] = [

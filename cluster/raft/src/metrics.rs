@@ -3,7 +3,7 @@
 use prometheus::{Histogram, HistogramOpts, HistogramVec, IntGauge, IntGaugeVec, Opts, Registry};
 
 use super::group::ProposeFault;
-use orama_mesh::{Counters, LATER};
+use orama_proto::metrics::{Counters, LATER};
 
 /// Metrics of the log and of every group of the node.
 #[derive(Debug, Clone)]

@@ -5,7 +5,7 @@ use std::time::Instant;
 use prometheus::{Histogram, HistogramOpts, IntCounter, Registry};
 
 use super::BlobError;
-use orama_mesh::Counters;
+use orama_proto::metrics::Counters;
 
 /// Handles of the metrics `orama_blob_*`.
 #[derive(Debug, Clone)]

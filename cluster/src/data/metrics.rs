@@ -3,7 +3,7 @@
 use prometheus::{Histogram, HistogramOpts, IntCounter, IntGauge, Registry};
 
 use super::DataError;
-use orama_mesh::Counters;
+use orama_proto::metrics::Counters;
 
 /// Metrics of all data groups.
 #[derive(Debug, Clone)]

@@ -5,7 +5,7 @@ use prometheus::{Gauge, IntGauge, IntGaugeVec, Opts, Registry};
 
 use super::placement::Action;
 use super::quorum::Step;
-use orama_mesh::Counters;
+use orama_proto::metrics::Counters;
 
 #[derive(Debug, Clone)]
 pub(super) struct Metrics {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use prometheus::{IntCounter, IntGauge, Registry};
 
 use super::waiting::Waiting;
-use orama_mesh::Counters;
+use orama_proto::metrics::Counters;
 
 #[derive(Clone)]
 pub(super) struct Metrics(Arc<Handles>);

@@ -1,6 +1,6 @@
 //! Metrics of the rate limits of functions.
 
-use orama_cluster::Counters;
+use orama_proto::metrics::Counters;
 use prometheus::{IntCounter, IntGauge, Registry};
 
 #[derive(Clone)]

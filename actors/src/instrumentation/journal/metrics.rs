@@ -1,6 +1,6 @@
 //! Metrics of the journal.
 
-use orama_cluster::Counters;
+use orama_proto::metrics::Counters;
 use prometheus::{Histogram, HistogramOpts, IntCounter, IntGauge, Registry};
 
 pub(super) struct Metrics {

@@ -1,6 +1,6 @@
 //! Metrics that show whether the export works.
 
-use orama_cluster::Counters;
+use orama_proto::metrics::Counters;
 use prometheus::{IntCounter, IntGauge, IntGaugeVec, Opts, Registry};
 
 const SIGNALS: [&str; 2] = ["traces", "logs"];

@@ -1,6 +1,6 @@
 //! Metrics of the router.
 
-use orama_cluster::Counters;
+use orama_proto::metrics::Counters;
 use prometheus::{Gauge, Histogram, HistogramOpts, IntCounter, IntGauge, Registry};
 
 use super::Reason;

@@ -4,7 +4,7 @@ use std::future::Future;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use orama_cluster::Counters;
+use orama_proto::metrics::Counters;
 use prometheus::{IntCounter, Registry};
 use tokio::sync::Mutex;
 use tokio::time::timeout_at;

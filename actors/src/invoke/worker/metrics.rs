@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use orama_cluster::Counters;
 use orama_proto::invocation::{InvocationStatus, Trigger};
+use orama_proto::metrics::Counters;
 use prometheus::{Histogram, HistogramOpts, IntCounter, IntGauge, Registry};
 
 use super::rejection::Rejection;

@@ -1,6 +1,6 @@
 //! Metrics of the audit log.
 
-use orama_cluster::Counters;
+use orama_proto::metrics::Counters;
 use prometheus::{IntCounter, IntGauge, Registry};
 
 pub(super) struct Metrics {

@@ -2,7 +2,7 @@
 
 use std::sync::OnceLock;
 
-use orama_cluster::Counters;
+use orama_proto::metrics::Counters;
 use prometheus::{IntGauge, Registry};
 
 static METRICS: OnceLock<Metrics> = OnceLock::new();

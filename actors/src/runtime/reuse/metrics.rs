@@ -1,6 +1,6 @@
 //! Metrics of reusable instances.
 
-use orama_cluster::Counters;
+use orama_proto::metrics::Counters;
 use prometheus::{IntCounter, IntGauge, Registry};
 
 /// Why a reusable instance ends.

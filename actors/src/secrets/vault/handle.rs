@@ -6,8 +6,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use actix::{Addr, Arbiter, ArbiterHandle, Handler, MailboxError, Message, Supervisor};
-use orama_cluster::{Counters, NamespaceEntry};
+use orama_cluster::NamespaceEntry;
 use orama_proto::api::ActorInfo;
+use orama_proto::metrics::Counters;
 use orama_proto::sealed::SealedValue;
 use orama_proto::{Namespace, SecretName};
 use parking_lot::Mutex;

@@ -2,7 +2,7 @@
 
 use prometheus::{Histogram, HistogramOpts, IntCounter, Registry};
 
-use orama_mesh::Counters;
+use orama_proto::metrics::Counters;
 
 /// Handles of the metrics of transfers.
 #[derive(Debug, Clone)]

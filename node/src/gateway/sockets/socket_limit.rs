@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use orama_cluster::Counters;
+use orama_proto::metrics::Counters;
 use orama_proto::{ApiError, ErrorCode, Namespace};
 use parking_lot::Mutex;
 use prometheus::{IntCounter, IntGauge, Registry};
