@@ -21,7 +21,6 @@ pub mod instrumentation;
 pub mod invoke;
 mod keyed_semaphore;
 mod last_uses;
-mod log_limiter;
 pub mod media_type;
 pub mod metadata;
 pub mod outbound;

@@ -440,6 +440,11 @@ pub struct ReadOptions {
     pub at_least: u64,
 }
 
+/// Quotes the name of a table, column or other object for use in a statement.
+pub fn quote_identifier(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
+}
+
 #[cfg(test)]
 mod tests {
     use super::SqlRules;

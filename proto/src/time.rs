@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 use std::fmt;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use ::time::OffsetDateTime;
 use ::time::format_description::well_known::Rfc3339;
@@ -30,27 +30,6 @@ impl Timestamp {
         u64::try_from(at.unix_timestamp_nanos() / 1_000)
             .ok()
             .map(Self)
-    }
-}
-
-/// Splits a quantity such as `30s` or `64 KiB`.
-pub fn number_and_unit(text: &str) -> Option<(u64, &str)> {
-    let text = text.trim();
-    let end = text.find(|c: char| !c.is_ascii_digit() && c != '_');
-    let (number, unit) = text.split_at(end.unwrap_or(text.len()));
-    Some((number.replace('_', "").parse().ok()?, unit))
-}
-
-/// Parses `500ms`, `30s`, `2m`, `1h` or `7d`; a bare number is seconds.
-pub fn parse_duration(text: &str) -> Option<Duration> {
-    let (number, unit) = number_and_unit(text)?;
-    match unit {
-        "ms" => Some(Duration::from_millis(number)),
-        "" | "s" => Some(Duration::from_secs(number)),
-        "m" => number.checked_mul(60).map(Duration::from_secs),
-        "h" => number.checked_mul(3600).map(Duration::from_secs),
-        "d" => number.checked_mul(86_400).map(Duration::from_secs),
-        _ => None,
     }
 }
 

@@ -12,12 +12,12 @@ use futures::future::{BoxFuture, Shared};
 use orama_proto::Namespace;
 use orama_proto::api::auth::Issuer;
 use orama_proto::limits::JSON_BODY_MAX_BYTES;
+use orama_proto::log_limiter::LogLimiter;
 use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::sync::watch;
 
 use super::identity::IssuerKey;
-use crate::log_limiter::LogLimiter;
 use crate::outbound::{Outbound, Request};
 
 /// Keys are fetched again after this time, so that one which the issuer has withdrawn ends.

@@ -12,6 +12,7 @@ use orama_proto::api::auth::{
     Challenge, ChallengeRequest, LogoutRequest, VerifyRequest, WalletSession, WalletSettings,
 };
 use orama_proto::invocation::{Lineage, Principal, Trigger};
+use orama_proto::log_limiter::LogLimiter;
 use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace, RequestId, Timestamp};
 use serde_json::json;
 
@@ -21,7 +22,6 @@ use super::identity::{RefreshToken, SignInMessage, Wallet};
 use super::wallet_sessions::{Refreshed, Sessions};
 use crate::database::SqlCaller;
 use crate::invoke::Invoke;
-use crate::log_limiter::LogLimiter;
 
 const NONCE_LIFE_SECS: u64 = 5 * 60;
 /// Most domains of a namespace, and most bytes of one.

@@ -1,10 +1,10 @@
 //! Errors of SQL, for clients of the HTTP API.
 
+use orama_proto::log_limiter::LogLimiter;
 use orama_proto::sql::{SqlCode, SqlError};
 use orama_proto::{ApiError, ErrorCode};
 
 use crate::errors::{internal, unavailable};
-use crate::log_limiter::LogLimiter;
 
 /// A statement failed, or the database could not be reached.
 ///

@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use orama_cluster::DataError;
 use orama_proto::Namespace;
+use orama_proto::log_limiter::LogLimiter;
 use orama_proto::sql::{SqlCode, SqlError, SqlHint};
-
-use crate::log_limiter::LogLimiter;
 
 const NOTHING: &str = "nothing was changed";
 const NOT_KNOWN: &str = "whether it was written is not known";

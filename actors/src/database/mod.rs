@@ -37,7 +37,6 @@ pub use errors::api_error;
 pub(crate) use failure::told_to_guests;
 pub(crate) use fence::{check_epoch, is_superseded};
 pub use host::SqlStore;
-pub(crate) use json::parse_go_duration;
 pub use json::{
     BatchRequest, Fields, TransactionRequest, Unknown, argument, batch_envelope, brief,
     execute_envelope, parse_args, query_envelope, read_options, shown, transaction_envelope,

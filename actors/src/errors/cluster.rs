@@ -4,10 +4,10 @@ use orama_cluster::blobs::TooFewCopies;
 use orama_cluster::meta::ConfirmError;
 use orama_cluster::pubsub::PublishError;
 use orama_cluster::{DataError, LiveError, OperationError};
+use orama_proto::log_limiter::LogLimiter;
 use orama_proto::{ApiError, ErrorCode};
 
 use super::{disk_full, unavailable};
-use crate::log_limiter::LogLimiter;
 
 /// The node could not confirm that its metadata is up to date.
 pub(crate) fn confirm(error: &ConfirmError) -> ApiError {

@@ -5,9 +5,9 @@ mod module;
 
 use orama_cluster::{JournalError, ProposeError};
 use orama_proto::command::MetaRefusal;
+use orama_proto::log_limiter::LogLimiter;
 use orama_proto::{ApiError, ErrorCode, FunctionName, RequestId};
 
-use crate::log_limiter::LogLimiter;
 use crate::runtime::GuestError;
 
 pub(crate) use cluster::{confirm, data, live, operation, publish, too_few};

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use orama_cluster::BlobError;
 use orama_proto::function::FunctionVersion;
+use orama_proto::log_limiter::LogLimiter;
 use orama_proto::{ApiError, ErrorCode, RequestId};
 
 use super::{RETRY_AFTER_SECS, disk_full, unavailable};
-use crate::log_limiter::LogLimiter;
 use crate::runtime::ModuleError;
 
 /// Why an invocation cannot get its module now.

@@ -5,8 +5,8 @@ use std::time::Duration;
 use orama_proto::limits::{
     DELAY_MAX_DAYS, DURABLE_NAME_MAX_BYTES, DURABLE_SHARE, INVOCATION_ID_KEPT_HOURS,
 };
+use orama_proto::quantities::parse_duration;
 use orama_proto::sql::{SqlError, SqlOp};
-use orama_proto::time::parse_duration;
 use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace, Timestamp};
 use serde::Deserialize;
 
@@ -33,8 +33,7 @@ pub(super) fn check_name(what: &str, name: &str) -> Result<(), ApiError> {
 }
 
 pub(super) fn duration(what: &str, text: &str) -> Result<Duration, ApiError> {
-    let duration = parse_duration(text).or_else(|| database::parse_go_duration(text));
-    let duration = duration.filter(|duration| *duration <= DELAY_MAX);
+    let duration = parse_duration(text).filter(|duration| *duration <= DELAY_MAX);
     duration.ok_or_else(|| {
         ApiError::validation(format!(
             "{what} must be a duration such as 500ms, 30s, 1m30s, 2h or 3d, and at most {DELAY_MAX_DAYS}d"

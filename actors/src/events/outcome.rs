@@ -11,6 +11,7 @@ use base64::engine::general_purpose::STANDARD;
 use orama_cluster::pubsub::Message;
 use orama_proto::invocation::Trigger;
 use orama_proto::limits::{ASYNC_CALL_MAX_BYTES, MESSAGE_MAX_BYTES};
+use orama_proto::log_limiter::LogLimiter;
 use orama_proto::sql::{DatabaseId, SqlCode, SqlOp, SqlValue};
 use orama_proto::{ApiError, ErrorCode, RequestId, Timestamp, Topic};
 use serde_json::json;
@@ -24,7 +25,6 @@ use super::{Events, Inner};
 use crate::database::{Headroom, check_epoch, is_superseded, platform_op};
 use crate::invoke::Completed;
 use crate::invoke::worker::{pause_before, random_share};
-use crate::log_limiter::LogLimiter;
 
 /// Pauses before a failed transaction with results is tried again.
 const RETRY_DELAYS: [Duration; 4] = [

@@ -9,6 +9,7 @@ use orama_proto::function::FunctionStatus;
 use orama_proto::limits::{
     EVENTS_SHARE, EVENTS_SHARE_MIN_BYTES, EVENTS_WAITING_DAYS, EVENTS_WAITING_MAX,
 };
+use orama_proto::log_limiter::LogLimiter;
 use orama_proto::sql::{DatabaseId, SqlError};
 use orama_proto::topology::Release;
 use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace, Timestamp};
@@ -21,7 +22,6 @@ use super::outcome::after;
 use super::queue::Room;
 use super::serve::{DatabaseServer, HandledEvent};
 use super::throttle::Throttles;
-use crate::log_limiter::LogLimiter;
 
 /// How often events are looked at that wait for a disabled function: some may have waited too long.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3600);

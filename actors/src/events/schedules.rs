@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use orama_cluster::meta::Trigger;
+use orama_proto::log_limiter::LogLimiter;
 use orama_proto::sql::{DatabaseId, SqlError};
 use orama_proto::trigger::TriggerSource;
 use orama_proto::{Namespace, RequestId, Timestamp};
@@ -14,7 +15,6 @@ use super::queue::{self, text};
 use super::wrong_clock::is_ahead;
 use super::{Inner, Schedule};
 use crate::database::Headroom;
-use crate::log_limiter::LogLimiter;
 
 /// A time that passed while leaders changed still gets its run within this time. Later it counts as missed.
 const LATENESS_MAX: Duration = Duration::from_secs(60);

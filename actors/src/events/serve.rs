@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::future::{BoxFuture, FutureExt};
+use orama_proto::log_limiter::LogLimiter;
 use orama_proto::sql::DatabaseId;
 use orama_proto::{ApiError, ErrorCode, Timestamp};
 use tokio::sync::{Notify, mpsc};
@@ -21,7 +22,6 @@ use super::event::Event;
 use super::outcome::after;
 use super::throttle::Throttles;
 use crate::invoke::Completed;
-use crate::log_limiter::LogLimiter;
 
 /// Bytes of events that are handled at once in one namespace.
 const BYTES_UNDER_WAY: usize = 32 << 20;

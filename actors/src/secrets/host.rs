@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use orama_proto::journal::Used;
+use orama_proto::log_limiter::LogLimiter;
 use orama_proto::topology::Release;
 use orama_proto::{Namespace, SecretName};
 use wasmtime::Caller;
@@ -13,7 +14,6 @@ use zeroize::Zeroizing;
 use super::Secrets;
 use super::vault::VaultError;
 use crate::hostfn::bytes::{give, name, warn};
-use crate::log_limiter::LogLimiter;
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{Import, import};
 use crate::runtime::slices;

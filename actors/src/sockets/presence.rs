@@ -7,6 +7,7 @@ use futures::{StreamExt, stream};
 use orama_cluster::live::{Change, ChangeResult, Listed, LiveValue, MapKind, Shared};
 use orama_proto::api::PresentMember;
 use orama_proto::limits::{LISTED_MAX, MEMBER_MAX_BYTES};
+use orama_proto::log_limiter::LogLimiter;
 use orama_proto::{ApiError, Namespace, Timestamp, Topic};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -15,7 +16,6 @@ use super::{
     Client, Clients, Connected, Inner, LIVE_STATE_TIMEOUT, RENEWAL_INTERVAL, RENEWED_AT_ONCE,
 };
 use crate::errors;
-use crate::log_limiter::LogLimiter;
 
 /// A member whose presence is not renewed within this time is gone.
 const PRESENCE_TIMEOUT: Duration = Duration::from_secs(3 * RENEWAL_INTERVAL.as_secs());

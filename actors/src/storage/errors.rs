@@ -1,12 +1,12 @@
 //! Errors of file storage, for clients.
 
 use orama_cluster::FileError;
+use orama_proto::log_limiter::LogLimiter;
 use orama_proto::{ApiError, ErrorCode};
 
 use super::StorageError;
 use crate::database;
 use crate::errors::{disk_full, internal, propose, unavailable};
-use crate::log_limiter::LogLimiter;
 
 pub fn api_error(error: StorageError) -> ApiError {
     let text = error.to_string();

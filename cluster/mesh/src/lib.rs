@@ -22,7 +22,6 @@ mod link;
 mod link_health;
 mod link_table;
 mod link_task;
-mod log_limiter;
 mod metrics;
 mod redial;
 mod relay;
@@ -36,7 +35,7 @@ mod types;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use libp2p::Multiaddr;
@@ -65,6 +64,8 @@ pub use types::{
 
 /// Commands that may wait for the swarm's task.
 const COMMANDS: usize = 256;
+/// Each cause is logged at most this often, so that outsiders cannot flood the log.
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Handle of the mesh. Cheap to clone; the mesh ends when it is shut down.
 #[derive(Clone)]

@@ -219,7 +219,7 @@ fn stopped(link: &Link, lane: Lane, error: &FrameError, shared: &Shared) {
 }
 
 fn warn_of(link: &Link, lane: Lane, why: &str, label: &'static str, shared: &Shared) {
-    if let Some(suppressed) = shared.quiet.due((link.node, label)) {
+    if let Some(suppressed) = shared.quiet.due_for((link.node, label)) {
         tracing::warn!(
             node = %link.node, address = %link.address, lane = lane.as_str(), why, suppressed,
             "a peer violated the mesh protocol; closing its link"
@@ -316,7 +316,7 @@ fn refuse_foreign(
     if ours == theirs {
         return false;
     }
-    if let Some(suppressed) = shared.quiet.due((link.node, "foreign")) {
+    if let Some(suppressed) = shared.quiet.due_for((link.node, "foreign")) {
         tracing::warn!(
             node = %link.node, address = %link.address, %ours, %theirs, suppressed,
             "a node of another cluster has the same secret; its link is closed"

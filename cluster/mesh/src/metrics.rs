@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use orama_proto::metrics::Counters;
 use prometheus::{
     Histogram, HistogramOpts, HistogramVec, IntCounter, IntGauge, IntGaugeVec, Opts, Registry,
 };
@@ -10,7 +11,6 @@ use prometheus::{
 use super::admission::AdmissionError;
 use super::link::End;
 use super::{CallError, Lane, Service};
-use orama_proto::metrics::Counters;
 
 /// From a round trip on loopback to a call that waits for a client's deadline.
 const ROUND_TRIPS: [f64; 14] = [

@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use libp2p::Multiaddr;
+use orama_proto::log_limiter::LogLimiter;
 use orama_proto::{ClusterId, NodeId};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{mpsc, watch};
@@ -15,7 +16,6 @@ use super::gossip::GossipEnds;
 use super::hello::Hello;
 use super::link_health::LinkHealth;
 use super::link_table::LinkTable;
-use super::log_limiter::LogLimiter;
 use super::metrics::Metrics;
 use super::redial::Redialler;
 use super::transport::Command;
@@ -75,7 +75,7 @@ impl Shared {
             commands,
             gossip,
             metrics,
-            quiet: LogLimiter::new(),
+            quiet: LogLimiter::every(crate::LOG_INTERVAL),
             closed: watch::Sender::new(false),
         }
     }

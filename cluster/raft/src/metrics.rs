@@ -1,9 +1,9 @@
 //! Metrics of the consensus layer. Their only label is the group's name.
 
+use orama_proto::metrics::{Counters, LATER};
 use prometheus::{Histogram, HistogramOpts, HistogramVec, IntGauge, IntGaugeVec, Opts, Registry};
 
 use super::group::ProposeFault;
-use orama_proto::metrics::{Counters, LATER};
 
 /// Metrics of the log and of every group of the node.
 #[derive(Debug, Clone)]

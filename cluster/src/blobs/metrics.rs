@@ -2,10 +2,10 @@
 
 use std::time::Instant;
 
+use orama_proto::metrics::Counters;
 use prometheus::{Histogram, HistogramOpts, IntCounter, Registry};
 
 use super::BlobError;
-use orama_proto::metrics::Counters;
 
 /// Handles of the metrics `orama_blob_*`.
 #[derive(Debug, Clone)]

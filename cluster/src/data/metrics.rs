@@ -1,9 +1,9 @@
 //! Metrics of the SQL databases on a node. Their labels never contain a namespace or a statement.
 
+use orama_proto::metrics::Counters;
 use prometheus::{Histogram, HistogramOpts, IntCounter, IntGauge, Registry};
 
 use super::DataError;
-use orama_proto::metrics::Counters;
 
 /// Metrics of all data groups.
 #[derive(Debug, Clone)]

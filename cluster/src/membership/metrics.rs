@@ -1,11 +1,11 @@
 //! Metrics of membership.
 
+use orama_proto::metrics::Counters;
 use orama_proto::topology::{NodeState, Topology};
 use prometheus::{Gauge, IntGauge, IntGaugeVec, Opts, Registry};
 
 use super::placement::Action;
 use super::quorum::Step;
-use orama_proto::metrics::Counters;
 
 #[derive(Debug, Clone)]
 pub(super) struct Metrics {

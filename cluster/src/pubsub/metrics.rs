@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use orama_proto::metrics::Counters;
 use prometheus::{IntCounter, IntGauge, Registry};
 
 use super::waiting::Waiting;
-use orama_proto::metrics::Counters;
 
 #[derive(Clone)]
 pub(super) struct Metrics(Arc<Handles>);

@@ -35,7 +35,6 @@ mod output;
 mod prompt;
 mod pubsub;
 mod push;
-pub mod quantities;
 mod quotas;
 #[cfg(test)]
 mod scripted;

@@ -10,6 +10,7 @@ use orama_proto::api::storage::{
     FileList, FileStatus, FileUrl, FileUrlRequest, PinRequest, Uploaded,
 };
 use orama_proto::limits::FILES_LISTED;
+use orama_proto::quantities::parse_duration;
 use reqwest::multipart::{Form, Part as FormPart};
 use reqwest::{Body, Method};
 use tokio::io::AsyncReadExt;
@@ -20,7 +21,6 @@ use super::interrupt::Interrupt;
 use super::logs::missing;
 use super::new_file::{PartialFile, Target, synced};
 use super::output::{last_used, short_time};
-use super::quantities::parse_duration;
 use super::table::Table;
 
 /// Means stdin or stdout in place of a file.

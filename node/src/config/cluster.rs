@@ -5,9 +5,9 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
 use std::time::Duration;
 
-use orama_cli::quantities::parse_duration;
 use orama_cluster::mesh::ClusterSecrets;
 use orama_cluster::{HEARTBEAT_DEFAULT, HEARTBEAT_MAX, LinkOptions, Seed};
+use orama_proto::quantities::parse_duration;
 use orama_proto::topology::Location;
 
 use super::layers::{FoundValue, Layers};

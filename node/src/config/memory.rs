@@ -4,10 +4,10 @@
 //! budget, from which functions, compilers and the bodies of requests take what they need at the moment.
 
 use orama_proto::limits::{CACHE_MEMORY_BYTES, MIB};
+use orama_proto::quantities::parse_size;
 
 use super::layers::Layers;
 use super::{ConfigError, resources};
-use orama_cli::quantities::parse_size;
 
 /// The memory of an idle node, and a reserve for the kernel.
 const NODE_BYTES: u64 = 160 * MIB as u64;

@@ -7,12 +7,12 @@ use std::time::Duration;
 use orama_actors::outbound::AllowRule;
 use orama_actors::push::PushDefaults;
 use orama_cli::node_settings::{DevArgs, NodeRunArgs, SettingArgs};
-use orama_cli::quantities::{parse_duration, parse_size, whole_number};
 use orama_cluster::{HistoryOptions, LinkOptions};
 use orama_proto::limits::{
     BODY_MEMORY_BYTES, DATABASE_MAX_BYTES, INVOKE_BODY_LARGEST_BYTES, INVOKE_BODY_MAX_BYTES, KIB,
     LOGS_KEPT_DAYS, LOGS_MAX_BYTES, MIB, STORAGE_MAX_BYTES,
 };
+use orama_proto::quantities::{parse_duration, parse_size, whole_number};
 use orama_proto::topology::Location;
 
 use super::layers::{FoundValue, Layers};

@@ -15,12 +15,12 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use orama_cluster::{Cluster, Service};
+use orama_proto::log_limiter::LogLimiter;
 use orama_proto::rate_limit::{Charge, RateLimit, RateLimitRule};
 use orama_proto::{ApiError, ErrorCode};
 use parking_lot::Mutex;
 use prometheus::Registry;
 
-use crate::log_limiter::LogLimiter;
 use key::By;
 pub use key::ClientRequest;
 use metrics::Metrics;

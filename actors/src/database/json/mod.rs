@@ -2,7 +2,6 @@
 //!
 //! Errors name a wrong value by its path (`ops[2].args[0]`) and never show it.
 
-mod duration;
 mod envelope;
 mod fields;
 mod request;
@@ -10,7 +9,6 @@ mod request;
 mod tests;
 mod value;
 
-pub(crate) use duration::parse as parse_go_duration;
 pub(crate) use envelope::{
     array_read_envelope, array_write_envelope, cut, only, published_envelope,
 };

@@ -11,7 +11,6 @@ use orama_proto::limits::SQL_TRANSACTION_OPS_MAX;
 use orama_proto::sql::{OpKind, ReadLevel, ReadOptions, SqlCode, SqlError, SqlOp, SqlValue};
 use serde_json::value::RawValue;
 
-use super::duration;
 use super::fields::{Fields, Unknown};
 use super::value::{elements, shown};
 
@@ -165,7 +164,7 @@ fn demanded(text: &str) -> Result<Option<Duration>, SqlError> {
     if text.is_empty() {
         return Ok(None);
     }
-    match duration::parse(text) {
+    match orama_proto::quantities::parse_duration_with_unit(text) {
         Some(duration) => Ok(Some(duration).filter(|d| !d.is_zero())),
         None => Err(SqlError::invalid(format!(
             "freshness is {}: a duration such as \"2s\", \"500ms\" or \"1m30s\" is expected",

@@ -10,6 +10,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use opentelemetry_proto::tonic::resource::v1::Resource;
 use orama_proto::limits::KIB;
+use orama_proto::log_limiter::LogLimiter;
 use prost::Message;
 use reqwest::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderValue, RETRY_AFTER};
 use reqwest::{Certificate, Client, redirect};
@@ -18,7 +19,6 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::metrics::Metrics;
 use super::options::Target;
 use super::queue::{Entry, Queue};
-use crate::log_limiter::LogLimiter;
 
 /// The first pause between two tries. It doubles until the export times out.
 const FIRST_BACKOFF: Duration = Duration::from_millis(250);

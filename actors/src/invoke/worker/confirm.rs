@@ -4,12 +4,11 @@ use std::future::Future;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use orama_proto::log_limiter::LogLimiter;
 use orama_proto::metrics::Counters;
 use prometheus::{IntCounter, Registry};
 use tokio::sync::Mutex;
 use tokio::time::timeout_at;
-
-use crate::log_limiter::LogLimiter;
 
 /// How long a confirmation may delay an answer.
 pub(super) const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use orama_proto::ApiError;
 use orama_proto::invocation::Trigger;
+use orama_proto::log_limiter::LogLimiter;
 
 use super::attempt::Request;
 use super::invoke::Invoker;
@@ -15,7 +16,6 @@ use super::retry;
 use crate::admission::cpu::{FunctionCost, Meter, Shedder, Work};
 use crate::instrumentation::telemetry::Span;
 use crate::invoke::Completed;
-use crate::log_limiter::LogLimiter;
 use crate::runtime::{Call, Outcome, PartialOutcome, PreparedModule};
 
 /// After an invocation that was not measured and took longer than this, the next one is measured.

@@ -5,11 +5,11 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use orama_proto::command::MetaCommand;
+use orama_proto::log_limiter::LogLimiter;
 use orama_proto::sql::SqlError;
 use orama_proto::{RequestId, Timestamp};
 
 use super::{AuditLog, table};
-use crate::log_limiter::LogLimiter;
 
 /// Records per transaction, so that the largest ones fit into a log entry.
 const BATCH: usize = 100;

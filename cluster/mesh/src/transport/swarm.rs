@@ -13,6 +13,7 @@ use libp2p::gossipsub::Event;
 use libp2p::swarm::dial_opts::DialOpts;
 use libp2p::swarm::{ConnectionId, DialError, ListenError, SwarmEvent};
 use libp2p::{PeerId, Swarm};
+use orama_proto::log_limiter::LogLimiter;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
@@ -22,7 +23,6 @@ use crate::addresses::ip_of;
 use crate::gossip::{self, GossipWork, Heard};
 use crate::key::node_of;
 use crate::link::{End, Link};
-use crate::log_limiter::LogLimiter;
 use crate::shared::Shared;
 use crate::{MeshError, link_task};
 use orama_proto::NodeId;
@@ -84,7 +84,7 @@ impl Driver {
             commands,
             gossip,
             dials: HashMap::new(),
-            quiet: LogLimiter::new(),
+            quiet: LogLimiter::every(crate::LOG_INTERVAL),
         }
     }
 
@@ -263,7 +263,7 @@ impl Driver {
                     self.shared.not_listening(&address);
                 }
             }
-            SwarmEvent::ListenerError { error, .. } if self.quiet.due(None).is_some() => {
+            SwarmEvent::ListenerError { error, .. } if self.quiet.due_for(None).is_some() => {
                 tracing::warn!(%error, "a connection could not be accepted");
             }
             _ => {}
@@ -345,7 +345,7 @@ impl Driver {
         };
         self.shared.metrics.refused();
         // Ports change with every try; the machine does not.
-        if let Some(suppressed) = self.quiet.due(ip_of(from)) {
+        if let Some(suppressed) = self.quiet.due_for(ip_of(from)) {
             tracing::warn!(address = %from, %reason, suppressed, "a connection to the mesh was not admitted");
         }
     }

@@ -1,8 +1,7 @@
 //! Metrics of transfers between nodes.
 
-use prometheus::{Histogram, HistogramOpts, IntCounter, Registry};
-
 use orama_proto::metrics::Counters;
+use prometheus::{Histogram, HistogramOpts, IntCounter, Registry};
 
 /// Handles of the metrics of transfers.
 #[derive(Debug, Clone)]

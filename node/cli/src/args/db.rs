@@ -5,8 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use encoding_rs::Encoding;
 use orama_proto::Timestamp;
-
-use crate::quantities::parse_duration;
+use orama_proto::quantities::parse_duration;
 
 /// `orama db …`
 #[derive(Debug, Subcommand)]

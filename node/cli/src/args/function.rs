@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use clap::{ArgGroup, Args, Subcommand};
 use orama_proto::Timestamp;
+use orama_proto::quantities::parse_duration;
 
 use crate::function::{Language, Purpose};
-use crate::quantities::parse_duration;
 
 /// `orama function …`
 #[derive(Debug, Subcommand)]

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use clap::Subcommand;
 use orama_proto::Scope;
-
-use crate::quantities::parse_duration;
+use orama_proto::quantities::parse_duration;
 
 /// `orama namespace …`
 #[derive(Debug, Subcommand)]

@@ -206,25 +206,7 @@ fn time(text: &str) -> Result<Option<Duration>, ApiError> {
         let text = format!("ttl: {text:?} is not a duration such as 300ms, 30s, 5m or 1h30m");
         ApiError::validation(text)
     };
-    let (mut rest, mut seconds) = (text, 0.0);
-    while !rest.is_empty() && text != "0" {
-        let digits = rest.find(|c: char| !c.is_ascii_digit() && c != '.');
-        let (number, after) = rest.split_at(digits.ok_or_else(wrong)?);
-        let end = after.find(|c: char| c.is_ascii_digit() || c == '.');
-        let (unit, after) = after.split_at(end.unwrap_or(after.len()));
-        let factor = match unit {
-            "ns" => 1e-9,
-            "us" | "µs" | "μs" => 1e-6,
-            "ms" => 1e-3,
-            "s" => 1.0,
-            "m" => 60.0,
-            "h" => 3_600.0,
-            _ => return Err(wrong()),
-        };
-        seconds += number.parse::<f64>().map_err(|_| wrong())? * factor;
-        rest = after;
-    }
-    let time = Duration::try_from_secs_f64(seconds).map_err(|_| wrong())?;
+    let time = orama_proto::quantities::parse_duration_with_unit(text).ok_or_else(wrong)?;
     Ok((!time.is_zero()).then_some(time))
 }
 
@@ -267,6 +249,7 @@ mod tests {
             ("2s", Some(2.0)),
             ("1h30m", Some(5_400.0)),
             ("1.5s", Some(1.5)),
+            ("7d", Some(604_800.0)),
             ("300ms", Some(0.3)),
             ("0", None),
             ("0s", None),
@@ -278,7 +261,6 @@ mod tests {
             "-5s",
             "s",
             "1 h",
-            "1d",
             "1e9h",
             "..s",
             "9999999999999999999999999h",

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use actix_web::HttpResponse;
-use orama_cli::quantities::parse_duration;
 use orama_proto::api::{LogsDeleted, LogsPage, LogsResponse};
 use orama_proto::id::trace_named;
 use orama_proto::invocation::{InvocationStatus, first_id_at};
 use orama_proto::journal::{JournalQuery, JournalRange};
 use orama_proto::limits::{LOGS_DEFAULT, LOGS_MAX, LOGS_TEXT_MAX_BYTES};
+use orama_proto::quantities::parse_duration;
 use orama_proto::{ApiError, FunctionName, Namespace, RequestId, Timestamp};
 
 use super::Api;
