@@ -1,6 +1,8 @@
 //! Instructions per invocation, counted by callgrind. Counts vary by one percent between runs, where times vary by a
 //! third. Counts of different build profiles are not comparable.
 
+pub(crate) mod http;
+
 use std::fmt::Write as _;
 use std::process::Command;
 

@@ -53,6 +53,9 @@ const PAGE: &[Benchmark] = &[
         Box::pin(invocation::waiting::sleeping())
     }),
     ("instructions", || Box::pin(instructions::section())),
+    ("instructions/http", || {
+        Box::pin(instructions::http::section())
+    }),
     ("cold_start", || Box::pin(cold_start::section())),
     ("invocation/restart", || {
         Box::pin(invocation::waiting::restart())
@@ -107,6 +110,7 @@ const BY_NAME: &[Benchmark] = &[
         || Box::pin(invocation::older::section()),
     ),
     ("scaling/older", || Box::pin(scaling::older::section())),
+    ("sql/older", || Box::pin(sql::older::section())),
 ];
 
 fn main() -> ExitCode {

@@ -5,6 +5,7 @@
 pub(crate) mod databases;
 pub(crate) mod history;
 pub(crate) mod neighbour;
+pub(crate) mod older;
 pub(crate) mod reads;
 pub(crate) mod search;
 pub(crate) mod transactions;

@@ -1,0 +1,90 @@
+//! Instructions of a whole node for one HTTP request. With `ORAMA_OLDER`, that binary is counted too.
+
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, ensure};
+use orama_benches::figures::median;
+use orama_benches::load::{Connection, Request};
+use orama_tests::{Deploy, Node, guests, orama_binary};
+
+use super::INPUT;
+
+const RUNS: usize = 5;
+const REQUESTS: u32 = 1_000;
+const FETCH_ECHO: &str =
+    "export default { fetch: async (request) => Response.json(await request.json()) };";
+
+pub(crate) async fn section() -> anyhow::Result<String> {
+    let mut text = format!(
+        "## Instructions per HTTP request\n\n\
+         Callgrind counts all threads of a node that echoes 16 bytes on one connection. Medians of {RUNS} runs of \
+         {REQUESTS} requests.\n\n| Binary | WAT | JavaScript `fetch` handler |\n|---|---|---|\n"
+    );
+    let this = count(orama_binary()).await?;
+    writeln!(text, "| This | {:.0} | {:.0} |", this[0], this[1])?;
+    if let Some(older) = std::env::var_os("ORAMA_OLDER") {
+        let older = count(older.into()).await?;
+        writeln!(text, "| Older | {:.0} | {:.0} |", older[0], older[1])?;
+        let [wat, script] = [0, 1].map(|guest| this[guest] / older[guest]);
+        writeln!(text, "| Ratio | **{wat:.3}** | **{script:.3}** |")?;
+    }
+    Ok(text)
+}
+
+/// Returns the instructions per request of each guest.
+async fn count(binary: PathBuf) -> anyhow::Result<Vec<f64>> {
+    let dumps = tempfile::tempdir()?;
+    let output = format!("--callgrind-out-file={}/dump", dumps.path().display());
+    let wrapper = ["valgrind", "--quiet", "--tool=callgrind", &output];
+    let node = Node::builder()
+        .binary(binary)
+        .wrapper(wrapper.map(str::to_owned).into())
+        .env("ORAMA_LOG", "warn")
+        .env("ORAMA_WORKERS", "1")
+        // Each slot reserves gigabytes of address space, of which Valgrind has little.
+        .env("ORAMA_MAX_RUNNING", "4")
+        .start()
+        .await;
+    let tenant = node.tenant("bench").await;
+    let mut medians = Vec::new();
+    for (name, module) in [
+        ("wat", guests::echo()),
+        ("script", guests::script(FETCH_ECHO)),
+    ] {
+        tenant.deploy(Deploy::new(name, &module)).await;
+        let path = format!("/v1/functions/{name}/invoke");
+        let request = Request::post(&path, &tenant.credential, INPUT).expecting(INPUT);
+        let mut connection = Connection::open(node.addr()).await?;
+        let mut runs = Vec::new();
+        for _ in 0..=RUNS {
+            for _ in 0..REQUESTS {
+                connection.exchange(&request).await?;
+            }
+            runs.push(since_last_dump(&node, dumps.path()).await? / f64::from(REQUESTS));
+        }
+        // The first run includes the deploy.
+        medians.push(median(runs.split_off(1)));
+    }
+    Ok(medians)
+}
+
+async fn since_last_dump(node: &Node, dumps: &Path) -> anyhow::Result<f64> {
+    let mut vgdb = tokio::process::Command::new("vgdb");
+    let output = vgdb
+        .arg(format!("--pid={}", node.pid()))
+        .arg("dump")
+        .output()
+        .await?;
+    ensure!(output.status.success(), "{output:?}");
+    let mut total = None;
+    for file in std::fs::read_dir(dumps)? {
+        let path = file?.path();
+        let dump = std::fs::read_to_string(&path)?;
+        if let Some(count) = dump.lines().find_map(|line| line.strip_prefix("totals: ")) {
+            total = Some(count.parse()?);
+        }
+        std::fs::remove_file(path)?;
+    }
+    total.context("callgrind wrote no dump")
+}
