@@ -5,7 +5,7 @@ type Json<T> = T extends { content: { "application/json": infer Body } } ? Body 
 type Route<M extends string> = { [P in keyof paths]: paths[P] extends Record<M, object> ? P : never }[keyof paths];
 type Operation<P extends keyof paths, M> = paths[P][M & keyof paths[P]];
 type Value = string | number | bigint | null | undefined;
-type Names<T, Place extends string> = T extends { parameters: { [_ in Place]?: infer All } }
+type Names<T, Source extends string> = T extends { parameters: { [_ in Source]?: infer All } }
   ? [NonNullable<All>] extends [never]
     ? never
     : keyof NonNullable<All>

@@ -10,9 +10,9 @@ use tracing_subscriber::{EnvFilter, Layer};
 
 use crate::config::{Config, LogFormat};
 
-/// Libraries whose level is lowered; the user's own filter has priority. openraft logs an error when a peer is
-/// away or when it was told to stop. The groups report themselves what matters of that. actix-http logs an error
-/// when a function fails in the middle of its response, which is in the function's log.
+/// Lowers the level of noisy libraries; the user's filter takes precedence. openraft logs errors for unreachable peers
+/// and at shutdown, and our Raft groups log the relevant cases themselves. actix-http logs an error when a function
+/// fails in the middle of its response, which the function's log already records.
 const QUIET: &str = "openraft=off,actix_http::h1::dispatcher=off,sled=warn,actix_server=warn,actix_web=warn,wasmtime=warn,cranelift=warn";
 
 /// Drops the error that actix-server logs when a client connects just as its workers stop. A worker that dies at any
@@ -62,14 +62,14 @@ pub fn start(config: &Config) -> anyhow::Result<LogFormat> {
     Ok(format)
 }
 
-/// Logs warnings of a command that works on a directory and ends.
+/// Starts logging only warnings, for offline commands such as `orama node recover`.
 pub fn start_quiet() {
     let started = tracing_subscriber::fmt()
         .with_env_filter(EnvFilter::new(format!("warn,{QUIET}")))
         .with_writer(std::io::stderr)
         .with_ansi(std::io::stderr().is_terminal())
         .try_init();
-    // There is one already: it does as well.
+    // This fails only if a subscriber is already installed, which is fine.
     drop(started);
 }
 

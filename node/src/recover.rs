@@ -12,8 +12,8 @@ use orama_proto::{GroupId, Timestamp};
 
 use crate::{boot, config, logging};
 
-/// Namespaces that are named of each group; of further ones their number is.
-const NAMED: usize = 8;
+/// The number of namespaces that are listed for each group. The rest are only counted.
+const NAMESPACES_LISTED: usize = 8;
 
 /// Runs the command. Returns its output.
 pub fn run(args: NodeRecoverArgs) -> anyhow::Result<String> {
@@ -27,15 +27,15 @@ pub fn run(args: NodeRecoverArgs) -> anyhow::Result<String> {
     }
     let dirs = std::iter::once(dir).chain(args.others);
     let all: Result<Vec<DirectoryReport>, _> = dirs.map(|dir| recovery::inspect(&dir)).collect();
-    Ok(compared(&all.map_err(plain)?)?)
+    Ok(compare(&all.map_err(without_source)?)?)
 }
 
-fn plain(error: recovery::RecoveryError) -> anyhow::Error {
+fn without_source(error: recovery::RecoveryError) -> anyhow::Error {
     anyhow::anyhow!("{error}")
 }
 
 fn finish(dir: PathBuf) -> anyhow::Result<String> {
-    Ok(match recovery::finish(&dir).map_err(plain)? {
+    Ok(match recovery::finish(&dir).map_err(without_source)? {
         true => "Cleanup of orphaned files, modules and databases is enabled again.".into(),
         false => format!("{}: there was nothing to finish.", dir.display()),
     })
@@ -44,9 +44,9 @@ fn finish(dir: PathBuf) -> anyhow::Result<String> {
 fn force_new_cluster(dir: PathBuf, others: &[PathBuf], lose: &[String]) -> anyhow::Result<String> {
     let lose = lose.iter().map(|name| group(name));
     let lose = lose.collect::<anyhow::Result<Vec<GroupId>>>()?;
-    let left = boot::runtime()?.block_on(recovery::force_new_cluster(&dir, others, &lose));
-    let left = left.map_err(plain)?;
-    let cluster = left
+    let report = boot::runtime()?.block_on(recovery::force_new_cluster(&dir, others, &lose));
+    let report = report.map_err(without_source)?;
+    let cluster = report
         .topology
         .cluster
         .map_or_else(String::new, |c| c.to_string());
@@ -63,42 +63,42 @@ Cleanup of orphaned files, modules and databases is paused. After you have check
 fn group(name: &str) -> anyhow::Result<GroupId> {
     let number = name.strip_prefix("data-").and_then(|n| n.parse().ok());
     let number = number.filter(|number| *number > 0);
-    let wrong = || {
+    let invalid = || {
         format!(
             "--accept-data-loss: {name:?} is not a data group; data groups are named data-1, data-2 and so on"
         )
     };
-    number.map(GroupId).with_context(wrong)
+    number.map(GroupId).with_context(invalid)
 }
 
-/// What each directory has, and the one to start from.
-fn compared(all: &[DirectoryReport]) -> Result<String, std::fmt::Error> {
+/// Describes each directory, and recommends the directory to recover from.
+fn compare(all: &[DirectoryReport]) -> Result<String, std::fmt::Error> {
     let mut text = String::new();
     let best = match recovery::best(all) {
         Ok(best) => best,
         Err(error) => return Ok(error.to_string()),
     };
-    for left in all {
-        describe(&mut text, left, all)?;
+    for report in all {
+        describe(&mut text, report, all)?;
     }
     let Some(best) = best else { return Ok(text) };
     let dir = best.path.display();
-    let mut with = BTreeSet::new();
+    let mut other_dirs = BTreeSet::new();
     if all.len() > 1 {
         writeln!(text, "Start from {dir}.")?;
         for group in best.groups.iter().map(|g| g.group) {
             let further = recovery::furthest(all, group);
-            if let Some(left) = further.filter(|left| !as_far(best, left, group)) {
-                let other = left.path.display().to_string();
+            if let Some(report) = further.filter(|report| !is_as_recent(best, report, group)) {
+                let other = report.path.display().to_string();
                 writeln!(
                     text,
                     "{other} has a newer copy of {group}, which will be used."
                 )?;
-                with.insert(other);
+                other_dirs.insert(other);
             }
         }
     }
-    let with: String = with.iter().map(|dir| format!(" {dir}")).collect();
+    let other_dirs: String = other_dirs.iter().map(|dir| format!(" {dir}")).collect();
     let lose = recovery::missing(best, all);
     let lose: String = lose
         .map(|g| format!(" --accept-data-loss {}", g.group))
@@ -106,43 +106,44 @@ fn compared(all: &[DirectoryReport]) -> Result<String, std::fmt::Error> {
     writeln!(
         text,
         "Nothing was changed. Only if the quorum is permanently lost, back up the directories, then run:
-  orama node recover --yes --data-dir {dir}{with}{lose}"
+  orama node recover --yes --data-dir {dir}{other_dirs}{lose}"
     )?;
     Ok(text)
 }
 
-fn as_far(one: &DirectoryReport, other: &DirectoryReport, group: GroupId) -> bool {
-    let reached = |left: &DirectoryReport| left.groups.iter().find(|g| g.group == group)?.reached;
+fn is_as_recent(one: &DirectoryReport, other: &DirectoryReport, group: GroupId) -> bool {
+    let reached =
+        |report: &DirectoryReport| report.groups.iter().find(|g| g.group == group)?.reached;
     reached(one) >= reached(other)
 }
 
 fn describe(
     text: &mut String,
-    left: &DirectoryReport,
+    report: &DirectoryReport,
     all: &[DirectoryReport],
 ) -> std::fmt::Result {
-    let topology = &left.topology;
-    let name = topology.nodes.get(&left.node).map_or("?", |m| &m.name);
+    let topology = &report.topology;
+    let name = topology.nodes.get(&report.node).map_or("?", |m| &m.name);
     let members: Vec<&str> = topology.nodes.values().map(|m| m.name.as_str()).collect();
     let cluster = topology.cluster.map_or_else(String::new, |c| c.to_string());
-    let (dir, members) = (left.path.display(), members.join(", "));
+    let (dir, members) = (report.path.display(), members.join(", "));
     writeln!(
         text,
         "{dir}: node {name} of cluster {cluster} with {members}"
     )?;
-    for group in &left.groups {
+    for group in &report.groups {
         let name = group.group.to_string();
         let Some(reached) = group.reached else {
-            let what = match group.formed {
+            let state = match group.formed {
                 true => format!("NO COPY HERE{}", namespaces(group)),
                 false => "was never initialized".into(),
             };
-            writeln!(text, "  {name:<9} {what}")?;
+            writeln!(text, "  {name:<9} {state}")?;
             continue;
         };
         let furthest = all.len() > 1
             && recovery::furthest(all, group.group)
-                .is_some_and(|best| as_far(left, best, group.group));
+                .is_some_and(|best| is_as_recent(report, best, group.group));
         let mark = if furthest { ", furthest" } else { "" };
         let at = reached.at.map_or_else(
             || "no change in its log".into(),
@@ -159,12 +160,16 @@ fn describe(
 
 /// The namespaces whose databases are lost with a group.
 fn namespaces(group: &GroupReport) -> String {
-    let names = group.namespaces.iter().take(NAMED).map(|n| n.as_str());
+    let names = group
+        .namespaces
+        .iter()
+        .take(NAMESPACES_LISTED)
+        .map(|n| n.as_str());
     let names: Vec<&str> = names.collect();
     match group.namespaces.len() {
         0 => ", and it holds no database of a known namespace".into(),
-        all if all > NAMED => {
-            let (names, more) = (names.join(", "), all - NAMED);
+        all if all > NAMESPACES_LISTED => {
+            let (names, more) = (names.join(", "), all - NAMESPACES_LISTED);
             format!(": the databases of {names} and {more} others")
         }
         _ => format!(": the databases of {}", names.join(", ")),

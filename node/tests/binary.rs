@@ -5,19 +5,19 @@ use std::io::Write;
 use std::process::{Command, Output, Stdio};
 
 #[test]
-fn it_tells_its_version() {
+fn version_flag_prints_the_version() {
     let output = Command::new(env!("CARGO_BIN_EXE_orama"))
         .arg("--version")
         .output()
         .unwrap();
-    let said = String::from_utf8_lossy(&output.stdout);
+    let printed = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{output:?}");
-    assert!(said.starts_with("orama "), "{said}");
-    assert!(said.contains(env!("CARGO_PKG_VERSION")), "{said}");
+    assert!(printed.starts_with("orama "), "{printed}");
+    assert!(printed.contains(env!("CARGO_PKG_VERSION")), "{printed}");
 }
 
 #[test]
-fn it_is_its_own_compiler() {
+fn compile_module_compiles_stdin() {
     let compile = |module: &[u8]| -> Output {
         let mut child = Command::new(env!("CARGO_BIN_EXE_orama"))
             .arg("compile-module")
@@ -38,7 +38,7 @@ fn it_is_its_own_compiler() {
 }
 
 #[test]
-fn the_compiler_limits_itself_before_it_reads() {
+fn compiler_sets_resource_limits_before_reading_input() {
     let mut child = Command::new(env!("CARGO_BIN_EXE_orama"))
         .arg("compile-module")
         .stdin(Stdio::piped())
@@ -53,12 +53,12 @@ fn the_compiler_limits_itself_before_it_reads() {
         let hard = line.split_whitespace().rev().nth(1).unwrap();
         hard.parse().ok()
     };
-    // Taken after the one for memory. Core files may be forbidden where the test runs.
+    // The CPU limit is set after the memory limit. The core file limit may already be 0, so it proves nothing.
     while limit("Max cpu time") != Some(120) {
         std::thread::yield_now();
     }
     assert_eq!(limit("Max data size"), Some(2048 * 1024 * 1024));
     drop(child.stdin.take());
-    // Nothing is no module.
+    // Empty input is not a valid module.
     assert_eq!(child.wait().unwrap().code(), Some(1));
 }

@@ -20,26 +20,25 @@ use super::{App, dispatch};
 /// The timeout for checking whether the registered `local` node is running.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The data directory of a development node that is started here: `wanted`, unless that is where the command
-/// line keeps credentials.
-pub fn data_dir(wanted: &Path) -> PathBuf {
-    data_dir_beside(Home::from_env().ok().as_ref(), wanted)
+/// The data directory of a development node: `requested`, unless the CLI stores its credentials there.
+pub fn data_dir(requested: &Path) -> PathBuf {
+    data_dir_beside(Home::from_env().ok().as_ref(), requested)
 }
 
-fn data_dir_beside(home: Option<&Home>, wanted: &Path) -> PathBuf {
-    let is_home = home.is_some_and(|home| place(home.path()) == place(wanted))
+fn data_dir_beside(home: Option<&Home>, requested: &Path) -> PathBuf {
+    let is_home = home.is_some_and(|home| normalize(home.path()) == normalize(requested))
         || ["environments.json", "credentials.json"]
             .iter()
-            .any(|file| wanted.join(file).exists());
+            .any(|file| requested.join(file).exists());
     // Earlier releases could put a node's data there, which is still used if it exists.
-    if is_home && !wanted.join("FORMAT").exists() {
-        return wanted.join("dev");
+    if is_home && !requested.join("FORMAT").exists() {
+        return requested.join("dev");
     }
-    wanted.to_owned()
+    requested.to_owned()
 }
 
 /// Normalises a path that may not exist yet.
-fn place(path: &Path) -> Option<PathBuf> {
+fn normalize(path: &Path) -> Option<PathBuf> {
     let path = absolute(path).ok()?;
     match (path.parent()?.canonicalize(), path.file_name()) {
         (Ok(parent), Some(name)) => Some(parent.join(name)),
@@ -95,7 +94,7 @@ async fn register_in(
     let parsed = base_url(url)?;
     let url = key_of(&parsed);
     let port = parsed.port_or_known_default().unwrap_or_default();
-    let other = another_node(&home, port).await?;
+    let other = is_another_node_running(&home, port).await?;
     // Credentials are stored first, so that an active environment always has its key.
     Credentials::update(&home, |all| {
         all.set_key(&url, namespace, api_key, DefaultKey::Yes);
@@ -122,9 +121,8 @@ async fn register_in(
     })
 }
 
-/// Whether the environment `local` points at a node that accepts the key stored for it, and that is not the one at this
-/// port of this machine.
-async fn another_node(home: &Home, port: u16) -> Result<bool, CliError> {
+/// Whether the environment `local` points at a running node on another port that accepts the stored key.
+async fn is_another_node_running(home: &Home, port: u16) -> Result<bool, CliError> {
     let environments = Environments::load(home)?;
     let local = environments.find(LOCAL);
     let Some(url) = local.and_then(|local| base_url(&local.gateway_url).ok()) else {
@@ -138,9 +136,9 @@ async fn another_node(home: &Home, port: u16) -> Result<bool, CliError> {
         return Ok(false);
     }
     let client = Client::new(url, Some(Token::new(key.api_key().to_owned())))?;
-    let asked = client.get(&["functions"], &[]);
+    let request = client.get(&["functions"], &[]);
     Ok(matches!(
-        tokio::time::timeout(RESPONSE_TIMEOUT, asked).await,
+        tokio::time::timeout(RESPONSE_TIMEOUT, request).await,
         Ok(Ok(_))
     ))
 }
@@ -168,22 +166,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_s_data_keeps_out_of_the_command_line_s_folder() {
+    fn data_dir_avoids_the_cli_home() {
         let dir = tempfile::tempdir().unwrap();
-        let wanted = dir.path().join(".orama");
-        let chosen = |home: &Path| data_dir_beside(Some(&Home::at(home)), &wanted);
-        assert_eq!(chosen(&dir.path().join("elsewhere")), wanted);
-        // Also before the folder exists, and by another name of the same place.
-        assert_eq!(chosen(&wanted), wanted.join("dev"));
+        let requested = dir.path().join(".orama");
+        let chosen = |home: &Path| data_dir_beside(Some(&Home::at(home)), &requested);
+        assert_eq!(chosen(&dir.path().join("elsewhere")), requested);
+        // This also works before the folder exists, and through a symbolic link.
+        assert_eq!(chosen(&requested), requested.join("dev"));
         let link = dir.path().join("link");
         std::os::unix::fs::symlink(dir.path(), &link).unwrap();
-        assert_eq!(chosen(&link.join(".orama")), wanted.join("dev"));
-        std::fs::create_dir(&wanted).unwrap();
-        std::fs::write(wanted.join("credentials.json"), "{}").unwrap();
-        assert_eq!(chosen(&dir.path().join("elsewhere")), wanted.join("dev"));
-        // What an earlier release put there is found again.
-        std::fs::write(wanted.join("FORMAT"), "3\n").unwrap();
-        assert_eq!(chosen(&wanted), wanted);
+        assert_eq!(chosen(&link.join(".orama")), requested.join("dev"));
+        std::fs::create_dir(&requested).unwrap();
+        std::fs::write(requested.join("credentials.json"), "{}").unwrap();
+        assert_eq!(chosen(&dir.path().join("elsewhere")), requested.join("dev"));
+        // The data of an earlier release is still used.
+        std::fs::write(requested.join("FORMAT"), "3\n").unwrap();
+        assert_eq!(chosen(&requested), requested);
     }
 
     fn active(home: &Home) -> (String, String) {
@@ -192,20 +190,20 @@ mod tests {
         (active.name.clone(), active.gateway_url.clone())
     }
 
-    async fn introduced(home: &Home, url: &str, key: &str) -> RegisteredNode {
+    async fn registered(home: &Home, url: &str, key: &str) -> RegisteredNode {
         register_in(home.clone(), url, "default", key, "adm")
             .await
             .unwrap()
     }
 
     #[tokio::test]
-    async fn a_development_node_becomes_local() {
+    async fn dev_node_registers_as_the_local_environment() {
         let dir = tempfile::tempdir().unwrap();
         let home = Home::at(dir.path());
         let url = "http://127.0.0.1:1";
-        drop(introduced(&home, url, "ak_1:default").await);
+        drop(registered(&home, url, "ak_1:default").await);
         // A second start replaces the key.
-        let again = introduced(&home, "http://127.0.0.1:1/", "ak_2:default").await;
+        let again = registered(&home, "http://127.0.0.1:1/", "ak_2:default").await;
         assert_eq!((again.environment.as_str(), &again.active), (LOCAL, &None));
         drop(again);
         assert_eq!(active(&home), (LOCAL.to_owned(), url.to_owned()));
@@ -218,19 +216,19 @@ mod tests {
         assert_eq!(key(url).as_deref(), Some("ak_2:default"));
         assert_eq!(credentials.admin_token(url), Some("adm"));
         assert_eq!(key("http://127.0.0.1:2"), None, "bound to its URL");
-        // Nobody is there any more, so the next node takes the name over.
-        let next = introduced(&home, "http://127.0.0.1:2", "ak_3:default").await;
+        // The first node is not running, so the next node takes over the name.
+        let next = registered(&home, "http://127.0.0.1:2", "ak_3:default").await;
         assert_eq!(next.environment, LOCAL);
         assert_eq!(active(&home).1, "http://127.0.0.1:2");
     }
 
     #[tokio::test]
-    async fn a_second_node_leaves_the_first_one_its_name() {
+    async fn second_dev_node_gets_its_own_environment() {
         let dir = tempfile::tempdir().unwrap();
         let home = Home::at(dir.path());
         let first = ScriptedGateway::start(vec![(200, "{}".into())]).await;
-        let one = introduced(&home, &first.url, "ak_1:default").await;
-        let two = introduced(&home, "http://127.0.0.1:2", "ak_2:default").await;
+        let one = registered(&home, &first.url, "ak_1:default").await;
+        let two = registered(&home, "http://127.0.0.1:2", "ak_2:default").await;
         let local = (LOCAL.to_owned(), first.url.clone());
         assert_eq!(two.environment, "local-2");
         assert_eq!(two.active, Some(local.clone()));

@@ -13,7 +13,7 @@ pub const CODE_PAGE: &str =
 /// Why bytes cannot be decoded as text.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NotText {
-    /// They are not UTF-8, and nothing marks another encoding.
+    /// The bytes are not UTF-8, and no byte-order mark names another encoding.
     #[error("it is not UTF-8 in line {line}, at byte {at}")]
     NotUtf8 {
         /// Counted from 1.
@@ -21,7 +21,7 @@ pub enum NotText {
         /// Counted from 0.
         at: usize,
     },
-    /// They are invalid in the encoding that their mark, their first bytes or the caller names.
+    /// The bytes are invalid in the detected or requested encoding.
     #[error("it is not valid {0}")]
     Damaged(&'static str),
 }
@@ -34,14 +34,14 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
 /// Decodes a file in this code page, unless a byte-order mark names another encoding.
 pub fn decode_as<'a>(
     bytes: &'a [u8],
-    unmarked: &'static Encoding,
+    fallback: &'static Encoding,
 ) -> Result<Cow<'a, str>, NotText> {
     let (encoding, mark) = match (Encoding::for_bom(bytes), bytes) {
         (Some(marked), _) => marked,
-        // No text begins with NUL or has it in second place, but for UTF-16 without a mark.
+        // A NUL in the first two bytes only occurs in UTF-16 without a byte-order mark.
         (None, [0, 1..=255, ..]) => (UTF_16BE, 0),
         (None, [1..=255, 0, ..]) => (UTF_16LE, 0),
-        (None, _) => (unmarked, 0),
+        (None, _) => (fallback, 0),
     };
     let rest = bytes.get(mark..).unwrap_or_default();
     if let Some(text) = encoding.decode_without_bom_handling_and_without_replacement(rest) {
@@ -57,8 +57,8 @@ pub fn decode_as<'a>(
 }
 
 /// Decodes bytes without copying them if they are UTF-8 without a mark.
-pub fn into_text(bytes: Vec<u8>, unmarked: &'static Encoding) -> Result<String, NotText> {
-    let changed = match decode_as(&bytes, unmarked)? {
+pub fn into_text(bytes: Vec<u8>, fallback: &'static Encoding) -> Result<String, NotText> {
+    let changed = match decode_as(&bytes, fallback)? {
         Cow::Borrowed(text) if text.len() == bytes.len() => None,
         text => Some(text.into_owned()),
     };
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mark_is_obeyed_and_taken_off() {
+    fn byte_order_mark_selects_the_encoding_and_is_removed() {
         let marked = format!("\u{feff}{TEXT}");
         for bytes in [
             TEXT.as_bytes().to_vec(),
@@ -106,14 +106,14 @@ mod tests {
             assert!(decode_as(&bytes, WINDOWS_1252).is_ok());
             assert_eq!(into_text(bytes, UTF_8).unwrap(), TEXT);
         }
-        // What begins as most text does is known without one.
+        // UTF-16 that starts with an ASCII character is detected without a byte-order mark.
         let bytes = utf16(u16::to_le_bytes, "SELECT 'é'");
         assert_eq!(decode(&bytes).unwrap(), "SELECT 'é'");
         assert_eq!(decode(b"").unwrap(), "");
     }
 
     #[test]
-    fn what_is_no_text_says_where() {
+    fn invalid_utf8_error_names_the_offset() {
         let error = decode(b"a\nb\xff").unwrap_err();
         assert_eq!(error, NotText::NotUtf8 { line: 2, at: 3 });
         let marked = decode(b"\xef\xbb\xbf\n\xe9 ").unwrap_err();
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_come_as_they_are_piped_in() {
+    fn piped_utf8_and_utf16_are_read_as_lines() {
         let read = |bytes: Vec<u8>| -> Vec<String> {
             let lines = lines(Cursor::new(bytes), 1 << 20).unwrap().lines();
             lines.map(Result::unwrap).collect()

@@ -2,7 +2,7 @@
 import { credential, events, signOut } from "./session.js";
 
 /** How long the node may take for a trivial request. */
-const PATIENCE_MILLIS = 5000;
+const TIMEOUT_MILLIS = 5000;
 
 /** An error response, or `UNREACHABLE` if there was no response. */
 export class ApiError extends Error {
@@ -52,7 +52,7 @@ function recovery() {
   return (outage ??= (async () => {
     events.dispatchEvent(new CustomEvent("connection", { detail: false }));
     do await sleep(1000);
-    while (!(await fetch("/v1/health", { signal: AbortSignal.timeout(PATIENCE_MILLIS) }).catch(() => undefined))?.ok);
+    while (!(await fetch("/v1/health", { signal: AbortSignal.timeout(TIMEOUT_MILLIS) }).catch(() => undefined))?.ok);
     outage = undefined;
     events.dispatchEvent(new CustomEvent("connection", { detail: true }));
   })());
@@ -63,7 +63,7 @@ function recovery() {
  * @param {AbortSignal} signal
  */
 export async function heartbeat(signal) {
-  const timer = setTimeout(recovery, PATIENCE_MILLIS);
+  const timer = setTimeout(recovery, TIMEOUT_MILLIS);
   const api = client(signal, credential("key") ? "key" : "admin");
   await api.get("/v1/auth/whoami").catch(() => {});
   clearTimeout(timer);

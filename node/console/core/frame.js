@@ -1,4 +1,4 @@
-// What surrounds every page: the sidebar and the banner of an outage.
+// The layout around every page: the sidebar and the outage banner.
 import { button } from "../ui/form.js";
 import { icon } from "../ui/icons.js";
 import { fill, h } from "./dom.js";
@@ -37,11 +37,11 @@ events.addEventListener("connection", (event) => {
 export function drawSidebar(current) {
   /** @param {string} path @param {string} title */
   const entry = (path, title) => {
-    const isCurrent = path === current?.path || path === current?.place;
+    const isCurrent = path === current?.path || path === current?.parent;
     return h("a", { href: link(path), title, "aria-current": isCurrent && "page" }, icon(path), h("span", title));
   };
   const sections = SECTIONS.map((section) => {
-    const routes = ROUTES.filter((route) => route.place === section && can(...route.needs));
+    const routes = ROUTES.filter((route) => route.parent === section && can(...route.needs));
     const entries = routes.map((route) => entry(route.path, route.title));
     return routes.length > 0 && h("div", { role: "group", "aria-label": section }, h("small", section), entries);
   });

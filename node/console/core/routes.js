@@ -6,10 +6,10 @@
  * @property {string} title
  * @property {Permission[]} needs any one of these opens the page
  * @property {() => Promise<{ default: (view: View) => Child | Promise<Child> }>} load
- * @property {string} place its section of the sidebar, or the path of the entry that it belongs to
+ * @property {string} parent its section of the sidebar, or the path of the entry that it belongs to
  */
 
-/** @type {[Route["place"], Route["path"], Route["title"], Route["needs"], Route["load"]][]} */
+/** @type {[Route["parent"], Route["path"], Route["title"], Route["needs"], Route["load"]][]} */
 const table = [
   ["Monitor", "overview", "Overview", ["read"], () => import("../pages/overview/index.js")],
   ["Monitor", "functions", "Functions", ["read", "deploy"], () => import("../pages/functions/index.js")],
@@ -34,4 +34,4 @@ const table = [
 export const SECTIONS = ["Monitor", "Data", "Security", "Operator"];
 
 /** @type {Route[]} */
-export const ROUTES = table.map(([place, path, title, needs, load]) => ({ place, path, title, needs, load }));
+export const ROUTES = table.map(([parent, path, title, needs, load]) => ({ parent, path, title, needs, load }));

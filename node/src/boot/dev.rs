@@ -52,14 +52,13 @@ fn random_token() -> anyhow::Result<Zeroizing<String>> {
     Ok(Zeroizing::new(URL_SAFE_NO_PAD.encode(*bytes)))
 }
 
-/// What `orama dev` prints about the node, and its entry in the CLI's environments, which may end with
-/// it.
+/// The state of `orama dev`: its greeting, its CLI environment, and the watched directory.
 pub(super) struct Development {
     /// The text to print.
     pub(super) greeting: String,
     /// `None` when the CLI's directory cannot be used.
-    pub(super) _introduced: Option<RegisteredNode>,
-    /// What is deployed on each save, once the node is ready.
+    pub(super) _registration: Option<RegisteredNode>,
+    /// The directory that is deployed on each save, once the node is ready.
     pub(super) watch: Option<Watch>,
 }
 
@@ -79,7 +78,7 @@ pub(super) async fn prepare(
     let key_text = key.expose().as_str();
     let admin_token = admin_token.expose().split_whitespace().next();
     let admin_token = admin_token.unwrap_or_default();
-    let introduced = development::register(&url, NAMESPACE, key_text, admin_token).await;
+    let registration = development::register(&url, NAMESPACE, key_text, admin_token).await;
     let data = std::path::absolute(dir.path()).unwrap_or_else(|_| dir.path().to_owned());
     let mut text = Vec::new();
     writeln!(text, "\nOrama is running.\n")?;
@@ -101,7 +100,7 @@ pub(super) async fn prepare(
     writeln!(text, "  API key    {key_text}")?;
     let token_file = data.join(ADMIN_TOKEN_FILE);
     match stored_secret::find(&token_file) {
-        Ok(Some(kept)) if kept.expose().as_str() == admin_token => {
+        Ok(Some(stored)) if stored.expose().as_str() == admin_token => {
             writeln!(
                 text,
                 "  Admin      the admin token is in {}",
@@ -119,7 +118,7 @@ pub(super) async fn prepare(
         "  Functions  can also reach this machine with http_fetch\n"
     )?;
     let mut orama = "orama".to_owned();
-    match &introduced {
+    match &registration {
         Ok(RegisteredNode {
             active: None,
             environment,
@@ -151,21 +150,21 @@ pub(super) async fn prepare(
         text,
         "  {orama} function invoke hello --data '{{\"name\":\"you\"}}'\n"
     )?;
-    let watch = watched.map(|(dir, pages)| Watch {
+    let watch = watched.map(|(dir, reload)| Watch {
         dir,
-        // By its environment, so that the settings of that stage count.
-        gateway: match &introduced {
+        // Selects the node by environment name, so that the settings of that stage apply.
+        gateway: match &registration {
             Ok(node) => ["--env".into(), node.environment.clone()],
             Err(_) => ["--api-url".into(), url.clone()],
         },
         url,
         api_key: key.expose().clone(),
-        pages,
+        reload,
     });
     Ok(Development {
         watch,
         greeting: String::from_utf8(text)?,
-        _introduced: introduced.ok(),
+        _registration: registration.ok(),
     })
 }
 
@@ -176,12 +175,13 @@ async fn api_key(
     namespace: &Namespace,
 ) -> anyhow::Result<Secret> {
     let file = dir.path().join("dev-api-key");
-    if let Some(kept) = stored_secret::find(&file)?
-        && let Ok(Principal::ApiKey { namespace: of, .. }) =
-            platform.auth().authenticate(kept.expose())
-        && of == *namespace
+    if let Some(stored) = stored_secret::find(&file)?
+        && let Ok(Principal::ApiKey {
+            namespace: owner, ..
+        }) = platform.auth().authenticate(stored.expose())
+        && owner == *namespace
     {
-        return Ok(kept);
+        return Ok(stored);
     }
     let request_id = RequestId::random();
     let key = match platform.meta().namespace(namespace) {
@@ -221,11 +221,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_address_becomes_a_reachable_one() {
-        let of = |text: &str| reachable(text.parse().unwrap()).to_string();
-        assert_eq!(of("0.0.0.0:1"), "127.0.0.1:1");
-        assert_eq!(of("[::]:1"), "[::1]:1");
-        assert_eq!(of("10.0.0.1:1"), "10.0.0.1:1");
+    fn wildcard_addresses_become_loopback() {
+        let resolve = |text: &str| reachable(text.parse().unwrap()).to_string();
+        assert_eq!(resolve("0.0.0.0:1"), "127.0.0.1:1");
+        assert_eq!(resolve("[::]:1"), "[::1]:1");
+        assert_eq!(resolve("10.0.0.1:1"), "10.0.0.1:1");
     }
 
     #[test]

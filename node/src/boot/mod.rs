@@ -1,8 +1,8 @@
 //! Starts a node from its settings, and stops it again.
 //!
-//! Parts start after those that they depend on: data directory with its lock, metrics server (so that a slow
-//! recovery or a search for peers can be watched), cluster (mesh, groups, membership), blobs, journal,
-//! platform, gateway. They stop in the opposite order.
+//! Components start in dependency order: data directory with its lock, metrics server (so that a slow recovery or peer
+//! discovery can be observed), cluster (mesh, groups, membership), blobs, journal, platform, gateway. They stop in
+//! reverse order.
 
 mod dev;
 mod node;
@@ -25,26 +25,26 @@ use crate::logging;
 use orama_cli::development;
 use orama_cli::node_settings::{DevArgs, NodeRunArgs};
 
-/// Fewest threads for consensus and the mesh. With only one, a single long poll would delay heartbeats.
+/// The minimum number of threads for consensus and the mesh. With only one, a long poll would delay heartbeats.
 const CORE_THREADS_MIN: usize = 2;
 
 fn environment(name: &str) -> Option<String> {
     std::env::var(name).ok()
 }
 
-/// Runs a node until it is told to stop.
+/// Runs a node until it receives a stop signal.
 ///
 /// # Errors
-/// What keeps the node from starting or from stopping in order; for the operator.
+/// A message for the operator, if the node cannot start or shut down cleanly.
 pub fn run_node(args: NodeRunArgs) -> anyhow::Result<()> {
     run(Config::for_node(&args, &environment)?, None)
 }
 
-/// Runs a development platform until it is told to stop.
+/// Runs a development node until it receives a stop signal.
 pub fn run_dev(args: DevArgs) -> anyhow::Result<()> {
     let mut config = Config::for_dev(&args, &environment)?;
     config.data_dir = development::data_dir(&config.data_dir);
-    // Browsers find every name below it on this machine.
+    // Browsers resolve all subdomains of `localhost` to this machine.
     config
         .base_domain
         .get_or_insert_with(|| "localhost".to_owned());
@@ -72,7 +72,7 @@ fn run(config: Config, watched: Option<PathBuf>) -> anyhow::Result<()> {
     if let Err(error) = &ended
         && log_format == LogFormat::Json
     {
-        // The command ends with the same message on the console; whoever reads the log wants its time and level too.
+        // The CLI prints the same message on exit, but log collectors need it with a time and a level.
         tracing::error!(error = format!("{error:#}"), "the node cannot continue");
     }
     ended

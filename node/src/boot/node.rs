@@ -30,12 +30,12 @@ use crate::gateway::health::Health;
 use crate::gateway::{self, Gateway, GatewayOptions, NodeFacts, Reload, SignIn};
 use crate::metrics::{self, MetricsServer};
 
-/// How long one request to leave the cluster waits for the end of it.
+/// How long each attempt to leave the cluster waits for completion.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(60);
-/// The pause before the next one.
+/// The delay between two attempts.
 const LEAVE_RETRY_DELAY: Duration = Duration::from_secs(2);
 
-/// A node that serves.
+/// The components of a started node.
 struct Running {
     began: Instant,
     /// Printed to stdout once the node is ready.
@@ -52,7 +52,7 @@ struct Running {
     development: Option<dev::Development>,
 }
 
-/// Runs a node on the current actix system until it is told to stop.
+/// Runs a node on the current actix system until it receives a stop signal.
 pub(super) async fn serve(config: Config, watched: Option<PathBuf>) -> anyhow::Result<()> {
     let mut signals = StopSignals::new().context("cannot install signal handlers")?;
     let times = StopTimes {
@@ -102,7 +102,7 @@ pub(super) async fn serve(config: Config, watched: Option<PathBuf>) -> anyhow::R
     let reason = tokio::select! {
         never = becomes_ready => match never {},
         signal = signals.next() => Reason::Signal(signal),
-        () = turned_true(&mut removed) => Reason::Removed,
+        () = until_true(&mut removed) => Reason::Removed,
         ended = &mut server => {
             let problem = match ended {
                 Ok(Ok(())) => "it exited unexpectedly".to_owned(),
@@ -113,21 +113,21 @@ pub(super) async fn serve(config: Config, watched: Option<PathBuf>) -> anyhow::R
         }
     };
     let pod = platform.cluster().name().to_owned();
-    let is_scaled_away = match (&statefulset, reason) {
+    let is_scaled_down = match (&statefulset, reason) {
         (Some(set), Reason::Signal(StopSignal::Terminate)) => {
-            statefulset::is_scaled_away(set, &pod).await
+            statefulset::is_scaled_down(set, &pod).await
         }
         _ => false,
     };
-    let reason = match is_scaled_away {
+    let reason = match is_scaled_down {
         true => {
             health.set_draining();
             hand_over(platform.cluster(), times.delay, &mut removed, &mut signals).await
         }
         false => reason,
     };
-    // One that an operator let leave does not come back by itself.
-    let has_handed_over = is_scaled_away && platform.cluster().has_left();
+    // A node that an operator removed must not rejoin automatically, so only a scale-down counts.
+    let has_handed_over = is_scaled_down && platform.cluster().has_left();
     let parts = Parts {
         platform,
         gateway: handle,
@@ -137,18 +137,18 @@ pub(super) async fn serve(config: Config, watched: Option<PathBuf>) -> anyhow::R
     };
     stop::stop(parts, reason, times, &mut signals).await;
     if has_handed_over {
-        // The pod may be wanted again, and then gets this volume.
-        DataDir::note_left(&data_dir).map_err(plain)?;
+        // A later scale-up may recreate the pod with this volume.
+        DataDir::note_left(&data_dir).map_err(without_source)?;
     }
     if is_worker && reason == Reason::Removed {
-        // An error, so that whatever supervises it starts it again.
+        // Exits with an error, so that the supervisor restarts the worker.
         anyhow::bail!("the cluster has dropped this worker: restart it");
     }
     Ok(())
 }
 
-/// Has the cluster move away what this node holds, which keeps serving other nodes meanwhile. Ends when the node
-/// is no member any more, or with another signal.
+/// Leaves the cluster, and keeps serving peers while this node's replicas move. Returns when the node is no longer a
+/// member, or on another signal.
 async fn hand_over(
     cluster: &Cluster,
     drain_delay: Duration,
@@ -160,7 +160,7 @@ async fn hand_over(
     );
     let node = cluster.node_id().to_string();
     let leaving = async {
-        // Clients still come for so long. With little data it would have left by then, and could not serve them.
+        // Clients keep arriving during the drain delay. A node with little data would leave too early to serve them.
         tokio::time::sleep(drain_delay).await;
         loop {
             let deadline = Instant::now() + LEAVE_TIMEOUT;
@@ -173,13 +173,13 @@ async fn hand_over(
     };
     tokio::select! {
         () = leaving => Reason::Removed,
-        () = turned_true(removed) => Reason::Removed,
+        () = until_true(removed) => Reason::Removed,
         signal = signals.next() => Reason::Signal(signal),
     }
 }
 
-/// Waits until the value is true, or for ever when nobody can set it any more.
-async fn turned_true(flag: &mut watch::Receiver<bool>) {
+/// Waits until the value is true. Never returns if the sender is dropped first.
+async fn until_true(flag: &mut watch::Receiver<bool>) {
     if flag.wait_for(|set| *set).await.is_err() {
         std::future::pending::<()>().await;
     }
@@ -187,7 +187,8 @@ async fn turned_true(flag: &mut watch::Receiver<bool>) {
 
 /// The settings for the node's part in a cluster.
 fn cluster_options(config: &mut Config) -> ClusterOptions {
-    // The pods with the first numbers form the cluster. The others join it, also when they meet nobody at first.
+    // The pods with the lowest ordinals bootstrap the cluster. The others only join, even if they find no peer at
+    // first.
     if let (Some(set), Some(links)) = (&config.statefulset, &mut config.links)
         && let Some(ordinal) = statefulset::ordinal(set, &config.node_name)
         && ordinal >= links.bootstrap_expect.into()
@@ -217,21 +218,21 @@ async fn start(mut config: Config, watched: Option<PathBuf>) -> anyhow::Result<R
     let health = Health::starting();
     let registry = Registry::new();
     if config.statefulset.is_some() {
-        DataDir::set_aside_if_left(&config.data_dir).map_err(plain)?;
+        DataDir::set_aside_if_left(&config.data_dir).map_err(without_source)?;
     }
     let dir = match config.worker {
         true => DataDir::open_for_worker(&config.data_dir),
         false => DataDir::open(&config.data_dir),
     };
-    let dir = dir.map_err(plain)?;
+    let dir = dir.map_err(without_source)?;
     let metrics = metrics::start(config.metrics_addr, health.clone(), &registry, dir.path());
-    let metrics = metrics.map_err(plain)?;
+    let metrics = metrics.map_err(without_source)?;
     if config.mode == Mode::Dev {
         dev::fill_secrets(&mut config, &dir)?;
     }
     let master_key = config.master_key.take().context(MASTER_KEY)?;
     let admin_token = config.admin_token.take().context(ADMIN_TOKEN)?;
-    let master_keys = MasterKeys::parse(master_key.expose()).map_err(plain)?;
+    let master_keys = MasterKeys::parse(master_key.expose()).map_err(without_source)?;
     drop(master_key);
 
     health.set_waiting("it is waiting for its Kubernetes DNS name");
@@ -242,7 +243,7 @@ async fn start(mut config: Config, watched: Option<PathBuf>) -> anyhow::Result<R
     }
     let cluster = Cluster::start(&dir, options, &registry)
         .await
-        .map_err(plain)?;
+        .map_err(without_source)?;
     health.set_waiting("it is opening its storage");
     let topology = cluster.topology();
     let known = [topology.hashed_groups(), topology.data_groups];
@@ -258,7 +259,8 @@ async fn start(mut config: Config, watched: Option<PathBuf>) -> anyhow::Result<R
     let mesh = cluster.mesh().map(|mesh| mesh.addresses());
     let blobs = BlobStore::open(&dir.blobs(), &registry)
         .with_context(|| format!("blobs in {}", dir.blobs().display()))?;
-    let journal = JournalStore::open(&dir.journal(), config.logs_max_bytes).map_err(plain)?;
+    let journal =
+        JournalStore::open(&dir.journal(), config.logs_max_bytes).map_err(without_source)?;
     let options = PlatformOptions {
         compiled_dir: dir.compiled(),
         files_dir: dir.files(),
@@ -286,7 +288,7 @@ async fn start(mut config: Config, watched: Option<PathBuf>) -> anyhow::Result<R
     };
     let platform = Platform::start(options, cluster, blobs, journal, &registry)
         .await
-        .map_err(plain)?;
+        .map_err(without_source)?;
     let watched = watched.map(|dir| (dir, Arc::<Reload>::default()));
     let sign_in = Arc::<SignIn>::default();
     let gateway = gateway::start(
@@ -303,7 +305,7 @@ async fn start(mut config: Config, watched: Option<PathBuf>) -> anyhow::Result<R
             trusted_proxies: config.trusted_proxies.clone(),
             body_max_bytes: config.body_max_bytes,
             drain_timeout: config.drain_timeout,
-            reload: watched.as_ref().map(|(_, pages)| Arc::clone(pages)),
+            reload: watched.as_ref().map(|(_, reload)| Arc::clone(reload)),
             facts: NodeFacts {
                 node_id: node_id.to_string(),
                 node_name: config.node_name.clone(),
@@ -313,12 +315,12 @@ async fn start(mut config: Config, watched: Option<PathBuf>) -> anyhow::Result<R
         health.clone(),
         &registry,
     )
-    .map_err(plain)?;
+    .map_err(without_source)?;
     let development = match config.mode {
         Mode::Node => None,
         Mode::Dev => {
             let domain = config.base_domain.as_deref().unwrap_or("localhost");
-            let settled = dev::prepare(
+            let prepared = dev::prepare(
                 &platform,
                 &dir,
                 &gateway,
@@ -327,10 +329,12 @@ async fn start(mut config: Config, watched: Option<PathBuf>) -> anyhow::Result<R
                 &admin_token,
                 watched,
             );
-            Some(settled.await?)
+            Some(prepared.await?)
         }
     };
-    let greeting = development.as_ref().map_or("", |settled| &settled.greeting);
+    let greeting = development
+        .as_ref()
+        .map_or("", |prepared| &prepared.greeting);
     let console = gateway
         .console
         .map(|addr| format!("console on http://{addr}\n"));
@@ -365,7 +369,7 @@ async fn start(mut config: Config, watched: Option<PathBuf>) -> anyhow::Result<R
 
 /// Keeps only the error's own text. Our errors contain the text of their cause, which would otherwise be
 /// printed twice.
-fn plain(error: impl std::fmt::Display) -> anyhow::Error {
+fn without_source(error: impl std::fmt::Display) -> anyhow::Error {
     anyhow::anyhow!("{error}")
 }
 
@@ -376,7 +380,7 @@ fn announce(text: &str) {
     let _ = out.write_all(text.as_bytes()).and_then(|()| out.flush());
 }
 
-/// One line for each address that listens. That of the mesh has all its addresses, with spaces between.
+/// One line for each listener. The mesh's line has all its addresses, separated by spaces.
 fn announcement(
     http: SocketAddr,
     metrics: SocketAddr,
@@ -394,7 +398,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_mesh_is_announced_only_where_there_is_one() {
+    fn mesh_addresses_are_announced_only_with_a_mesh() {
         let (http, metrics) = (
             "127.0.0.1:1".parse().unwrap(),
             "127.0.0.1:2".parse().unwrap(),
@@ -414,13 +418,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_node_stops_when_it_was_removed_and_not_when_nobody_watches() {
+    async fn dropped_sender_does_not_count_as_removal() {
         let (set, mut flag) = watch::channel(false);
         set.send_replace(true);
-        turned_true(&mut flag).await;
+        until_true(&mut flag).await;
         let (set, mut flag) = watch::channel(false);
         drop(set);
-        let waited = tokio::time::timeout(Duration::from_millis(20), turned_true(&mut flag));
+        let waited = tokio::time::timeout(Duration::from_millis(20), until_true(&mut flag));
         assert!(waited.await.is_err());
     }
 }

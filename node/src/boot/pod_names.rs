@@ -14,7 +14,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long an address takes from the kubelet to DNS.
 const PUBLISH_DELAY: Duration = Duration::from_secs(1);
 
-/// Returns when the node may look for others. The only pod of a StatefulSet looks for nobody: later ones find it.
+/// Waits until peer discovery may start. The only pod of a StatefulSet skips discovery, because later pods find it.
 pub(super) async fn prepare(config: &mut Config, metrics: &MetricsServer) {
     let is_pod = std::env::var_os(statefulset::API_HOST).is_some();
     let links = config.links.as_mut();

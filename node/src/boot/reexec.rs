@@ -15,8 +15,8 @@ const SWITCH: &str = "RUST_LIB_BACKTRACE";
 /// Starts the binary again with the switch set, if it runs a node that would otherwise capture backtraces.
 pub fn without_library_backtraces() {
     let arguments: Vec<OsString> = std::env::args_os().collect();
-    let asked = std::env::var_os("RUST_BACKTRACE").is_some_and(|value| value != "0");
-    if !asked || std::env::var_os(SWITCH).is_some() || !is_node(&arguments) {
+    let is_enabled = std::env::var_os("RUST_BACKTRACE").is_some_and(|value| value != "0");
+    if !is_enabled || std::env::var_os(SWITCH).is_some() || !is_node(&arguments) {
         return;
     }
     let Ok(program) = std::env::current_exe() else {
@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_nodes_start_anew() {
+    fn only_node_commands_are_reexecuted() {
         let node = |line: &str| is_node(&line.split(' ').map(OsString::from).collect::<Vec<_>>());
         assert!(node("orama dev --data-dir x"));
         assert!(node("orama node run"));

@@ -1,11 +1,11 @@
-//! SIGTERM and SIGINT: the first one asks for an orderly stop, a further one for an immediate one.
+//! Handles SIGTERM and SIGINT. The first signal starts a graceful shutdown, and the second exits immediately.
 
 use std::fmt;
 use std::io;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// A signal that asks the node to stop.
+/// A signal that stops the node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum StopSignal {
     /// SIGTERM, from a supervisor. There may be a load balancer in front of the nodes.
@@ -23,7 +23,7 @@ impl fmt::Display for StopSignal {
     }
 }
 
-/// Signals that ask the node to stop.
+/// The listeners for stop signals.
 pub(super) struct StopSignals {
     terminate: Signal,
     interrupt: Signal,

@@ -1,5 +1,5 @@
-//! Notices that files in a directory have changed, by looking at all of them. That works on every file system, those
-//! that containers share with their hosts included, and a project has few files.
+//! Detects changed files in a directory by polling. That works on every file system, including container bind mounts,
+//! and is cheap because a project has few files.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -7,11 +7,11 @@ use std::hash::{DefaultHasher, Hasher};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-/// Directories that builds fill.
+/// Directories with build output.
 const SKIPPED: [&str; 3] = ["target", "node_modules", "__pycache__"];
-/// How the names of logs and of editors' copies end.
-const SKIPPED_ENDINGS: [&str; 2] = [".log", "~"];
-/// Most files that are watched.
+/// The suffixes of log files and editor backups.
+const SKIPPED_SUFFIXES: [&str; 2] = [".log", "~"];
+/// The maximum number of files that are watched.
 pub(super) const FILES_MAX: usize = 20_000;
 /// The content of a larger file is not read: it counts as changed when it is written.
 const HASHED_MAX_BYTES: u64 = 32 << 20;
@@ -24,27 +24,27 @@ pub(super) struct SourceFiles(BTreeMap<PathBuf, File>);
 struct File {
     /// The time of its last change, and its length.
     written: (Option<SystemTime>, u64),
-    /// A hash of its content, since a build may write a file again as it was.
+    /// A hash of its content, since a build may rewrite a file without changing it.
     content: Option<u64>,
 }
 
 impl SourceFiles {
-    /// The files as they are now. Only those that were written since `self` are read.
+    /// Scans the directory again. Only files that were modified since `self` are read.
     pub(super) fn rescan(&self, dir: &Path) -> Self {
         let mut now = Self::default();
         let mut dirs = vec![dir.to_owned()];
         while let Some(dir) = dirs.pop() {
-            // What vanishes meanwhile is missing in this look, which is a change like any other.
+            // A file that disappears during the scan is simply reported as deleted.
             for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
                 let (path, name) = (entry.path(), entry.file_name());
                 let name = name.to_string_lossy();
                 if name.starts_with('.')
                     || SKIPPED.contains(&&*name)
-                    || SKIPPED_ENDINGS.iter().any(|end| name.ends_with(end))
+                    || SKIPPED_SUFFIXES.iter().any(|end| name.ends_with(end))
                 {
                     continue;
                 }
-                // Links to directories are not followed, since they may lead in a circle.
+                // Symbolic links to directories are not followed, since they may form a cycle.
                 if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
                     // The data directory of a node changes all the time.
                     if !path.join("FORMAT").exists() {
@@ -62,12 +62,12 @@ impl SourceFiles {
     }
 
     fn file(&self, path: &Path) -> Option<File> {
-        let facts = fs::metadata(path).ok().filter(fs::Metadata::is_file)?;
-        let written = (facts.modified().ok(), facts.len());
+        let stat = fs::metadata(path).ok().filter(fs::Metadata::is_file)?;
+        let written = (stat.modified().ok(), stat.len());
         if let Some(known) = self.0.get(path).filter(|known| known.written == written) {
             return Some(*known);
         }
-        let bytes = (facts.len() <= HASHED_MAX_BYTES).then(|| fs::read(path).ok());
+        let bytes = (stat.len() <= HASHED_MAX_BYTES).then(|| fs::read(path).ok());
         let content = bytes.flatten().map(|bytes| {
             let mut hasher = DefaultHasher::new();
             hasher.write(&bytes);
@@ -80,7 +80,7 @@ impl SourceFiles {
         self.0.len() >= FILES_MAX
     }
 
-    /// The files that are new, gone, or have another content than `before`.
+    /// The files that were added, deleted or changed since `before`.
     pub(super) fn changed_since<'a>(
         &'a self,
         before: &'a Self,
@@ -91,12 +91,12 @@ impl SourceFiles {
         let differs = move |(path, file): &(&PathBuf, &File)| {
             before.0.get(*path).is_none_or(|old| !is_same(old, file))
         };
-        let gone = before.0.keys().filter(|path| !self.0.contains_key(*path));
+        let deleted = before.0.keys().filter(|path| !self.0.contains_key(*path));
         self.0
             .iter()
             .filter(differs)
             .map(|(path, _)| path)
-            .chain(gone)
+            .chain(deleted)
     }
 }
 
@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_other_contents_of_sources_are_changes() {
+    fn only_content_changes_of_source_files_are_reported() {
         let dir = tempfile::tempdir().unwrap();
         let write = |name: &str, text: &str| {
             let path = dir.path().join(name);

@@ -1,8 +1,8 @@
-//! Whether a pod of a StatefulSet stops for good, and whether it is the only one.
+//! Finds out whether a StatefulSet's pod is being removed permanently, and whether it is the only pod.
 //!
-//! Kubernetes sends the same signal for an update, for a machine that is emptied, for `replicas: 0`, for an
-//! uninstallation, and for fewer replicas. Only the last of them means that the node's data must go elsewhere. So
-//! the node reads its StatefulSet, and keeps its data whenever there is a doubt.
+//! Kubernetes sends the same signal for an update, a node drain, `replicas: 0`, an uninstallation and a scale-down.
+//! Only a scale-down means that the node's data must move. So the node reads its StatefulSet, and keeps its data when
+//! in doubt.
 
 use std::path::Path;
 use std::time::Duration;
@@ -17,7 +17,7 @@ const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 /// How long the API server may take to respond.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A StatefulSet, as far as it matters here.
+/// The fields of a StatefulSet that the node needs.
 #[derive(Debug, Deserialize)]
 struct StatefulSet {
     metadata: Metadata,
@@ -28,7 +28,7 @@ struct StatefulSet {
 
 #[derive(Debug, Default, Deserialize)]
 struct Status {
-    /// The pods that exist, also those that are stopping.
+    /// The number of existing pods, including terminating pods.
     #[serde(default)]
     replicas: u64,
 }
@@ -51,21 +51,21 @@ struct Ordinals {
 }
 
 impl StatefulSet {
-    /// Whether it continues without the pod of this number.
-    fn does_without(&self, ordinal: u64) -> bool {
+    /// Whether the set was scaled down to exclude this ordinal.
+    fn excludes(&self, ordinal: u64) -> bool {
         let replicas = self.spec.replicas.unwrap_or(0);
         let start = self.spec.ordinals.as_ref().map_or(0, |o| o.start);
         self.metadata.deletion_timestamp.is_none() && replicas > 0 && ordinal >= start + replicas
     }
 
-    /// Whether it has no other pod than the one of this number, and wants none.
+    /// Whether this ordinal is the only existing and the only desired pod.
     fn has_only(&self, ordinal: u64) -> bool {
         let start = self.spec.ordinals.as_ref().map_or(0, |o| o.start);
         self.spec.replicas == Some(1) && self.status.replicas <= 1 && ordinal == start
     }
 }
 
-/// The number of a pod of this StatefulSet, which its name ends with.
+/// Parses the ordinal at the end of a pod's name.
 pub fn ordinal(statefulset: &str, pod: &str) -> Option<u64> {
     pod.strip_prefix(statefulset)?
         .strip_prefix('-')?
@@ -74,13 +74,13 @@ pub fn ordinal(statefulset: &str, pod: &str) -> Option<u64> {
 }
 
 /// Whether the StatefulSet has fewer replicas now, so that this pod does not come back.
-pub(super) async fn is_scaled_away(statefulset: &str, pod: &str) -> bool {
+pub(super) async fn is_scaled_down(statefulset: &str, pod: &str) -> bool {
     let Some(ordinal) = ordinal(statefulset, pod) else {
         tracing::warn!(pod, statefulset, "this pod belongs to another StatefulSet");
         return false;
     };
     match read(statefulset).await {
-        Ok(found) => found.does_without(ordinal),
+        Ok(found) => found.excludes(ordinal),
         Err(error) => {
             tracing::warn!(%error, statefulset, "the StatefulSet cannot be read, so this node keeps its data");
             false
@@ -88,7 +88,7 @@ pub(super) async fn is_scaled_away(statefulset: &str, pod: &str) -> bool {
     }
 }
 
-/// Whether this is the only pod of its StatefulSet. In doubt it is not.
+/// Whether this is the only pod of its StatefulSet. Returns false if that cannot be determined.
 pub(super) async fn is_only_pod(statefulset: &str, pod: &str) -> bool {
     match read(statefulset).await {
         Ok(found) => ordinal(statefulset, pod).is_some_and(|ordinal| found.has_only(ordinal)),
@@ -126,8 +126,8 @@ async fn read(statefulset: &str) -> anyhow::Result<StatefulSet> {
         .timeout(RESPONSE_TIMEOUT)
         .tls_certs_only(Certificate::from_pem_bundle(&file("ca.crt")?)?)
         .build()?;
-    let answer = client.get(url).bearer_auth(token.trim()).send().await?;
-    Ok(answer.error_for_status()?.json().await?)
+    let response = client.get(url).bearer_auth(token.trim()).send().await?;
+    Ok(response.error_for_status()?.json().await?)
 }
 
 #[cfg(test)]
@@ -135,9 +135,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pod_is_not_the_only_one_while_others_stop_or_are_to_come() {
-        let is_only = |wanted: u64, there: u64, ordinal| {
-            let set = serde_json::json!({"metadata": {}, "spec": {"replicas": wanted}, "status": {"replicas": there}});
+    fn pod_is_not_alone_while_others_exist_or_are_desired() {
+        let is_only = |desired: u64, existing: u64, ordinal| {
+            let set = serde_json::json!({"metadata": {}, "spec": {"replicas": desired}, "status": {"replicas": existing}});
             let set: StatefulSet = serde_json::from_value(set).unwrap();
             set.has_only(ordinal)
         };
@@ -146,13 +146,13 @@ mod tests {
     }
 
     #[test]
-    fn only_fewer_replicas_mean_for_good() {
-        let goes = |text: &str| {
+    fn only_a_scale_down_removes_a_pod_permanently() {
+        let is_removed = |text: &str| {
             let set: StatefulSet = serde_json::from_str(text).unwrap();
-            set.does_without(ordinal("orama", "orama-2").unwrap())
+            set.excludes(ordinal("orama", "orama-2").unwrap())
         };
-        assert!(goes(r#"{"metadata":{},"spec":{"replicas":2}}"#));
-        assert!(goes(r#"{"metadata":{},"spec":{"replicas":1}}"#));
+        assert!(is_removed(r#"{"metadata":{},"spec":{"replicas":2}}"#));
+        assert!(is_removed(r#"{"metadata":{},"spec":{"replicas":1}}"#));
         for stays in [
             r#"{"metadata":{},"spec":{"replicas":3}}"#,
             r#"{"metadata":{},"spec":{"replicas":0}}"#,
@@ -160,7 +160,7 @@ mod tests {
             r#"{"metadata":{"deletionTimestamp":"2026-01-01T00:00:00Z"},"spec":{"replicas":1}}"#,
             r#"{"metadata":{},"spec":{"replicas":2,"ordinals":{"start":1}}}"#,
         ] {
-            assert!(!goes(stays), "{stays}");
+            assert!(!is_removed(stays), "{stays}");
         }
         assert_eq!(ordinal("orama", "orama-workers-2"), None);
         assert_eq!(ordinal("orama", "orama"), None);

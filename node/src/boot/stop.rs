@@ -13,20 +13,20 @@ use crate::gateway::Sockets;
 use crate::gateway::health::Health;
 use crate::metrics::MetricsServer;
 
-/// The least time that the platform has for its own drain, even when requests have used up all of it.
+/// The minimum time for the platform's own drain, even if requests have used the whole drain timeout.
 const PLATFORM_DRAIN_MIN: Duration = Duration::from_secs(2);
 
 /// Why a node stops.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Reason {
-    /// It was told to by a signal.
+    /// It received a signal.
     Signal(StopSignal),
     /// It was removed from its cluster.
     Removed,
 }
 
 impl Reason {
-    /// How long clients are still accepted. After Ctrl-C this is 0, because somebody waits and there is no load
+    /// How long clients are still accepted. After Ctrl-C this is 0, because a user is waiting and there is no load
     /// balancer.
     fn delay(self, configured: Duration) -> Duration {
         match self {
@@ -53,7 +53,7 @@ pub(super) struct Parts {
     pub(super) health: Health,
 }
 
-/// Stops a node that serves, in order. A further signal ends the process at once.
+/// Shuts a running node down gracefully. Another signal ends the process immediately.
 pub(super) async fn stop(
     parts: Parts,
     reason: Reason,
@@ -76,14 +76,14 @@ pub(super) async fn stop(
         }
     }
     // The operator who removed a node may also send it a signal, which must not end it at once.
-    let mut told = reason != Reason::Removed;
-    // Groups are not handed over yet, because the cluster would let a node that serves lead others.
+    let mut is_signalled = reason != Reason::Removed;
+    // Leadership is not transferred yet, because the cluster would assign it back to a node that still serves.
     if !delay.is_zero() {
         tokio::select! {
             () = tokio::time::sleep(delay) => {}
             signal = signals.next() => {
                 tracing::info!(%signal, "no more clients are accepted");
-                told = true;
+                is_signalled = true;
             }
         }
     }
@@ -94,7 +94,7 @@ pub(super) async fn stop(
             }
             tracing::info!("stopped");
         }
-        signal = second_signal(signals, told) => {
+        signal = second_signal(signals, is_signalled) => {
             tracing::warn!(%signal, "second stop signal: stopping immediately");
             stop_now()
         }
@@ -108,16 +108,19 @@ async fn drain(parts: &Parts, limit: Duration) -> usize {
     // Listeners close at once, and running requests continue up to the gateway's limit. Meanwhile other nodes take
     // over the groups and send no more work.
     tokio::join!(parts.gateway.stop(true), parts.platform.step_down());
-    let left = limit.saturating_sub(start.elapsed());
-    // Hands over what this node leads, then closes the links.
-    let cut = parts.platform.drain(left.max(PLATFORM_DRAIN_MIN)).await;
+    let remaining = limit.saturating_sub(start.elapsed());
+    // Transfers this node's leaderships, then closes the links.
+    let cut = parts
+        .platform
+        .drain(remaining.max(PLATFORM_DRAIN_MIN))
+        .await;
     parts.metrics.handle.stop(false).await;
     cut
 }
 
-/// Waits for the signal that means "at once": the one after the first.
-async fn second_signal(signals: &mut StopSignals, told: bool) -> StopSignal {
-    if !told {
+/// Waits for the second signal, which forces an immediate exit.
+async fn second_signal(signals: &mut StopSignals, is_signalled: bool) -> StopSignal {
+    if !is_signalled {
         let signal = signals.next().await;
         tracing::info!(%signal, "draining already");
     }
@@ -129,11 +132,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_person_is_not_made_to_wait() {
+    fn only_ctrl_c_skips_the_drain_delay() {
         let delay = Duration::from_secs(5);
-        let of = |reason: Reason| reason.delay(delay);
-        assert_eq!(of(Reason::Signal(StopSignal::Interrupt)), Duration::ZERO);
-        assert_eq!(of(Reason::Signal(StopSignal::Terminate)), delay);
-        assert_eq!(of(Reason::Removed), delay);
+        let delay_for = |reason: Reason| reason.delay(delay);
+        assert_eq!(
+            delay_for(Reason::Signal(StopSignal::Interrupt)),
+            Duration::ZERO
+        );
+        assert_eq!(delay_for(Reason::Signal(StopSignal::Terminate)), delay);
+        assert_eq!(delay_for(Reason::Removed), delay);
     }
 }

@@ -35,9 +35,9 @@ pub(super) fn find(file: &Path) -> anyhow::Result<Option<Secret>> {
 
 /// Writes the secret so that after a crash the file is complete or missing.
 pub(super) fn store(file: &Path, secret: &Secret) -> anyhow::Result<()> {
-    let whole = || -> std::io::Result<()> {
-        let fresh = file.with_extension("new");
-        match std::fs::remove_file(&fresh) {
+    let write_atomically = || -> std::io::Result<()> {
+        let temporary = file.with_extension("new");
+        match std::fs::remove_file(&temporary) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(error),
             _ => {}
         }
@@ -45,17 +45,17 @@ pub(super) fn store(file: &Path, secret: &Secret) -> anyhow::Result<()> {
             .write(true)
             .create_new(true)
             .mode(0o600)
-            .open(&fresh)?;
+            .open(&temporary)?;
         open.write_all(secret.expose().as_bytes())?;
         open.write_all(b"\n")?;
         open.sync_all()?;
-        std::fs::rename(&fresh, file)?;
+        std::fs::rename(&temporary, file)?;
         match file.parent() {
             Some(parent) => std::fs::File::open(parent)?.sync_all(),
             None => Ok(()),
         }
     };
-    whole().with_context(|| format!("cannot write {}", file.display()))
+    write_atomically().with_context(|| format!("cannot write {}", file.display()))
 }
 
 #[cfg(test)]

@@ -19,9 +19,9 @@ use zeroize::Zeroizing;
 use super::source_files::{FILES_MAX, SourceFiles};
 use crate::gateway::Reload;
 
-/// The pause between two looks at the files.
-const LOOK_INTERVAL: Duration = Duration::from_millis(200);
-/// Most bytes of a failed deploy's output that the browser shows.
+/// The interval between two scans of the directory.
+const SCAN_INTERVAL: Duration = Duration::from_millis(200);
+/// The maximum size of a failed deploy's output that the browser shows.
 const SHOWN_MAX_BYTES: usize = 16 * 1024;
 
 /// A directory, and the node to which it is deployed.
@@ -31,7 +31,7 @@ pub(super) struct Watch {
     pub(super) gateway: [String; 2],
     pub(super) url: String,
     pub(super) api_key: Zeroizing<String>,
-    pub(super) pages: Arc<Reload>,
+    pub(super) reload: Arc<Reload>,
 }
 
 /// A deploy that is running. If it is dropped, it is interrupted as by Ctrl-C, and so ends its compiler too.
@@ -52,7 +52,7 @@ impl Watch {
     pub(super) async fn run(&self) {
         let failures = async {
             if let Err(error) = development::print_failures(&self.url, self.api_key.clone()).await {
-                say(&format!("Failed invocations cannot be shown: {error}"));
+                print_line(&format!("Failed invocations cannot be shown: {error}"));
             }
         };
         tokio::join!(failures, self.deploy_changes());
@@ -60,16 +60,16 @@ impl Watch {
 
     /// Deploys now and after each change.
     async fn deploy_changes(&self) {
-        let mut files = self.look(&Arc::default()).await;
+        let mut files = self.scan(&Arc::default()).await;
         if files.is_full() {
-            say(&format!("Only the first {FILES_MAX} files are watched."));
+            print_line(&format!("Only the first {FILES_MAX} files are watched."));
         }
         loop {
             let failure = match self.deploy().await {
                 Ok(failure) => failure,
                 Err(error) => {
                     let text = format!("`orama deploy` cannot be run: {error}");
-                    say(&text);
+                    print_line(&text);
                     Some(text)
                 }
             };
@@ -78,22 +78,22 @@ impl Watch {
             } else {
                 "Online"
             };
-            self.pages.report(failure);
-            // What was saved during the deploy counts, but the modules that it has built do not.
-            let built = self.look(&files).await;
+            self.reload.report(failure);
+            // Files that were saved during the deploy count as changes, except the modules that it built.
+            let built = self.scan(&files).await;
             let mut changed = built
                 .changed_since(&files)
                 .find(|path| path.extension().is_none_or(|end| end != "wasm"))
                 .cloned();
             files = built;
-            say(&format!(
+            print_line(&format!(
                 "{state}. Watching {} for changes.",
                 self.dir.display()
             ));
-            // Editors write in several steps, so the deploy waits for a look that finds nothing new.
+            // Editors write in several steps, so the deploy waits for a scan that finds no further change.
             let changed = loop {
-                tokio::time::sleep(LOOK_INTERVAL).await;
-                let now = self.look(&files).await;
+                tokio::time::sleep(SCAN_INTERVAL).await;
+                let now = self.scan(&files).await;
                 let newly = now.changed_since(&files).next().cloned();
                 files = now;
                 if let (None, Some(path)) = (&newly, changed) {
@@ -101,11 +101,11 @@ impl Watch {
                 }
                 changed = newly;
             };
-            say(&format!("\n{} has changed.", changed.display()));
+            print_line(&format!("\n{} has changed.", changed.display()));
         }
     }
 
-    async fn look(&self, before: &Arc<SourceFiles>) -> Arc<SourceFiles> {
+    async fn scan(&self, before: &Arc<SourceFiles>) -> Arc<SourceFiles> {
         let (known, dir) = (Arc::clone(before), self.dir.clone());
         let now = tokio::task::spawn_blocking(move || known.rescan(&dir)).await;
         now.map_or_else(|_| Arc::clone(before), Arc::new)
@@ -131,31 +131,31 @@ impl Watch {
             .stderr(Stdio::piped());
         let mut deploy = Deploy(command.spawn()?);
         let (out, err) = tokio::join!(
-            repeat(deploy.0.stdout.take()),
-            repeat(deploy.0.stderr.take())
+            forward_output(deploy.0.stdout.take()),
+            forward_output(deploy.0.stderr.take())
         );
         Ok((!deploy.0.wait().await?.success()).then(|| err + &out))
     }
 }
 
-/// Prints the lines of a deploy as they come, and returns the first of them.
-async fn repeat(stream: Option<impl AsyncRead + Unpin>) -> String {
-    let mut said = String::new();
+/// Prints a deploy's output as it arrives, and returns up to [`SHOWN_MAX_BYTES`] of it.
+async fn forward_output(stream: Option<impl AsyncRead + Unpin>) -> String {
+    let mut captured = String::new();
     let Some(stream) = stream else {
-        return said;
+        return captured;
     };
     let mut lines = BufReader::new(stream).split(b'\n');
     while let Ok(Some(line)) = lines.next_segment().await {
         let line = String::from_utf8_lossy(&line);
-        say(&line);
-        if said.len() + line.len() < SHOWN_MAX_BYTES {
-            said.extend([&*line, "\n"]);
+        print_line(&line);
+        if captured.len() + line.len() < SHOWN_MAX_BYTES {
+            captured.extend([&*line, "\n"]);
         }
     }
-    said
+    captured
 }
 
-fn say(line: &str) {
+fn print_line(line: &str) {
     // An error is ignored, since stdout may be closed.
     let _ = writeln!(std::io::stdout().lock(), "{line}");
 }

@@ -14,11 +14,11 @@ use super::layers::{FoundValue, Layers};
 use super::settings::{Mode, has_ipv6, number};
 use super::{CLUSTER_SECRET, ConfigError, Environment, secrets};
 
-/// Most values of a repeatable setting. A member cannot have more addresses either.
+/// The maximum number of values of a repeatable setting. A member cannot have more addresses either.
 const LIST_MAX: usize = 16;
-/// Most nodes that a new cluster may wait for.
+/// The maximum number of nodes that a new cluster may wait for.
 const EXPECT_MAX: usize = 64;
-/// Longest name of a zone or a machine, which is the longest name in DNS.
+/// The longest name of a zone or a machine, which is the longest name in DNS.
 const LOCATION_MAX_BYTES: usize = 253;
 
 /// The mesh's settings; `None` without a cluster secret.
@@ -38,7 +38,9 @@ pub(super) fn links(
         && expect == 0
         && join.is_empty()
     {
-        return Err(found.wrong("must be at least 1 without --join, or there would be no cluster"));
+        return Err(
+            found.invalid("must be at least 1 without --join, or there would be no cluster")
+        );
     }
     let default_listen = match mode {
         Mode::Node => "/ip4/0.0.0.0/tcp/4001",
@@ -46,17 +48,17 @@ pub(super) fn links(
     };
     let mut listen =
         addresses(layers, "mesh_listen", false)?.unwrap_or_else(|| vec![default_listen.to_owned()]);
-    // The chart names both families, whatever the machine has.
+    // The Helm chart lists both address families, even on machines without IPv6.
     if listen.len() > 1 && !has_ipv6() {
         listen.retain(|address| !address.starts_with("/ip6/::/"));
     }
     let advertise = addresses(layers, "mesh_advertise", true)?.unwrap_or_default();
     let Some(secret) = secret else {
-        let idle = ["join", "bootstrap_expect", "mesh_listen", "mesh_advertise"]
+        let unusable = ["join", "bootstrap_expect", "mesh_listen", "mesh_advertise"]
             .into_iter()
             .filter(|name| *name != "bootstrap_expect" || expect > 1)
             .find_map(|name| layers.find(name));
-        return match idle {
+        return match unusable {
             Some(found) => Err(ConfigError::NeedsClusterSecret {
                 origin: found.origin,
             }),
@@ -72,7 +74,7 @@ pub(super) fn links(
         advertise,
         secrets,
         join,
-        // At most 64, so the cast keeps the number.
+        // The value is at most 64, so the cast is lossless.
         bootstrap_expect: expect as u32,
     }))
 }
@@ -84,7 +86,7 @@ pub(super) fn location(layers: &Layers<'_>) -> Result<Location, ConfigError> {
         (1..=LOCATION_MAX_BYTES).contains(&text.len()) && text.bytes().all(is_plain)
     };
     let name = |setting| match layers.find(setting) {
-        Some(found) if !is_name(&found.text) => Err(found.wrong(&format!(
+        Some(found) if !is_name(&found.text) => Err(found.invalid(&format!(
             "must have 1 to {LOCATION_MAX_BYTES} letters, digits, dots, hyphens and underscores"
         ))),
         found => Ok(found.map(|found| found.text)),
@@ -115,7 +117,7 @@ pub(super) fn worker(
         });
     }
     if layers.find("join").is_none() {
-        return Err(found.wrong("needs --join: a worker can only join an existing cluster"));
+        return Err(found.invalid("needs --join: a worker can only join an existing cluster"));
     }
     Ok(true)
 }
@@ -136,9 +138,9 @@ pub(super) fn list(
         .map(str::to_owned)
         .collect();
     match values.len() {
-        0 => Err(found.wrong("must not be empty")),
+        0 => Err(found.invalid("must not be empty")),
         1..=LIST_MAX => Ok(Some((found, values))),
-        _ => Err(found.wrong(&format!("must have at most {LIST_MAX} values"))),
+        _ => Err(found.invalid(&format!("must have at most {LIST_MAX} values"))),
     }
 }
 
@@ -149,7 +151,7 @@ fn seeds(layers: &Layers<'_>) -> Result<Vec<Seed>, ConfigError> {
     let parse = |value: &String| {
         Seed::from_str(value).map_err(|problem| ConfigError::Value {
             origin: found.origin.clone(),
-            // It repeats the value already.
+            // The message already includes the value.
             problem,
         })
     };
@@ -166,31 +168,31 @@ fn addresses(
     };
     match values.iter().find(|v| !is_address(v, names_allowed)) {
         None => Ok(Some(values)),
-        Some(_) if names_allowed => Err(found.wrong(
+        Some(_) if names_allowed => Err(found.invalid(
             "must be multiaddresses that peers can reach, such as /ip4/10.0.0.1/tcp/4001 or /dns4/node-1/tcp/4001",
         )),
-        Some(_) => Err(found.wrong("must be multiaddresses such as /ip4/0.0.0.0/tcp/4001")),
+        Some(_) => Err(found.invalid("must be multiaddresses such as /ip4/0.0.0.0/tcp/4001")),
     }
 }
 
-/// Whether a text is `/ip4|ip6|dns…/HOST/tcp/PORT`. `told` means that peers get the address: it may then be a
-/// name, but neither "any address" nor "any port".
-fn is_address(text: &str, told: bool) -> bool {
+/// Whether a text is `/ip4|ip6|dns…/HOST/tcp/PORT`. An advertised address may use a DNS name, but not a wildcard
+/// address or port 0.
+fn is_address(text: &str, advertised: bool) -> bool {
     let parts: Vec<&str> = text.split('/').collect();
     let ["", kind, host, "tcp", port] = parts[..] else {
         return false;
     };
-    let host_fits = match kind {
+    let is_valid_host = match kind {
         "ip4" => host
             .parse()
-            .is_ok_and(|ip: Ipv4Addr| !told || !ip.is_unspecified()),
+            .is_ok_and(|ip: Ipv4Addr| !advertised || !ip.is_unspecified()),
         "ip6" => host
             .parse()
-            .is_ok_and(|ip: Ipv6Addr| !told || !ip.is_unspecified()),
-        "dns" | "dns4" | "dns6" => told && !host.is_empty(),
+            .is_ok_and(|ip: Ipv6Addr| !advertised || !ip.is_unspecified()),
+        "dns" | "dns4" | "dns6" => advertised && !host.is_empty(),
         _ => false,
     };
-    host_fits && port.parse().is_ok_and(|port: u16| !told || port != 0)
+    is_valid_host && port.parse().is_ok_and(|port: u16| !advertised || port != 0)
 }
 
 pub(super) fn raft_heartbeat(layers: &Layers<'_>) -> Result<Duration, ConfigError> {
@@ -199,7 +201,7 @@ pub(super) fn raft_heartbeat(layers: &Layers<'_>) -> Result<Duration, ConfigErro
     };
     parse_duration(&found.text)
         .filter(|time| (HEARTBEAT_DEFAULT..=HEARTBEAT_MAX).contains(time))
-        .ok_or_else(|| found.wrong("must be a duration from 150ms to 750ms"))
+        .ok_or_else(|| found.invalid("must be a duration from 150ms to 750ms"))
 }
 
 pub(super) fn max_credential_staleness(
@@ -213,5 +215,5 @@ pub(super) fn max_credential_staleness(
     parse_duration(&found.text)
         .filter(|time| (5..=24 * 3600).contains(&time.as_secs()))
         .map(Some)
-        .ok_or_else(|| found.wrong("must be off, or a duration from 5s to 24h such as 1m"))
+        .ok_or_else(|| found.invalid("must be off, or a duration from 5s to 24h such as 1m"))
 }

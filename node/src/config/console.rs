@@ -14,10 +14,10 @@ pub(super) fn options(
 ) -> Result<Option<ConsoleOptions>, ConfigError> {
     let mut hosts = Vec::new();
     if let Some(found) = layers.find("console_hosts") {
-        let wrong =
-            || found.wrong("must be host names without a port, such as console.example.com");
+        let invalid =
+            || found.invalid("must be host names without a port, such as console.example.com");
         for name in found.text.split(',').filter(|name| !name.trim().is_empty()) {
-            hosts.push(domain_name(name).ok_or_else(wrong)?);
+            hosts.push(domain_name(name).ok_or_else(invalid)?);
         }
     }
     let given = layers.find("console_addr");

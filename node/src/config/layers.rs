@@ -9,7 +9,7 @@ use orama_proto::yaml::{self, Yaml};
 use super::ConfigError;
 use orama_cli::node_settings::{LISTS, SETTINGS, SettingArgs};
 
-/// Largest configuration file, bytes.
+/// The largest configuration file, bytes.
 const FILE_MAX_BYTES: u64 = 1024 * 1024;
 
 /// Looks up an environment variable. It is a closure so that tests need not change the process.
@@ -25,7 +25,7 @@ pub(super) struct FoundValue {
 
 impl FoundValue {
     /// The error for an invalid value.
-    pub(super) fn wrong(&self, rule: &str) -> ConfigError {
+    pub(super) fn invalid(&self, rule: &str) -> ConfigError {
         let shown: String = self.text.chars().take(80).collect();
         ConfigError::Value {
             origin: self.origin.clone(),
@@ -34,7 +34,7 @@ impl FoundValue {
     }
 }
 
-/// The three sources of settings, the most important first.
+/// The three sources of settings, in order of precedence.
 pub(super) struct Layers<'a> {
     flags: &'a SettingArgs,
     environment: Environment<'a>,
@@ -46,7 +46,7 @@ impl<'a> Layers<'a> {
     /// Reads the file, if there is one.
     ///
     /// # Errors
-    /// When the file cannot be read, is no mapping, or holds an unknown key.
+    /// When the file cannot be read, is not a mapping, or has an unknown key.
     pub(super) fn new(
         flags: &'a SettingArgs,
         environment: Environment<'a>,
@@ -88,8 +88,8 @@ impl<'a> Layers<'a> {
         })
     }
 
-    /// The value of the most important source that has one. An empty variable counts as unset, because charts
-    /// and compose files leave them like that.
+    /// The value from the first source that sets it. An empty variable counts as unset, because Helm charts and compose
+    /// files often leave variables empty.
     pub(super) fn find(&self, name: &str) -> Option<FoundValue> {
         if let Some(text) = self.flags.flag(name) {
             return Some(FoundValue {

@@ -11,20 +11,20 @@ use super::{ConfigError, Environment, cluster, secrets};
 /// The networks and hosts that are allowed. In development this includes the machine itself, since a function
 /// is often tried with services there.
 pub(super) fn egress_allow(layers: &Layers<'_>, mode: Mode) -> Result<Vec<AllowRule>, ConfigError> {
-    let mut open = match mode {
+    let mut rules = match mode {
         Mode::Dev => AllowRule::loopback().into(),
         Mode::Node => Vec::new(),
     };
     if let Some((found, values)) = cluster::list(layers, "egress_allow")? {
         for value in values {
-            let opening = value.parse::<AllowRule>();
-            open.push(opening.map_err(|problem| ConfigError::Value {
+            let rule = value.parse::<AllowRule>();
+            rules.push(rule.map_err(|problem| ConfigError::Value {
                 origin: found.origin.clone(),
                 problem: format!("{value:?} {problem}"),
             })?);
         }
     }
-    Ok(open)
+    Ok(rules)
 }
 
 /// The operator's push services.
@@ -52,6 +52,6 @@ fn url(layers: &Layers<'_>, name: &str) -> Result<Option<String>, ConfigError> {
     };
     match reqwest::Url::parse(&found.text) {
         Ok(url) if ["http", "https"].contains(&url.scheme()) => Ok(Some(found.text)),
-        _ => Err(found.wrong("must be a URL that begins with http:// or https://")),
+        _ => Err(found.invalid("must be a URL that begins with http:// or https://")),
     }
 }

@@ -1,4 +1,4 @@
-//! Finds how much memory and CPU this process may use: the limits of its cgroups, or else what the machine has.
+//! Finds how much memory and CPU this process may use: the limits of its cgroups, or else the machine's capacity.
 
 use std::fs;
 use std::num::NonZeroU64;
@@ -13,11 +13,11 @@ fn read(file: &Path) -> Option<String> {
     fs::read_to_string(file).ok()
 }
 
-/// Bytes that may be used; `None` when the machine does not say.
+/// The usable memory in bytes; `None` if it cannot be determined.
 pub(super) fn memory() -> Option<u64> {
-    let own = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    let cgroups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     let machine = fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    [memory_limit(&own, &read), machine_total(&machine)]
+    [memory_limit(&cgroups, &read), machine_total(&machine)]
         .into_iter()
         .flatten()
         .min()
@@ -25,24 +25,27 @@ pub(super) fn memory() -> Option<u64> {
 
 /// Cores that may be used, which may be a fraction.
 pub(super) fn cpu_cores() -> f64 {
-    let own = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    let cgroups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     // This is already within the quota, but rounded down, and at least 1.
     let whole = std::thread::available_parallelism().map_or(1, usize::from) as f64;
-    let quota = cpu_quota(&own, &read);
+    let quota = cpu_quota(&cgroups, &read);
     quota.filter(|quota| *quota < whole + 1.0).unwrap_or(whole)
 }
 
-fn memory_limit(own: &str, read: Read<'_>) -> Option<u64> {
+fn memory_limit(cgroups: &str, read: Read<'_>) -> Option<u64> {
     let limit = |group: PathBuf| {
         let version_1 = || read(&group.join("memory.limit_in_bytes"));
         let text = read(&group.join("memory.max")).or_else(version_1)?;
         text.trim().parse().ok()
     };
-    groups(own, "memory").into_iter().filter_map(limit).min()
+    groups(cgroups, "memory")
+        .into_iter()
+        .filter_map(limit)
+        .min()
 }
 
 /// The lowest quota in cores. A group without one says `max` in version 2, and -1 in version 1.
-fn cpu_quota(own: &str, read: Read<'_>) -> Option<f64> {
+fn cpu_quota(cgroups: &str, read: Read<'_>) -> Option<f64> {
     let quota = |group: PathBuf| {
         let file = |name| read(&group.join(name));
         let version_1 = || Some(file("cpu.cfs_quota_us")? + " " + &file("cpu.cfs_period_us")?);
@@ -51,16 +54,16 @@ fn cpu_quota(own: &str, read: Read<'_>) -> Option<f64> {
         let (quota, period) = (numbers.next()?.ok()?, numbers.next()?.ok()?);
         Some(quota.get() as f64 / period.get() as f64)
     };
-    let quotas = groups(own, "cpu").into_iter().filter_map(quota);
+    let quotas = groups(cgroups, "cpu").into_iter().filter_map(quota);
     quotas.min_by(f64::total_cmp)
 }
 
 /// The directories of the process's group and those above it, in version 2 (`0::/path`) or version 1
 /// (`7:memory:/path`). In a container the group is often the root, whatever its path says, so the root is
 /// always included.
-fn groups(own: &str, controller: &str) -> Vec<PathBuf> {
+fn groups(cgroups: &str, controller: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
-    for line in own.lines() {
+    for line in cgroups.lines() {
         let mut fields = line.splitn(3, ':').skip(1);
         let root = match fields.next() {
             Some("") => Path::new(GROUPS).to_owned(),
@@ -91,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_lowest_limit_counts() {
+    fn lowest_cgroup_memory_limit_applies() {
         let limits = |file: &Path| {
             let text = match file.to_str()? {
                 "/sys/fs/cgroup/memory.max" => "max\n",
@@ -102,7 +105,7 @@ mod tests {
             };
             Some(text.to_owned())
         };
-        for (own, lowest) in [
+        for (cgroups, lowest) in [
             ("0::/system.slice/orama.service\n", Some(4000)),
             ("0::/\n", None),
             ("0::/../../elsewhere\n", None),
@@ -110,12 +113,12 @@ mod tests {
             ("", None),
             ("nonsense", None),
         ] {
-            assert_eq!(memory_limit(own, &limits), lowest, "{own:?}");
+            assert_eq!(memory_limit(cgroups, &limits), lowest, "{cgroups:?}");
         }
     }
 
     #[test]
-    fn the_lowest_cpu_quota_counts() {
+    fn lowest_cgroup_cpu_quota_applies() {
         let files = |file: &Path| {
             let text = match file.to_str()? {
                 "/sys/fs/cgroup/cpu.max" => "max 100000\n",
@@ -128,26 +131,26 @@ mod tests {
             };
             Some(text.to_owned())
         };
-        for (own, lowest) in [
+        for (cgroups, lowest) in [
             ("0::/pod/orama\n", Some(1.5)),
             ("0::/\n", None),
             ("3:cpuset:/\n2:cpu,cpuacct:/pod/orama\n", Some(0.35)),
             ("2:cpu,cpuacct:/\n", None),
         ] {
-            assert_eq!(cpu_quota(own, &files), lowest, "{own:?}");
+            assert_eq!(cpu_quota(cgroups, &files), lowest, "{cgroups:?}");
         }
     }
 
     proptest::proptest! {
         #[test]
-        fn any_text_gives_a_positive_quota_or_none(own: String, text in "(max|-?[0-9]{1,21}| |\n){0,4}") {
-            let quota = cpu_quota(&format!("0::/\n{own}"), &|_| Some(text.clone()));
+        fn any_text_gives_a_positive_quota_or_none(cgroups: String, text in "(max|-?[0-9]{1,21}| |\n){0,4}") {
+            let quota = cpu_quota(&format!("0::/\n{cgroups}"), &|_| Some(text.clone()));
             assert!(quota.is_none_or(|cores| cores > 0.0 && cores.is_finite()));
         }
     }
 
     #[test]
-    fn a_machine_says_what_it_has() {
+    fn total_memory_is_read_from_meminfo() {
         let text = "MemTotal:       16384 kB\nMemFree:  1 kB\n";
         assert_eq!(machine_total(text), Some(16 << 20));
         assert_eq!(machine_total("MemFree: 1 kB\n"), None);

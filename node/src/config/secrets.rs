@@ -13,11 +13,11 @@ pub const MASTER_KEY: &str = "ORAMA_MASTER_KEY";
 pub const ADMIN_TOKEN: &str = "ORAMA_ADMIN_TOKEN";
 pub const CLUSTER_SECRET: &str = "ORAMA_CLUSTER_SECRET";
 
-/// Largest file that may hold a secret.
+/// The largest file that may hold a secret.
 const FILE_MAX_BYTES: u64 = 64 * 1024;
-/// Shortest administrative token in characters.
+/// The shortest administrative token in characters.
 const ADMIN_TOKEN_MIN: usize = 16;
-/// Most tokens of the operator at once. Replacing one needs two.
+/// The maximum number of admin tokens. Rotation needs two at once.
 const ADMIN_TOKENS_MAX: usize = 4;
 
 /// The text of a secret. It is zeroized when dropped, and never shown.

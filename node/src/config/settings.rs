@@ -24,11 +24,11 @@ use crate::gateway::{ConsoleOptions, TrustedProxies};
 
 /// The data directory of a node in production.
 const DATA_DIR: &str = "/var/lib/orama";
-/// Most data groups of a cluster.
+/// The maximum number of data groups of a cluster.
 const DATA_GROUPS_MAX: usize = 256;
 /// Load balancers take this long to notice that a node is not ready.
 const DRAIN_DELAY: Duration = Duration::from_secs(5);
-/// Longest name of a node in characters.
+/// The longest name of a node in characters.
 const NODE_NAME_MAX: usize = 64;
 
 /// The command that is run. It decides defaults, and whether secrets are required.
@@ -126,11 +126,11 @@ pub struct Config {
     pub max_credential_staleness: Option<Duration>,
     /// How long deleted data may stay in this node's files.
     pub erasure_deadline: Duration,
-    /// Most bytes of a namespace's SQL database.
+    /// The maximum size of a namespace's SQL database.
     pub database_max_bytes: u64,
     /// How much history each database keeps for point-in-time recovery.
     pub database_history: HistoryOptions,
-    /// Most bytes of all files of a namespace.
+    /// The maximum size of all files of a namespace.
     pub storage_max_bytes: u64,
     /// How long the records of invocations are kept.
     pub logs_max_age: Duration,
@@ -286,7 +286,7 @@ impl Config {
 
 fn text(layers: &Layers<'_>, name: &str) -> Result<Option<String>, ConfigError> {
     match layers.find(name) {
-        Some(found) if found.text.trim().is_empty() => Err(found.wrong("must not be empty")),
+        Some(found) if found.text.trim().is_empty() => Err(found.invalid("must not be empty")),
         found => Ok(found.map(|found| found.text)),
     }
 }
@@ -304,7 +304,7 @@ pub(super) fn number(
     whole_number(&found.text)
         .and_then(|n| usize::try_from(n).ok())
         .filter(|n| (low..=high).contains(n))
-        .ok_or_else(|| found.wrong(&format!("must be a whole number from {low} to {high}")))
+        .ok_or_else(|| found.invalid(&format!("must be a whole number from {low} to {high}")))
 }
 
 fn duration(layers: &Layers<'_>, name: &str, default: Duration) -> Result<Duration, ConfigError> {
@@ -314,14 +314,14 @@ fn duration(layers: &Layers<'_>, name: &str, default: Duration) -> Result<Durati
     parse_duration(&found.text)
         .filter(|d| *d <= Duration::from_secs(24 * 3600))
         .ok_or_else(|| {
-            found.wrong("must be a duration of at most 24h such as 500ms, 30s, 2m or 1h")
+            found.invalid("must be a duration of at most 24h such as 500ms, 30s, 2m or 1h")
         })
 }
 
 pub(super) fn switch(layers: &Layers<'_>, name: &str, default: bool) -> Result<bool, ConfigError> {
     layers.find(name).map_or(Ok(default), |found| {
         let value = found.text.parse();
-        value.map_err(|_| found.wrong("must be true or false"))
+        value.map_err(|_| found.invalid("must be true or false"))
     })
 }
 
@@ -336,7 +336,7 @@ fn shed_above(layers: &Layers<'_>) -> Result<Option<Duration>, ConfigError> {
     parse_duration(&found.text)
         .filter(|delay| (Duration::from_millis(100)..=Duration::from_secs(60)).contains(delay))
         .map(Some)
-        .ok_or_else(|| found.wrong("must be off, or a duration from 100ms to 60s such as 500ms"))
+        .ok_or_else(|| found.invalid("must be off, or a duration from 100ms to 60s such as 500ms"))
 }
 
 fn at_least_a_second(
@@ -347,7 +347,7 @@ fn at_least_a_second(
     let time = duration(layers, name, Duration::from_secs(default_secs))?;
     match layers.find(name) {
         // A shorter time would be over before an election is.
-        Some(found) if time < Duration::from_secs(1) => Err(found.wrong("must be at least 1s")),
+        Some(found) if time < Duration::from_secs(1) => Err(found.invalid("must be at least 1s")),
         _ => Ok(time),
     }
 }
@@ -359,7 +359,7 @@ fn body_max_bytes(layers: &Layers<'_>) -> Result<usize, ConfigError> {
     parse_size(&found.text)
         .and_then(|bytes| usize::try_from(bytes).ok())
         .filter(|bytes| (KIB..=INVOKE_BODY_LARGEST_BYTES).contains(bytes))
-        .ok_or_else(|| found.wrong("must be a size from 1KiB to 128MiB such as 1048576 or 10MiB"))
+        .ok_or_else(|| found.invalid("must be a size from 1KiB to 128MiB such as 1048576 or 10MiB"))
 }
 
 fn body_memory_bytes(layers: &Layers<'_>, largest: usize) -> Result<usize, ConfigError> {
@@ -370,7 +370,7 @@ fn body_memory_bytes(layers: &Layers<'_>, largest: usize) -> Result<usize, Confi
         .and_then(|bytes| usize::try_from(bytes).ok())
         .filter(|bytes| (largest.max(MIB)..=64 * 1024 * MIB).contains(bytes))
         .ok_or_else(|| {
-            found.wrong(
+            found.invalid(
                 "must be a size from 1MiB to 64GiB such as 256MiB, and not less than the largest body",
             )
         })
@@ -384,7 +384,7 @@ fn database_max_bytes(layers: &Layers<'_>) -> Result<u64, ConfigError> {
     parse_size(&found.text)
         .filter(|bytes| (64 << 10..=1 << 40).contains(bytes))
         .ok_or_else(|| {
-            found.wrong("must be a size from 64KiB to 1024GiB such as 1073741824, 512MiB or 2GiB")
+            found.invalid("must be a size from 64KiB to 1024GiB such as 1073741824, 512MiB or 2GiB")
         })
 }
 
@@ -394,7 +394,7 @@ fn storage_max_bytes(layers: &Layers<'_>) -> Result<u64, ConfigError> {
     };
     parse_size(&found.text)
         .filter(|bytes| *bytes <= 1 << 50)
-        .ok_or_else(|| found.wrong("must be a size such as 10737418240, 512MiB or 10GiB"))
+        .ok_or_else(|| found.invalid("must be a size such as 10737418240, 512MiB or 10GiB"))
 }
 
 fn database_history(layers: &Layers<'_>) -> Result<HistoryOptions, ConfigError> {
@@ -404,12 +404,14 @@ fn database_history(layers: &Layers<'_>) -> Result<HistoryOptions, ConfigError> 
         options.max_age = off
             .or_else(|| parse_duration(&found.text))
             .filter(|age| *age <= Duration::from_secs(365 * 86_400))
-            .ok_or_else(|| found.wrong("must be 0, or a duration up to 365d such as 6h or 7d"))?;
+            .ok_or_else(|| found.invalid("must be 0, or a duration up to 365d such as 6h or 7d"))?;
     }
     if let Some(found) = layers.find("database_history_max_bytes") {
         options.max_bytes = parse_size(&found.text)
             .filter(|bytes| *bytes == 0 || (1 << 20..=1 << 40).contains(bytes))
-            .ok_or_else(|| found.wrong("must be 0, or a size from 1MiB to 1024GiB such as 2GiB"))?;
+            .ok_or_else(|| {
+                found.invalid("must be 0, or a size from 1MiB to 1024GiB such as 2GiB")
+            })?;
     }
     Ok(options)
 }
@@ -421,7 +423,7 @@ fn logs_max_age(layers: &Layers<'_>) -> Result<Duration, ConfigError> {
     };
     parse_duration(&found.text)
         .filter(|age| (Duration::from_secs(60)..=day * 3_650).contains(age))
-        .ok_or_else(|| found.wrong("must be a duration from 1m to 3650d such as 12h or 30d"))
+        .ok_or_else(|| found.invalid("must be a duration from 1m to 3650d such as 12h or 30d"))
 }
 
 fn logs_max_bytes(layers: &Layers<'_>) -> Result<u64, ConfigError> {
@@ -430,7 +432,7 @@ fn logs_max_bytes(layers: &Layers<'_>) -> Result<u64, ConfigError> {
     };
     parse_size(&found.text)
         .filter(|bytes| (1 << 20..=1 << 40).contains(bytes))
-        .ok_or_else(|| found.wrong("must be a size from 1MiB to 1024GiB such as 512MiB or 2GiB"))
+        .ok_or_else(|| found.invalid("must be a size from 1MiB to 1024GiB such as 512MiB or 2GiB"))
 }
 
 fn node_name(layers: &Layers<'_>) -> Result<String, ConfigError> {
@@ -438,7 +440,7 @@ fn node_name(layers: &Layers<'_>) -> Result<String, ConfigError> {
         return Ok(host_name());
     };
     if !is_node_name(&found.text) {
-        return Err(found.wrong(
+        return Err(found.invalid(
             "must have 1 to 64 letters, digits, dots, hyphens and underscores, and not look like a node's id",
         ));
     }
@@ -473,7 +475,7 @@ pub(super) fn address(
     text.parse()
         .ok()
         .or_else(|| text.to_socket_addrs().ok()?.next())
-        .ok_or_else(|| found.wrong("must be an address with a port, such as 127.0.0.1:6001"))
+        .ok_or_else(|| found.invalid("must be an address with a port, such as 127.0.0.1:6001"))
 }
 
 /// Whether this machine's kernel supports IPv6. A socket on `[::]` then accepts IPv4 as well.
@@ -492,8 +494,8 @@ fn domain(layers: &Layers<'_>) -> Result<Option<String>, ConfigError> {
     let Some(found) = layers.find("base_domain") else {
         return Ok(None);
     };
-    let wrong = || found.wrong("must be a domain name such as example.com");
-    domain_name(&found.text).ok_or_else(wrong).map(Some)
+    let invalid = || found.invalid("must be a domain name such as example.com");
+    domain_name(&found.text).ok_or_else(invalid).map(Some)
 }
 
 /// The name in lower case, if it is valid.
@@ -510,7 +512,7 @@ fn log_format(layers: &Layers<'_>) -> Result<Option<LogFormat>, ConfigError> {
     match found.text.as_str() {
         "text" => Ok(Some(LogFormat::Text)),
         "json" => Ok(Some(LogFormat::Json)),
-        _ => Err(found.wrong("must be text or json")),
+        _ => Err(found.invalid("must be text or json")),
     }
 }
 

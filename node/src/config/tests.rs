@@ -1,4 +1,4 @@
-//! Which source of a setting counts, and errors that name it.
+//! Tests of defaults, the precedence of sources, and error messages.
 
 use std::io::Write;
 use std::time::Duration;
@@ -32,15 +32,15 @@ fn file(text: &str) -> tempfile::NamedTempFile {
 }
 
 #[test]
-fn defaults_are_the_contracts() {
+fn node_and_dev_have_the_documented_defaults() {
     let config = Config::for_node(&NodeRunArgs::default(), &environment).unwrap();
     assert_eq!(config.http_addr.to_string(), "0.0.0.0:6001");
     assert_eq!(config.metrics_addr.to_string(), "0.0.0.0:9090");
     assert_eq!(config.data_dir.to_str(), Some("/var/lib/orama"));
     assert_eq!(config.drain_timeout, Duration::from_secs(30));
     assert_eq!(config.drain_delay, Duration::from_secs(5));
-    let hurried = Config::for_node(&with(&[("drain_timeout", "1s")]), &environment).unwrap();
-    assert_eq!(hurried.drain_delay, Duration::from_secs(1));
+    let short_drain = Config::for_node(&with(&[("drain_timeout", "1s")]), &environment).unwrap();
+    assert_eq!(short_drain.drain_delay, Duration::from_secs(1));
     assert!(config.warm_memory > 32 << 20);
     let dev = Config::for_dev(&DevArgs::default(), &|_| None).unwrap();
     assert_eq!(dev.drain_delay, Duration::ZERO);
@@ -100,14 +100,14 @@ fn trusted_proxies_are_addresses_or_networks() {
     };
     assert_eq!(error(&"10.1.0.0/16, ::1,".repeat(128)), None);
     assert!(error(&"::1,".repeat(257)).unwrap().contains("at most 256"));
-    for wrong in ["10.1.0.0/99", "proxy.example", "*"] {
-        let expected = format!("--trusted-proxies: {wrong:?} is neither an IP address nor");
-        assert!(error(wrong).unwrap().starts_with(&expected), "{wrong}");
+    for invalid in ["10.1.0.0/99", "proxy.example", "*"] {
+        let expected = format!("--trusted-proxies: {invalid:?} is neither an IP address nor");
+        assert!(error(invalid).unwrap().starts_with(&expected), "{invalid}");
     }
 }
 
 #[test]
-fn functions_reach_what_the_operator_opens() {
+fn egress_allow_accepts_networks_and_hosts() {
     let open = |value: &str| {
         let args = with(&[("egress_allow", value)]);
         Config::for_node(&args, &environment).map(|config| config.egress_allow)
@@ -127,7 +127,7 @@ fn functions_reach_what_the_operator_opens() {
 }
 
 #[test]
-fn push_services_of_the_node() {
+fn push_settings_are_validated_and_tokens_hidden() {
     let environment = |name: &str| match name {
         "ORAMA_PUSH_NTFY_TOKEN" => Some("tk_1".to_owned()),
         other => environment(other),
@@ -167,7 +167,7 @@ fn flag_beats_environment_beats_file_beats_default() {
 }
 
 #[test]
-fn wrong_values_name_flag_variable_or_key() {
+fn invalid_value_errors_name_their_source() {
     let problem = |args: &NodeRunArgs, variable: &str| {
         Config::for_node(args, &|name| {
             if name == variable {
@@ -184,7 +184,7 @@ fn wrong_values_name_flag_variable_or_key() {
         text,
         "--max-running: must be a whole number from 1 to 16384 (got \"0\")"
     );
-    for wrong in [
+    for invalid in [
         "1",
         "63KiB",
         "2TiB",
@@ -193,7 +193,7 @@ fn wrong_values_name_flag_variable_or_key() {
         "-1",
         "GiB",
     ] {
-        let text = problem(&with(&[("database_max_bytes", wrong)]), "");
+        let text = problem(&with(&[("database_max_bytes", invalid)]), "");
         assert!(
             text.starts_with("--database-max-bytes: must be a size from 64KiB"),
             "{text}"
@@ -216,14 +216,14 @@ fn wrong_values_name_flag_variable_or_key() {
     for name in ["database_history_max_age", "database_history_max_bytes"] {
         assert!(problem(&with(&[(name, "366d")]), "").contains("must be 0, or a"));
     }
-    for (name, wrong) in [
+    for (name, invalid) in [
         ("body_max_bytes", "129MiB"),
         ("body_max_bytes", "ten"),
         ("body_memory_bytes", "512KiB"),
         // Less than the largest body.
         ("body_memory_bytes", "9MiB"),
     ] {
-        let text = problem(&with(&[(name, wrong)]), "");
+        let text = problem(&with(&[(name, invalid)]), "");
         assert!(text.contains("must be a size from 1"), "{text}");
     }
     assert!(problem(&with(&[]), "ORAMA_WORKERS").starts_with("ORAMA_WORKERS: must be"));
@@ -233,7 +233,7 @@ fn wrong_values_name_flag_variable_or_key() {
 }
 
 #[test]
-fn the_file_is_strict() {
+fn config_file_rejects_unknown_keys_and_invalid_values() {
     let problem = |text: &str| {
         let file = file(text);
         let mut args = NodeRunArgs::default();
@@ -279,7 +279,7 @@ fn the_file_is_strict() {
 }
 
 #[test]
-fn texts_of_the_file_are_taken_as_they_are_written() {
+fn config_file_values_are_not_coerced_by_yaml() {
     let file = file(concat!(
         "node_name: 1.10\ndata_dir: 007\nlog: off\nbase_domain: 0x1F\n",
         "max_running: 10_000\ndatabase_max_bytes: 1_073_741_824\nworkers: \"2\"\njoin:\n",
@@ -375,12 +375,12 @@ fn without_a_cluster_secret_there_is_no_mesh() {
             .to_string();
         assert!(text.starts_with(origin), "{text}");
     }
-    // The default, said aloud.
+    // Setting the default explicitly needs no secret.
     assert!(Config::for_node(&with(&[("bootstrap_expect", "1")]), &environment).is_ok());
 }
 
 #[test]
-fn the_meshs_settings_have_the_contracts_defaults() {
+fn mesh_settings_have_the_documented_defaults() {
     let links = |flags: &[(&str, &str)]| {
         Config::for_node(&with(flags), &clustered)
             .unwrap()
@@ -425,7 +425,7 @@ fn lists_come_from_flags_commas_and_yaml_lists() {
 }
 
 #[test]
-fn wrong_settings_of_the_mesh_are_named() {
+fn invalid_cluster_settings_name_the_flag() {
     let problem = |name: &str, value: &str| {
         Config::for_node(&with(&[(name, value)]), &clustered)
             .unwrap_err()

@@ -7,7 +7,7 @@ use orama_proto::manifest::nearest;
 use super::layers::variable;
 
 const PREFIX: &str = "ORAMA_";
-/// What else the binary reads, as a node and as a CLI.
+/// The other variables that the binary reads, as a node or as the CLI.
 const OTHERS: &[&str] = &[
     "config",
     "master_key",
@@ -25,13 +25,13 @@ const OTHERS: &[&str] = &[
     "go",
 ];
 
-/// The unknown ones among these names, each with the known one that is most similar.
+/// Returns the unknown variables among `names`, each with the most similar known variable.
 pub fn unknown_variables(names: impl Iterator<Item = String>) -> Vec<(String, Option<String>)> {
     let known = [SETTINGS, OTHERS].concat();
     names
         .filter_map(|name| {
             let setting = name.strip_prefix(PREFIX)?.to_lowercase();
-            if known.contains(&setting.as_str()) || is_of_kubernetes(&name) {
+            if known.contains(&setting.as_str()) || is_kubernetes_service_variable(&name) {
                 return None;
             }
             let similar = nearest(&setting, &known).map(variable);
@@ -40,8 +40,8 @@ pub fn unknown_variables(names: impl Iterator<Item = String>) -> Vec<(String, Op
         .collect()
 }
 
-/// Kubernetes tells every pod the addresses of services, in variables that begin with their names.
-fn is_of_kubernetes(name: &str) -> bool {
+/// Kubernetes gives every pod the addresses of services, in variables that start with the service's name.
+fn is_kubernetes_service_variable(name: &str) -> bool {
     name.ends_with("_PORT")
         || ["_PORT_", "_SERVICE_HOST", "_SERVICE_PORT"]
             .iter()
@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slip_in_a_name_is_found_and_services_are_not() {
+    fn typos_are_reported_and_kubernetes_variables_are_ignored() {
         let names = [
             "PATH",
             "ORAMA_DATA_DIR",

@@ -1,7 +1,7 @@
 //! Tasks that outlive their connection, such as an invocation's `waitUntil`.
 //!
-//! A draining HTTP thread stops as soon as it has no connection, and drops its tasks. So while it has such tasks, one
-//! of its closed connections keeps counting as open.
+//! A draining HTTP thread stops as soon as it has no connection, and drops its tasks. To prevent that, one closed
+//! connection stays counted as open until the tasks have finished.
 
 use std::cell::Cell;
 
@@ -10,7 +10,7 @@ use tokio::sync::watch;
 thread_local! {
     /// Each task holds a receiver.
     static TASKS: watch::Sender<()> = watch::Sender::new(());
-    static IS_KEPT: Cell<bool> = const { Cell::new(false) };
+    static IS_KEPT_ALIVE: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Runs a task on this thread. A drain waits for it as for a request.
@@ -24,9 +24,9 @@ pub(super) fn spawn(task: impl Future<Output = ()> + 'static) {
 
 /// Called when a connection has closed. Waits for this thread's tasks, unless another connection does.
 pub(super) async fn keep_thread() {
-    if TASKS.with(watch::Sender::is_closed) || IS_KEPT.replace(true) {
+    if TASKS.with(watch::Sender::is_closed) || IS_KEPT_ALIVE.replace(true) {
         return;
     }
     TASKS.with(watch::Sender::clone).closed().await;
-    IS_KEPT.set(false);
+    IS_KEPT_ALIVE.set(false);
 }

@@ -7,8 +7,8 @@
 
 /// Returns when the other tasks of this thread that are ready have had their turn.
 pub(super) async fn yield_to_ready_tasks() {
-    // Yielding would not do: actix polls a pending handler again before it leaves the connection. An empty task goes
-    // to the end of the queue, and it fails only when the thread stops.
+    // A plain yield does not work, because actix polls a pending handler again before it moves to another connection.
+    // An empty task goes to the end of the run queue, and fails only when the thread stops.
     let _ = actix_web::rt::spawn(async {}).await;
 }
 
@@ -22,7 +22,7 @@ mod tests {
     use super::*;
 
     #[actix_web::test]
-    async fn all_take_one_step_before_any_takes_the_next_however_often_they_are_polled() {
+    async fn ready_tasks_run_first_even_if_polled_repeatedly() {
         let steps = Rc::new(RefCell::new(String::new()));
         let request = |steps: Rc<RefCell<String>>| async move {
             steps.borrow_mut().push('1');

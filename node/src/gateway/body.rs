@@ -1,5 +1,4 @@
-//! Reads request bodies, with limits for their size and their duration. Large bodies need a share of the memory
-//! for all of them.
+//! Reads request bodies, with size and time limits. Large bodies reserve memory from a shared budget.
 
 use std::time::{Duration, Instant};
 
@@ -17,19 +16,19 @@ use tokio::time::timeout;
 
 use super::headers::CONTENT_ENCODING;
 
-/// The basic timeout of a body. Large ones get more time.
+/// The base timeout for reading a body. Large bodies get more time.
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
 /// The slowest speed at which a large body is accepted, in bytes per second.
-const SLOWEST_BYTES: usize = 64 * KIB;
-/// How much of a refused body is read and dropped, so that the client reads the response instead of a reset
-/// connection.
+const MIN_BYTES_PER_SEC: usize = 64 * KIB;
+/// How much of a rejected body is read and discarded, so that the client gets the response instead of a connection
+/// reset.
 const DRAIN_MAX_BYTES: usize = 64 * 1024 * KIB;
-/// How long that may take in all, and without any new bytes.
+/// The total and the idle timeout of draining.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
-const DRAIN_SILENCE_TIMEOUT: Duration = Duration::from_secs(5);
+const DRAIN_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Whether the data after a request's head is no body and has no end. This is the case when a WebSocket is to
-/// be opened, and for CONNECT. It must agree with actix-http's decoder, which frames the request.
+/// Whether the request's head is followed by an unbounded stream instead of a body, as with a WebSocket upgrade or
+/// CONNECT. This must agree with actix-http's decoder, which frames the request.
 pub(crate) fn is_endless(request: &HttpRequest) -> bool {
     let websocket = |value: &HeaderValue| {
         let text = value.as_bytes().trim_ascii();
@@ -43,19 +42,19 @@ pub(crate) fn is_endless(request: &HttpRequest) -> bool {
 }
 
 /// Whether a body arrives too slowly.
-pub(crate) fn is_too_slow(begun: Instant, bytes: u64) -> bool {
-    let within = READ_TIMEOUT + Duration::from_secs(bytes / SLOWEST_BYTES as u64);
-    begun.elapsed() > within
+pub(crate) fn is_too_slow(started: Instant, bytes: u64) -> bool {
+    let time_limit = READ_TIMEOUT + Duration::from_secs(bytes / MIN_BYTES_PER_SEC as u64);
+    started.elapsed() > time_limit
 }
 
 /// The value of `Content-Length`.
-pub(crate) fn announced(headers: &HeaderMap) -> Option<usize> {
+pub(crate) fn content_length(headers: &HeaderMap) -> Option<usize> {
     headers.get(CONTENT_LENGTH)?.to_str().ok()?.parse().ok()
 }
 
 /// The largest size that a body may have.
 pub(crate) fn expected(headers: &HeaderMap, limit: usize) -> usize {
-    match announced(headers) {
+    match content_length(headers) {
         Some(bytes) => bytes.min(limit),
         None if headers.contains_key(TRANSFER_ENCODING) => limit,
         // Neither length nor chunks: there is no body.
@@ -63,7 +62,7 @@ pub(crate) fn expected(headers: &HeaderMap, limit: usize) -> usize {
     }
 }
 
-/// Reads a body of at most `limit` bytes. A body in one piece is not copied.
+/// Reads a body of at most `limit` bytes. A body that arrives in one chunk is not copied.
 ///
 /// # Errors
 /// 413 naming the limit, 400 when the body does not arrive.
@@ -71,13 +70,13 @@ pub(crate) async fn read<S>(
     headers: &HeaderMap,
     body: &mut S,
     limit: usize,
-    what: &str,
+    body_name: &str,
 ) -> Result<Bytes, ApiError>
 where
     S: Stream<Item = Result<Bytes, PayloadError>> + Unpin,
 {
     let reader = Reader::new(headers, limit, None);
-    Ok(reader.read(body, what).await?.0)
+    Ok(reader.read(body, body_name).await?.0)
 }
 
 /// Reads a body that may be large. Hold the returned share of `memory` as long as the body.
@@ -88,33 +87,33 @@ pub(crate) async fn read_counted<S>(
     headers: &HeaderMap,
     body: &mut S,
     limit: usize,
-    what: &str,
+    body_name: &str,
     bodies: Bodies<'_>,
 ) -> Result<(Bytes, Option<Share>), ApiError>
 where
     S: Stream<Item = Result<Bytes, PayloadError>> + Unpin,
 {
     let reader = Reader::new(headers, limit, Some(bodies));
-    reader.read(body, what).await
+    reader.read(body, body_name).await
 }
 
 /// Reads one body.
 struct Reader<'a> {
     limit: usize,
-    announced: Option<usize>,
-    within: Duration,
+    content_length: Option<usize>,
+    time_limit: Duration,
     memory: Option<Bodies<'a>>,
     share: Option<Share>,
 }
 
 /// Why a body could not be read.
-enum Unread {
+enum ReadError {
     TooLarge,
     Broken(PayloadError),
     NoMemory(ApiError),
 }
 
-impl From<PayloadError> for Unread {
+impl From<PayloadError> for ReadError {
     fn from(error: PayloadError) -> Self {
         Self::Broken(error)
     }
@@ -122,55 +121,59 @@ impl From<PayloadError> for Unread {
 
 impl<'a> Reader<'a> {
     fn new(headers: &HeaderMap, limit: usize, memory: Option<Bodies<'a>>) -> Self {
-        let announced = announced(headers);
-        let seconds = announced.unwrap_or(limit).min(limit) / SLOWEST_BYTES;
+        let content_length = content_length(headers);
+        let seconds = content_length.unwrap_or(limit).min(limit) / MIN_BYTES_PER_SEC;
         Self {
             limit,
-            announced,
-            within: READ_TIMEOUT + Duration::from_secs(seconds as u64),
+            content_length,
+            time_limit: READ_TIMEOUT + Duration::from_secs(seconds as u64),
             memory,
             share: None,
         }
     }
 
-    async fn read<S>(mut self, body: &mut S, what: &str) -> Result<(Bytes, Option<Share>), ApiError>
+    async fn read<S>(
+        mut self,
+        body: &mut S,
+        body_name: &str,
+    ) -> Result<(Bytes, Option<Share>), ApiError>
     where
         S: Stream<Item = Result<Bytes, PayloadError>> + Unpin,
     {
-        let (limit, within) = (self.limit, self.within);
-        let refused = match timeout(within, self.collect(body)).await {
+        let (limit, time_limit) = (self.limit, self.time_limit);
+        let rejection = match timeout(time_limit, self.collect(body)).await {
             Ok(Ok(bytes)) => return Ok((bytes, self.share)),
-            Ok(Err(Unread::Broken(error))) => return Err(broken(&error)),
-            Ok(Err(Unread::TooLarge)) => too_large(what, limit),
-            Ok(Err(Unread::NoMemory(error))) => error,
+            Ok(Err(ReadError::Broken(error))) => return Err(broken(&error)),
+            Ok(Err(ReadError::TooLarge)) => too_large(body_name, limit),
+            Ok(Err(ReadError::NoMemory(error))) => error,
             Err(_) => {
                 return Err(ApiError::validation(format!(
                     "the request body did not arrive within {} seconds",
-                    within.as_secs()
+                    time_limit.as_secs()
                 )));
             }
         };
-        // The dropped rest needs no memory.
+        // Draining the rest needs no memory.
         self.share = None;
         drain(body).await;
-        Err(refused)
+        Err(rejection)
     }
 
-    async fn collect<S>(&mut self, body: &mut S) -> Result<Bytes, Unread>
+    async fn collect<S>(&mut self, body: &mut S) -> Result<Bytes, ReadError>
     where
         S: Stream<Item = Result<Bytes, PayloadError>> + Unpin,
     {
-        if let Some(announced) = self.announced {
-            if announced > self.limit {
-                return Err(Unread::TooLarge);
+        if let Some(content_length) = self.content_length {
+            if content_length > self.limit {
+                return Err(ReadError::TooLarge);
             }
-            self.room_for(announced).await?;
+            self.reserve_memory(content_length).await?;
         }
         let Some(first) = body.next().await.transpose()? else {
             return Ok(Bytes::new());
         };
         if first.len() > self.limit {
-            return Err(Unread::TooLarge);
+            return Err(ReadError::TooLarge);
         }
         let Some(second) = body.next().await.transpose()? else {
             return Ok(first);
@@ -184,57 +187,57 @@ impl<'a> Reader<'a> {
         Ok(all.freeze())
     }
 
-    async fn append(&mut self, all: &mut BytesMut, chunk: &[u8]) -> Result<(), Unread> {
+    async fn append(&mut self, all: &mut BytesMut, chunk: &[u8]) -> Result<(), ReadError> {
         let length = all.len() + chunk.len();
         if length > self.limit {
-            return Err(Unread::TooLarge);
+            return Err(ReadError::TooLarge);
         }
         if length > all.capacity() {
-            // Doubled, so that a body of unknown length is not copied for each piece.
-            let room = self.announced.unwrap_or(2 * length);
-            let room = room.clamp(length, self.limit);
-            self.room_for(room).await?;
-            all.reserve(room - all.len());
+            // The capacity doubles, so that a body of unknown length is not copied for each chunk.
+            let new_capacity = self.content_length.unwrap_or(2 * length);
+            let new_capacity = new_capacity.clamp(length, self.limit);
+            self.reserve_memory(new_capacity).await?;
+            all.reserve(new_capacity - all.len());
         }
         all.extend_from_slice(chunk);
         Ok(())
     }
 
     /// Takes a share of the memory for this many bytes, if bodies are counted.
-    async fn room_for(&mut self, bytes: usize) -> Result<(), Unread> {
+    async fn reserve_memory(&mut self, bytes: usize) -> Result<(), ReadError> {
         match &self.memory {
             Some(memory) => {
                 let extended = memory.extend(&mut self.share, bytes).await;
-                extended.map_err(Unread::NoMemory)
+                extended.map_err(ReadError::NoMemory)
             }
             None => Ok(()),
         }
     }
 }
 
-/// Reads and drops the rest of a refused body, up to a limit.
+/// Reads and discards the rest of a rejected body, up to a limit.
 pub(crate) async fn drain<S>(body: &mut S)
 where
     S: Stream<Item = Result<Bytes, PayloadError>> + Unpin,
 {
     let rest = async {
         let mut seen = 0;
-        while let Ok(Some(Ok(chunk))) = timeout(DRAIN_SILENCE_TIMEOUT, body.next()).await {
+        while let Ok(Some(Ok(chunk))) = timeout(DRAIN_IDLE_TIMEOUT, body.next()).await {
             seen += chunk.len();
             if seen > DRAIN_MAX_BYTES {
                 break;
             }
         }
     };
-    // Whether it came to an end or not, the response is sent now.
+    // The response is sent even if draining timed out.
     let _ = timeout(DRAIN_TIMEOUT, rest).await;
 }
 
 /// The error of a body over its limit.
-pub(crate) fn too_large(what: &str, limit: usize) -> ApiError {
+pub(crate) fn too_large(body_name: &str, limit: usize) -> ApiError {
     ApiError::new(
         ErrorCode::PayloadTooLarge,
-        format!("{what} is too large: the limit is {}", size(limit)),
+        format!("{body_name} is too large: the limit is {}", size(limit)),
     )
 }
 
@@ -259,7 +262,8 @@ pub(crate) fn broken(error: &PayloadError) -> ApiError {
     })
 }
 
-/// Refuses a compressed body where its contents must be read.
+/// Rejects a compressed body, for endpoints that must parse it.
+// RENAME refuse_encoding reject_encoding
 pub(crate) fn refuse_encoding(headers: &HeaderMap) -> Result<(), ApiError> {
     match headers.get(CONTENT_ENCODING).map(|v| v.as_bytes()) {
         None | Some(b"identity") => Ok(()),
@@ -271,28 +275,29 @@ pub(crate) fn refuse_encoding(headers: &HeaderMap) -> Result<(), ApiError> {
 
 /// Parses JSON strictly. Errors name the field.
 pub(crate) fn parse_json<'de, T: Deserialize<'de>>(
-    what: &str,
+    body_name: &str,
     body: &'de [u8],
 ) -> Result<T, ApiError> {
-    let wrong = |problem: String| ApiError::validation(format!("Invalid {what} JSON: {problem}"));
+    let invalid =
+        |problem: String| ApiError::validation(format!("Invalid {body_name} JSON: {problem}"));
     if body.iter().all(u8::is_ascii_whitespace) {
-        return Err(wrong("the body is empty".into()));
+        return Err(invalid("the body is empty".into()));
     }
-    // A list would be taken for the fields in the order of our source.
+    // serde would accept an array, and assign its elements to the fields in declaration order.
     if body.iter().find(|b| !b.is_ascii_whitespace()) == Some(&b'[') {
-        return Err(wrong("an object is expected, not a list".into()));
+        return Err(invalid("an object is expected, not a list".into()));
     }
     let mut reader = serde_json::Deserializer::from_slice(body);
     let value = serde_path_to_error::deserialize(&mut reader).map_err(|error| {
         let path = error.path().to_string();
         let problem: String = error.into_inner().to_string().chars().take(300).collect();
         if path == "." {
-            wrong(problem)
+            invalid(problem)
         } else {
-            wrong(format!("{path}: {problem}"))
+            invalid(format!("{path}: {problem}"))
         }
     })?;
-    reader.end().map_err(|error| wrong(error.to_string()))?;
+    reader.end().map_err(|error| invalid(error.to_string()))?;
     Ok(value)
 }
 
@@ -313,7 +318,7 @@ mod tests {
     }
 
     #[actix_web::test]
-    async fn limits_are_exact() {
+    async fn body_size_limit_is_exact() {
         let headers = HeaderMap::new();
         for parts in [&[10][..], &[4, 6], &[1, 1, 8], &[]] {
             let total: usize = parts.iter().sum();
@@ -330,16 +335,16 @@ mod tests {
     }
 
     #[actix_web::test]
-    async fn one_piece_is_not_copied() {
-        let piece = Bytes::from_static(b"whole");
-        let address = piece.as_ptr();
-        let mut body = stream::iter(vec![Ok(piece)]);
+    async fn single_chunk_body_is_not_copied() {
+        let chunk = Bytes::from_static(b"whole");
+        let address = chunk.as_ptr();
+        let mut body = stream::iter(vec![Ok(chunk)]);
         let bytes = read(&HeaderMap::new(), &mut body, 10, "x").await.unwrap();
         assert_eq!(bytes.as_ptr(), address);
     }
 
     #[actix_web::test]
-    async fn a_cut_body_is_refused() {
+    async fn truncated_body_is_rejected() {
         let mut body = stream::iter(vec![
             Ok(Bytes::from_static(b"half")),
             Err(PayloadError::Incomplete(None)),
@@ -356,9 +361,9 @@ mod tests {
         let registry = Registry::new();
         let budget = MemoryBudget::register(KIB * KIB, &registry).unwrap();
         let memory = BodyMemory::register("tests", 64 * KIB, &budget, &registry).unwrap();
-        let read = async |announced: Option<usize>, parts: &[usize], limit| {
+        let read = async |content_length: Option<usize>, parts: &[usize], limit| {
             let mut headers = HeaderMap::new();
-            if let Some(length) = announced {
+            if let Some(length) = content_length {
                 headers.insert(CONTENT_LENGTH, length.into());
             }
             let mut body = chunks(parts);
@@ -371,19 +376,21 @@ mod tests {
             )
             .await
         };
-        // Announced or not, it has what it needs and no more than its limit.
-        for announced in [Some(30 * KIB), None] {
-            let (bytes, share) = read(announced, &[10 * KIB; 3], 40 * KIB).await.unwrap();
+        // With or without a content length, the reservation covers the body and stays within the limit.
+        for content_length in [Some(30 * KIB), None] {
+            let (bytes, share) = read(content_length, &[10 * KIB; 3], 40 * KIB)
+                .await
+                .unwrap();
             assert_eq!(bytes.len(), 30 * KIB);
             let held = share.unwrap().bytes();
             assert!((30 * KIB..=40 * KIB).contains(&held), "{held}");
         }
         let (_, share) = read(None, &[KIB; 3], 40 * KIB).await.unwrap();
-        assert!(share.is_none(), "small ones are not counted");
-        // The pieces leave room in the buffer, which is no room for more than the limit.
+        assert!(share.is_none(), "small bodies are not counted");
+        // Spare capacity in the buffer does not allow exceeding the limit.
         for parts in [&[10 * KIB; 5][..], &[39 * KIB, KIB, 1]] {
-            let refused = read(None, parts, 40 * KIB).await.map(|_| ());
-            assert_eq!(refused.unwrap_err().code, ErrorCode::PayloadTooLarge);
+            let rejection = read(None, parts, 40 * KIB).await.map(|_| ());
+            assert_eq!(rejection.unwrap_err().code, ErrorCode::PayloadTooLarge);
         }
     }
 

@@ -9,7 +9,7 @@ use ipnet::IpNet;
 /// The list is searched for each hop of each request.
 const NETWORKS_MAX: usize = 256;
 
-/// The networks whose `X-Forwarded-For` and `X-Forwarded-Proto` are believed.
+/// The networks whose `X-Forwarded-For` and `X-Forwarded-Proto` are trusted.
 #[derive(Debug, Clone, Default)]
 pub struct TrustedProxies(Vec<IpNet>);
 
@@ -46,11 +46,11 @@ pub(crate) struct ClientAddress {
 }
 
 impl ClientAddress {
-    pub(crate) fn of(request: &HttpRequest, proxies: &TrustedProxies) -> Self {
+    pub(crate) fn resolve(request: &HttpRequest, proxies: &TrustedProxies) -> Self {
         let ip = request.peer_addr().map(|peer| peer.ip());
         let scheme = request.headers().get(X_FORWARDED_PROTO);
         let Some(mut client) = ip.filter(|peer| proxies.contains(*peer)) else {
-            // Without the setting, anybody may name the scheme, because setups behind a TLS proxy rely on that.
+            // Without the setting, any peer may set the scheme, because setups behind a TLS proxy rely on that.
             let https =
                 proxies.0.is_empty() && scheme.is_some_and(|it| it == "https" || it == "wss");
             let is_unlisted_proxy = proxies.0.is_empty()
@@ -136,7 +136,7 @@ mod tests {
             request.append_header((X_FORWARDED_FOR, line))
         });
         let proxies = TrustedProxies::parse(proxies).unwrap();
-        let client = ClientAddress::of(&request.to_http_request(), &proxies);
+        let client = ClientAddress::resolve(&request.to_http_request(), &proxies);
         client.ip.unwrap().to_string()
     }
 
@@ -155,7 +155,7 @@ mod tests {
             (&["[2001:db8::1]:4711"], "2001:db8::1"),
             (&["[2001:db8::1]"], "2001:db8::1"),
             (&["::ffff:192.0.2.1, ::ffff:10.0.0.2"], "192.0.2.1"),
-            // Nothing to the left of garbage is believed.
+            // Entries to the left of an invalid entry are not trusted.
             (&["192.0.2.9, unknown, 10.0.0.2"], "10.0.0.2"),
             (&["192.0.2.9,"], "10.0.0.1"),
             (&["192.0.2.9", "192.0.2.256"], "10.0.0.1"),
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn only_trusted_proxies_name_the_scheme_once_there_are_any() {
+    fn untrusted_peers_cannot_set_the_scheme_if_proxies_are_configured() {
         for (proxies, peer, header, https, corrected) in [
             ("", "192.0.2.7", "https", true, None),
             ("", "192.0.2.7", "https, http", false, None),
@@ -180,14 +180,14 @@ mod tests {
         ] {
             let request = from(peer).insert_header((X_FORWARDED_PROTO, header));
             let request = request.to_http_request();
-            let client = ClientAddress::of(&request, &TrustedProxies::parse(proxies).unwrap());
+            let client = ClientAddress::resolve(&request, &TrustedProxies::parse(proxies).unwrap());
             let found = (client.https, client.corrected_scheme(&request));
             assert_eq!(found, (https, corrected), "{proxies:?} {peer} {header}");
         }
     }
 
     #[test]
-    fn a_private_peer_that_forwards_looks_like_a_proxy_while_none_is_listed() {
+    fn forwarding_private_peer_is_flagged_as_an_unlisted_proxy() {
         for (proxies, peer, header, expected) in [
             ("", "10.0.0.1", X_FORWARDED_FOR, true),
             ("", "::ffff:127.0.0.1", X_FORWARDED_FOR, true),
@@ -198,14 +198,14 @@ mod tests {
         ] {
             let request = from(peer).insert_header((header, "192.0.2.1"));
             let proxies = TrustedProxies::parse(proxies).unwrap();
-            let client = ClientAddress::of(&request.to_http_request(), &proxies);
+            let client = ClientAddress::resolve(&request.to_http_request(), &proxies);
             assert_eq!(client.is_unlisted_proxy, expected, "{peer}");
         }
     }
 
     proptest! {
         #[test]
-        fn nothing_that_a_client_sends_changes_its_address(
+        fn client_cannot_forge_its_address(
             forged in vec(prop_oneof![
                 vec(prop_oneof![0x20..0x7fu8, 0x80..=0xffu8], 0..24),
                 "(10|11)\\.0\\.0\\.[0-9],?".prop_map(String::into_bytes),

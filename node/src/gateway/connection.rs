@@ -1,6 +1,6 @@
-//! Wraps a client's connection to add what actix-http lacks: a timeout for a client that does not read its response,
-//! and the end of a WebSocket, after which the library would wait for the client, and the client waits for the server
-//! (RFC 6455, section 7.1.1).
+//! Wraps a client's connection to add two things that actix-http lacks: a write timeout, and closing the TCP connection
+//! after a WebSocket's close handshake. Without the latter, each side would wait for the other (RFC 6455, section
+//! 7.1.1).
 
 use std::cell::Cell;
 use std::io;
@@ -20,21 +20,21 @@ use super::traffic::Traffic;
 /// A client that reads nothing of its response is disconnected after this time, or up to twice as long.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The socket, with what is known of the requests on it.
+/// A socket and the state of its requests.
 pub(super) struct Connection<S = TcpStream> {
     socket: S,
     requests: Rc<Requests>,
     /// How many bytes the client has read.
-    taken: u64,
-    answer: StallTimer,
+    bytes_written: u64,
+    write_stall: StallTimer,
 }
 
 /// Counts the requests of a connection whose heads have been parsed.
 #[derive(Default)]
 struct Requests {
-    under_way: Cell<u64>,
+    in_flight: Cell<u64>,
     /// Set when a WebSocket on this connection gets its last frame.
-    farewell: Cell<Option<CloseHandshake>>,
+    handshake: Cell<Option<CloseHandshake>>,
     traffic: Traffic,
 }
 
@@ -62,12 +62,12 @@ impl<S> Connection<S> {
         Self {
             socket,
             requests: Rc::default(),
-            taken: 0,
-            answer: StallTimer::new(write_timeout),
+            bytes_written: 0,
+            write_stall: StallTimer::new(write_timeout),
         }
     }
 
-    /// Adds the counter of requests to their data, so that each can report its begin.
+    /// Stores the request counter in the connection's data, where each request can update it.
     pub(super) fn attach(&self, data: &mut Extensions) {
         data.insert(Rc::clone(&self.requests));
     }
@@ -79,28 +79,28 @@ impl ActiveRequest {
         let requests = request.conn_data::<Rc<Requests>>().cloned();
         if let Some(requests) = &requests {
             // A WebSocket begins within its request.
-            if requests.under_way.get() == 0 {
+            if requests.in_flight.get() == 0 {
                 requests.traffic.request_begins();
             }
-            requests.under_way.set(requests.under_way.get() + 1);
+            requests.in_flight.set(requests.in_flight.get() + 1);
         }
         Self(requests)
     }
 
-    /// Says that a close frame is about to be sent on a WebSocket. Once the client's has come too, or had come
-    /// before, the connection ends.
+    /// Records that a WebSocket close frame is about to be sent. The connection ends once the client's close frame has
+    /// also been received.
     pub(super) fn closing(&self, received: bool) {
         if let Some(requests) = &self.0 {
             let sent = false;
             requests
-                .farewell
+                .handshake
                 .set(Some(CloseHandshake { sent, received }));
         }
     }
 }
 
-/// Whether bytes of a WebSocket end with a close frame. After it nothing may follow. Those of clients have a mask.
-fn end_with_close(bytes: &[u8], masked: bool) -> bool {
+/// Whether WebSocket bytes end with a close frame, which is always the last frame. Client frames are masked.
+fn ends_with_close_frame(bytes: &[u8], masked: bool) -> bool {
     let (mask_bit, mask) = if masked { (0x80, 4) } else { (0, 0) };
     (0..=125).any(|data| {
         let begin = bytes.len().checked_sub(2 + mask + usize::from(data));
@@ -111,7 +111,7 @@ fn end_with_close(bytes: &[u8], masked: bool) -> bool {
 impl Drop for ActiveRequest {
     fn drop(&mut self) {
         if let Some(requests) = &self.0 {
-            requests.under_way.set(requests.under_way.get() - 1);
+            requests.in_flight.set(requests.in_flight.get() - 1);
             requests.traffic.request_ends();
         }
     }
@@ -124,24 +124,24 @@ impl<S: AsyncRead + Unpin> AsyncRead for Connection<S> {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let this = &mut *self;
-        let farewell = this.requests.farewell.get();
-        if farewell.is_some_and(|farewell| farewell.sent && farewell.received) {
+        let handshake = this.requests.handshake.get();
+        if handshake.is_some_and(|handshake| handshake.sent && handshake.received) {
             return Poll::Ready(Ok(()));
         }
         let before = buffer.filled().len();
         let read = Pin::new(&mut this.socket).poll_read(cx, buffer);
-        if let Some(farewell) = farewell
-            && end_with_close(&buffer.filled()[before..], true)
+        if let Some(handshake) = handshake
+            && ends_with_close_frame(&buffer.filled()[before..], true)
         {
             let received = true;
-            this.requests.farewell.set(Some(CloseHandshake {
+            this.requests.handshake.set(Some(CloseHandshake {
                 received,
-                ..farewell
+                ..handshake
             }));
         }
         if read.is_ready() {
             let received = buffer.filled().len() - before;
-            let in_request = this.requests.under_way.get() > 0;
+            let in_request = this.requests.in_flight.get() > 0;
             this.requests.traffic.received(received, in_request);
         }
         read
@@ -156,22 +156,22 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Connection<S> {
     ) -> Poll<io::Result<usize>> {
         let this = &mut *self;
         match Pin::new(&mut this.socket).poll_write(cx, bytes) {
-            Poll::Pending if this.answer.is_over(cx, this.taken) => {
+            Poll::Pending if this.write_stall.is_stalled(cx, this.bytes_written) => {
                 let text = "the client is not reading the response";
                 Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, text)))
             }
             Poll::Pending => Poll::Pending,
             written => {
                 let written = ready!(written)?;
-                this.taken += written as u64;
+                this.bytes_written += written as u64;
                 this.requests.traffic.sent(written);
-                if let Some(farewell) = this.requests.farewell.get()
-                    && end_with_close(&bytes[..written], false)
+                if let Some(handshake) = this.requests.handshake.get()
+                    && ends_with_close_frame(&bytes[..written], false)
                 {
                     let sent = true;
                     this.requests
-                        .farewell
-                        .set(Some(CloseHandshake { sent, ..farewell }));
+                        .handshake
+                        .set(Some(CloseHandshake { sent, ..handshake }));
                 }
                 Poll::Ready(Ok(written))
             }
@@ -194,7 +194,7 @@ struct StallTimer {
     /// connection.
     timer: Option<Pin<Box<Sleep>>>,
     /// The counter when the timer was set.
-    stood: u64,
+    last_value: u64,
 }
 
 impl StallTimer {
@@ -202,26 +202,26 @@ impl StallTimer {
         Self {
             limit,
             timer: None,
-            stood: 0,
+            last_value: 0,
         }
     }
 
     /// Whether the counter has been `now` for at least the timeout. If not, the task is woken for the next
     /// check.
-    fn is_over(&mut self, cx: &mut Context<'_>, now: u64) -> bool {
+    fn is_stalled(&mut self, cx: &mut Context<'_>, now: u64) -> bool {
         let limit = self.limit;
         let timer = match &mut self.timer {
             Some(timer) => timer,
             none => {
-                self.stood = now;
+                self.last_value = now;
                 none.insert(Box::pin(sleep(limit)))
             }
         };
         while timer.as_mut().poll(cx).is_ready() {
-            if self.stood == now {
+            if self.last_value == now {
                 return true;
             }
-            self.stood = now;
+            self.last_value = now;
             timer.as_mut().reset(Instant::now() + limit);
         }
         false
@@ -235,14 +235,14 @@ mod tests {
     use super::*;
 
     fn begin(requests: &Rc<Requests>) -> ActiveRequest {
-        requests.under_way.set(requests.under_way.get() + 1);
+        requests.in_flight.set(requests.in_flight.get() + 1);
         ActiveRequest(Some(Rc::clone(requests)))
     }
 
     const TIMEOUT: Duration = Duration::from_millis(50);
 
     /// Whether the connection stays open for several times its timeouts.
-    async fn goes_on(connection: &mut Connection<DuplexStream>) -> bool {
+    async fn stays_open(connection: &mut Connection<DuplexStream>) -> bool {
         let read = connection.read_u8();
         tokio::time::timeout(TIMEOUT * 4, read).await.is_err()
     }
@@ -263,7 +263,7 @@ mod tests {
             request.closing(client_first);
             connection.write_all(&from_server).await.unwrap();
             if !client_first {
-                assert!(goes_on(&mut connection).await);
+                assert!(stays_open(&mut connection).await);
                 client.write_all(&from_client).await.unwrap();
                 assert_eq!(connection.read(read).await.unwrap(), from_client.len());
             }
@@ -272,11 +272,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_that_nobody_takes_ends_a_connection() {
+    async fn unread_response_times_out_the_connection() {
         let (mut client, socket) = duplex(64);
         let mut connection = Connection::with_timeout(socket, TIMEOUT);
         let writer = async { connection.write_all(&[7; 64 * 10]).await };
-        // A part of it is taken, which is not enough.
+        // The client reads only part of the response.
         let reader = async { client.read_exact(&mut [0; 64 * 3]).await.map(|_| ()) };
         let (written, read) = tokio::join!(writer, reader);
         assert_eq!(written.unwrap_err().kind(), io::ErrorKind::TimedOut);

@@ -106,7 +106,7 @@ pub(crate) fn identify(
 /// The namespace that a host `ns-NAME.DOMAIN` selects.
 ///
 /// # Errors
-/// 400 when the host has that form and NAME is no namespace.
+/// 400 when the host has that form and NAME is not a valid namespace.
 pub(crate) fn host_namespace(
     host: &str,
     base_domain: Option<&str>,
@@ -176,7 +176,7 @@ fn strip_scheme(value: &str) -> Result<&str, ApiError> {
         Some(word) if !known(word) => Err(unauthorized(
             "the Authorization header must be `Bearer <key or token>` or `ApiKey <key>`",
         )),
-        // A shell variable that is not set leaves the bare word behind.
+        // An unset shell variable leaves only the scheme in the header.
         None if known(rest) => Err(unauthorized(
             "the Authorization header holds no credential after its scheme",
         )),
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn every_form_is_read() {
+    fn every_credential_header_format_is_accepted() {
         for value in [
             "Bearer ak_1:ns",
             "bearer ak_1:ns",
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_decides_and_the_key_must_agree() {
+    fn token_takes_precedence_over_api_key() {
         let both = found(&[("authorization", "Bearer a.b.c"), ("x-api-key", "k")]);
         assert_eq!(both, Ok((Some("a.b.c".into()), Some("k".into()))));
         let keys = found(&[("authorization", "Bearer j"), ("x-api-key", "k")]);
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn present_and_empty_is_wrong() {
+    fn empty_or_malformed_credential_is_401() {
         for value in ["", "Bearer", "Bearer ", "apikey", "Basic abc", "Bearer a b"] {
             assert_eq!(found(&[("authorization", value)]), Err(401), "{value:?}");
         }
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn namespaces_must_agree() {
+    fn two_credentials_must_share_a_namespace() {
         let authenticate = |text: &str| match text {
             "bad" => Err(unauthorized("invalid API key")),
             ns => Ok(Principal::ApiKey {
@@ -282,12 +282,18 @@ mod tests {
 
     #[test]
     fn hosts_select_namespaces() {
-        let of = |host| host_namespace(host, Some("example.com")).map(|n| n.map(String::from));
+        let namespace_for =
+            |host| host_namespace(host, Some("example.com")).map(|n| n.map(String::from));
         assert_eq!(
-            of("ns-shop.example.com:6001").unwrap().as_deref(),
+            namespace_for("ns-shop.example.com:6001")
+                .unwrap()
+                .as_deref(),
             Some("shop")
         );
-        assert_eq!(of("NS-Shop.Example.com.").unwrap().as_deref(), Some("shop"));
+        assert_eq!(
+            namespace_for("NS-Shop.Example.com.").unwrap().as_deref(),
+            Some("shop")
+        );
         for host in [
             "example.com",
             "shop.example.com",
@@ -296,9 +302,9 @@ mod tests {
             "[::1]:80",
             "",
         ] {
-            assert_eq!(of(host).unwrap(), None, "{host}");
+            assert_eq!(namespace_for(host).unwrap(), None, "{host}");
         }
-        assert!(of("ns-a.b.example.com").is_err());
+        assert!(namespace_for("ns-a.b.example.com").is_err());
         assert_eq!(host_namespace("ns-shop.example.com", None).unwrap(), None);
     }
 }

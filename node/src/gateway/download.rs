@@ -21,7 +21,7 @@ struct ByteRange {
     until: u64,
 }
 
-/// What is said of the bytes.
+/// The metadata of the content to send.
 pub(super) struct Download<'a> {
     /// The entity tag, with its quotes.
     pub(super) tag: &'a str,
@@ -31,7 +31,7 @@ pub(super) struct Download<'a> {
 }
 
 impl Download<'_> {
-    /// The response that the request's headers ask for. `read` gives the bytes between two positions.
+    /// Builds the response according to the conditional and range headers. `read` returns the bytes of a range.
     pub(super) fn to_response<S>(
         &self,
         call: &Call,
@@ -41,17 +41,18 @@ impl Download<'_> {
         S: Stream<Item = Result<Bytes, ApiError>> + 'static,
     {
         let Self { tag, bytes, .. } = *self;
-        let asked = |header: HeaderName| call.request.headers().get(header)?.to_str().ok();
-        if asked(IF_MATCH).is_some_and(|tags| !names(tags, tag)) {
-            return another(call);
+        let header_text = |header: HeaderName| call.request.headers().get(header)?.to_str().ok();
+        if header_text(IF_MATCH).is_some_and(|tags| !matches_etag(tags, tag)) {
+            return precondition_failed(call);
         }
-        if asked(IF_NONE_MATCH).is_some_and(|tags| names(tags, tag)) {
+        if header_text(IF_NONE_MATCH).is_some_and(|tags| matches_etag(tags, tag)) {
             return self.tagged(HttpResponse::new(StatusCode::NOT_MODIFIED));
         }
-        // A part of another file is of no use: then the client gets this one whole.
-        let range = asked(RANGE).filter(|_| asked(IF_RANGE).is_none_or(|of| of.trim() == tag));
+        // If `If-Range` names another version, the client gets the whole file.
+        let range =
+            header_text(RANGE).filter(|_| header_text(IF_RANGE).is_none_or(|of| of.trim() == tag));
         let Ok(part) = range.map_or(Ok(None), |range| parse_range(range, bytes)) else {
-            return outside(call, bytes);
+            return range_not_satisfiable(call, bytes);
         };
         let (status, from, until) = match part {
             Some(ByteRange { from, until }) => (StatusCode::PARTIAL_CONTENT, from, until),
@@ -78,7 +79,7 @@ impl Download<'_> {
     }
 }
 
-/// Sets a header, unless the text is no value for one.
+/// Sets a header, unless the text is not a valid header value.
 pub(super) fn set(response: &mut HttpResponse, name: HeaderName, value: &str) {
     if let Ok(value) = HeaderValue::from_str(value) {
         response.headers_mut().insert(name, value);
@@ -114,14 +115,14 @@ fn parse_range(range: &str, bytes: u64) -> Result<Option<ByteRange>, ()> {
     }
 }
 
-/// Whether a list of entity tags names this one.
-pub(super) fn names(tags: &str, tag: &str) -> bool {
+/// Whether a list of entity tags matches `tag`.
+pub(super) fn matches_etag(tags: &str, tag: &str) -> bool {
     let mut tags = tags.split(',').map(str::trim);
     tags.any(|one| one == "*" || one.trim_start_matches("W/") == tag)
 }
 
-/// The response when the client wants none but another file.
-fn another(call: &Call) -> HttpResponse {
+/// The response when `If-Match` does not match.
+fn precondition_failed(call: &Call) -> HttpResponse {
     let error = ApiError::validation("the file's ETag does not match If-Match");
     let mut response = respond::error(error, &call.request_id);
     *response.status_mut() = StatusCode::PRECONDITION_FAILED;
@@ -129,7 +130,7 @@ fn another(call: &Call) -> HttpResponse {
 }
 
 /// The response when the file does not have the requested part.
-fn outside(call: &Call, bytes: u64) -> HttpResponse {
+fn range_not_satisfiable(call: &Call, bytes: u64) -> HttpResponse {
     let error = ApiError::validation(format!(
         "the file has {bytes} bytes, none of them in this range"
     ));
@@ -146,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ranges_are_those_of_http() {
+    fn range_header_follows_http_semantics() {
         let of = |from, until| Ok(Some(ByteRange { from, until }));
         for (range, expected) in [
             ("bytes=0-0", of(0, 1)),
@@ -168,12 +169,12 @@ mod tests {
     }
 
     #[test]
-    fn a_tag_is_found_in_every_list_of_tags() {
+    fn etag_matches_wildcards_weak_tags_and_lists() {
         for tags in ["*", "\"a\"", "W/\"a\"", "\"b\", \"a\""] {
-            assert!(names(tags, "\"a\""), "{tags}");
+            assert!(matches_etag(tags, "\"a\""), "{tags}");
         }
         for tags in ["", "a", "\"ab\"", "\"b\", \"c\""] {
-            assert!(!names(tags, "\"a\""), "{tags}");
+            assert!(!matches_etag(tags, "\"a\""), "{tags}");
         }
     }
 }

@@ -9,7 +9,7 @@ macro_rules! headers {
         /// The platform's response headers.
         pub(super) const EXPOSE_PLATFORM: HeaderValue =
             HeaderValue::from_static(concat!("x-request-id" $(, ", ", $text)*));
-        /// The same, and all headers that a function sets.
+        /// The platform's response headers, and all headers that a function sets.
         pub(super) const EXPOSE_ALL: HeaderValue =
             HeaderValue::from_static(concat!("x-request-id" $(, ", ", $text)*, ", *"));
     };
@@ -27,7 +27,7 @@ headers! {
     X_API_KEY = "x-api-key",
     /// The requested part of a file.
     RANGE = "range",
-    /// Entity tags: the client has one of these, wants one of these, or wants a part only of this one.
+    /// Conditional requests by entity tag.
     IF_NONE_MATCH = "if-none-match",
     IF_MATCH = "if-match",
     IF_RANGE = "if-range",
@@ -52,7 +52,7 @@ headers! {
     X_DURATION_MS = "x-duration-ms",
     /// The name of the node that ran the function.
     X_ORAMA_NODE = "x-orama-node",
-    /// Seconds until a refused request should be tried again.
+    /// Seconds until a rejected request should be retried.
     RETRY_AFTER = "retry-after",
     /// The part of a file in the response.
     CONTENT_RANGE = "content-range",

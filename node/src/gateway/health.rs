@@ -9,7 +9,7 @@ use parking_lot::RwLock;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
-    /// With the reason that it still waits.
+    /// Holds the reason why the node is not ready yet.
     Starting(&'static str),
     Ready,
     Draining,
@@ -37,10 +37,10 @@ impl Health {
         }))
     }
     /// Sets the reason why the node is still starting.
-    pub fn set_waiting(&self, why: &'static str) {
+    pub fn set_waiting(&self, reason: &'static str) {
         let mut state = self.0.state.write();
         if matches!(*state, State::Starting(_)) {
-            *state = State::Starting(why);
+            *state = State::Starting(reason);
         }
     }
     pub fn set_ready(&self) {
@@ -84,7 +84,7 @@ impl Health {
     /// The state as a sentence, for probes that get a 503.
     pub fn description(&self) -> String {
         match self.state() {
-            State::Starting(why) => format!("the node is starting: {why}"),
+            State::Starting(reason) => format!("the node is starting: {reason}"),
             State::Removed => "the node was removed from its cluster and is shutting down".into(),
             State::Ready | State::Draining => format!("the node is {}", self.label()),
         }
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_start_says_what_it_waits_for_until_it_is_over() {
+    fn waiting_reason_is_reported_only_while_starting() {
         let health = Health::starting();
         health.set_waiting("it looks for its cluster");
         assert_eq!(

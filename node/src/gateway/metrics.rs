@@ -93,7 +93,7 @@ impl Metrics {
     }
 }
 
-/// The label of a method. Unknown ones, which clients can invent, share one label.
+/// The label of a method. Unknown methods share one label, because clients can invent any number of them.
 fn label(method: &Method) -> &'static str {
     match *method {
         Method::GET | Method::HEAD => "GET",

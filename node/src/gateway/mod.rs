@@ -64,7 +64,7 @@ pub struct GatewayOptions {
     pub console: Option<ConsoleOptions>,
     pub sign_in: Arc<SignIn>,
     pub workers: usize,
-    /// Most connections of one thread.
+    /// The maximum number of connections per thread.
     pub max_connections: usize,
     /// Whether keep-alive connections are closed while this node is much busier than a peer.
     pub rebalance_connections: bool,
@@ -75,11 +75,11 @@ pub struct GatewayOptions {
     /// Whether responses are kept from setting or clearing the cookies of other namespaces.
     pub isolate_cookies: bool,
     pub trusted_proxies: TrustedProxies,
-    /// Largest body of an invocation.
+    /// The largest body of an invocation.
     pub body_max_bytes: usize,
     /// How long a stop may take.
     pub drain_timeout: Duration,
-    /// Under `orama dev --watch`: what pages are told about builds.
+    /// The build state for live reload, under `orama dev --watch`.
     pub reload: Option<Arc<Reload>>,
     /// Facts for `/v1/status`.
     pub facts: NodeFacts,
@@ -89,7 +89,7 @@ pub struct GatewayOptions {
 pub struct Gateway {
     /// The address with the port that was picked.
     pub addr: SocketAddr,
-    /// The same for the web console.
+    /// The bound address of the web console.
     pub console: Option<SocketAddr>,
     /// Stops the server on both ports. Close the sockets first.
     pub handle: ServerHandle,
@@ -150,12 +150,12 @@ pub fn start(
         Arc::clone(&sockets),
         Arc::clone(&options.sign_in),
     );
-    let front_options = PipelineOptions {
+    let pipeline_options = PipelineOptions {
         base_domain: options.base_domain.clone(),
         isolate_cookies: options.isolate_cookies,
         trusted_proxies: options.trusted_proxies.clone(),
         rebalance_connections: options.rebalance_connections,
     };
-    let front = Pipeline::new(front_options, api, health, metrics);
-    server::listen(&options, front, sockets)
+    let pipeline = Pipeline::new(pipeline_options, api, health, metrics);
+    server::listen(&options, pipeline, sockets)
 }

@@ -16,15 +16,15 @@ use tokio::time::timeout;
 
 /// How long an upload may pause.
 pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(30);
-/// Longest boundary (RFC 2046).
+/// The longest boundary (RFC 2046).
 const BOUNDARY_MAX: usize = 70;
 
 /// Whether the body is declared as a multipart form, with a boundary of valid length.
 pub(super) fn is_form(request: &HttpRequest) -> Result<bool, ApiError> {
-    let wrong = |problem: &str| ApiError::validation(format!("Failed to parse form: {problem}"));
+    let invalid = |problem: &str| ApiError::validation(format!("Failed to parse form: {problem}"));
     let Some(kind) = request
         .mime_type()
-        .map_err(|_| wrong("the Content-Type cannot be read"))?
+        .map_err(|_| invalid("the Content-Type cannot be read"))?
     else {
         return Ok(false);
     };
@@ -34,12 +34,12 @@ pub(super) fn is_form(request: &HttpRequest) -> Result<bool, ApiError> {
     let boundary = kind.get_param("boundary");
     match boundary.map(|text| text.as_str().len()) {
         Some(1..=BOUNDARY_MAX) => Ok(true),
-        _ => Err(wrong("the Content-Type has no valid boundary")),
+        _ => Err(invalid("the Content-Type has no valid boundary")),
     }
 }
 
-/// Waits for the next piece of the form, up to the timeout.
-pub(super) async fn step<T>(
+/// Waits for the next part or chunk of the form, up to the timeout.
+pub(super) async fn with_stall_timeout<T>(
     next: impl Future<Output = Result<Option<T>, MultipartError>>,
 ) -> Result<Option<T>, ApiError> {
     match timeout(STALL_TIMEOUT, next).await {

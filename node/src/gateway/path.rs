@@ -13,7 +13,8 @@ pub(crate) fn decode(text: &str, plus_is_space: bool) -> Result<Cow<'_, str>, Ap
     if !text.bytes().any(special) {
         return Ok(Cow::Borrowed(text));
     }
-    let wrong = || ApiError::validation("the URL holds a percent-encoding that is not valid UTF-8");
+    let invalid =
+        || ApiError::validation("the URL holds a percent-encoding that is not valid UTF-8");
     let mut out = Vec::with_capacity(text.len());
     let mut bytes = text.bytes();
     while let Some(byte) = bytes.next() {
@@ -23,13 +24,15 @@ pub(crate) fn decode(text: &str, plus_is_space: bool) -> Result<Cow<'_, str>, Ap
                 let digit = |b: Option<u8>| b.and_then(|b| char::from(b).to_digit(16));
                 match (digit(bytes.next()), digit(bytes.next())) {
                     (Some(high), Some(low)) => (high * 16 + low) as u8,
-                    _ => return Err(wrong()),
+                    _ => return Err(invalid()),
                 }
             }
             other => other,
         });
     }
-    String::from_utf8(out).map(Cow::Owned).map_err(|_| wrong())
+    String::from_utf8(out)
+        .map(Cow::Owned)
+        .map_err(|_| invalid())
 }
 
 /// The first value of a parameter of the query.
@@ -68,8 +71,8 @@ pub(crate) fn number(text: &str, name: &str) -> Result<Option<u64>, ApiError> {
     };
     let digits = given.bytes().all(|byte| byte.is_ascii_digit());
     let number = given.parse().ok().filter(|_| digits);
-    let wrong = || ApiError::validation(format!("{name} must be a whole number"));
-    number.ok_or_else(wrong).map(Some)
+    let invalid = || ApiError::validation(format!("{name} must be a whole number"));
+    number.ok_or_else(invalid).map(Some)
 }
 
 /// A function, or one version of it, in a path.
@@ -122,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn versions_are_strict() {
+    fn malformed_function_versions_are_rejected() {
         let good = FunctionRef::parse("echo@12").unwrap();
         assert_eq!((good.name.as_str(), good.version), ("echo", Some(12)));
         assert_eq!(FunctionRef::parse("echo").unwrap().version, None);

@@ -64,7 +64,7 @@ impl Call {
     /// The namespace that the caller manages.
     ///
     /// # Errors
-    /// 403 for a principal without one; the policy has refused it before.
+    /// 403 for a principal without a namespace, which the route's policy normally rejects first.
     pub(crate) fn namespace(&self) -> Result<Namespace, ApiError> {
         self.principal
             .namespace()
@@ -96,8 +96,8 @@ impl Call {
 pub(crate) trait Backend: 'static {
     /// Checks a credential with local data, without waiting.
     fn authenticate(&self, credential: &str) -> Result<Principal, ApiError>;
-    /// Checks a refused credential again, after confirming that local data is up to date. It may also be a token
-    /// of another issuer, if the namespace that the request names has that issuer.
+    /// Checks a rejected credential again, after confirming that local metadata is current. This also accepts tokens of
+    /// the namespace's OIDC providers.
     async fn authenticate_confirmed(
         &self,
         credential: &str,
@@ -123,7 +123,7 @@ pub(crate) trait Backend: 'static {
     fn metering(&self) -> Option<&Metering> {
         None
     }
-    /// Whether the connection of the response at hand should move to a less busy node.
+    /// Whether the current connection should be closed, so that its client reconnects to a less busy node.
     fn sheds_connection(&self) -> bool {
         false
     }
@@ -140,7 +140,7 @@ pub(crate) struct PipelineOptions {
     /// Whether responses are kept from setting or clearing the cookies of other namespaces.
     pub(crate) isolate_cookies: bool,
     pub(crate) trusted_proxies: TrustedProxies,
-    /// Whether keep-alive connections are closed when the backend asks for that.
+    /// Whether keep-alive connections are closed when the backend sheds them.
     pub(crate) rebalance_connections: bool,
 }
 
@@ -182,17 +182,17 @@ impl<B: Backend> Pipeline<B> {
         let in_flight = InFlight::enter(&self.metrics);
         let mut request_id = request_id(&request);
         let span = self.backend.trace(&mut request_id, request.method());
-        let client = ClientAddress::of(&request, &self.options.trusted_proxies);
-        // The request's parts that are needed after it has been handed on.
+        let client = ClientAddress::resolve(&request, &self.options.trusted_proxies);
+        // The head is still needed after the request has moved to its handler.
         let head = request.clone();
-        let mut place = MatchedRoute {
+        let mut matched = MatchedRoute {
             route: None,
             pattern: UNMATCHED,
         };
         let mut response = if request.method() == Method::OPTIONS && !self.has_own_cors(&request) {
             respond::preflight(request.headers())
         } else {
-            let routed = self.route(request, body, client, &request_id, &mut place);
+            let routed = self.route(request, body, client, &request_id, &mut matched);
             // A panic becomes an error response to this request, and does not affect others.
             match AssertUnwindSafe(routed).catch_unwind().await {
                 Ok(Ok(response)) => response,
@@ -207,27 +207,32 @@ impl<B: Backend> Pipeline<B> {
             });
         }
         let socket = response.status() == StatusCode::SWITCHING_PROTOCOLS;
-        // After a request for another protocol the connection is not used again, which a client must know.
+        // A connection is not reused after an upgrade request, so the response must announce that it closes.
         let upgrades = head.head().connection_type() == ConnectionType::Upgrade;
-        let moves = || {
+        let rebalances = || {
             self.options.rebalance_connections
                 && head.head().connection_type() == ConnectionType::KeepAlive
                 && self.backend.sheds_connection()
         };
-        if !socket && (self.health.is_draining() || upgrades || moves()) {
+        if !socket && (self.health.is_draining() || upgrades || rebalances()) {
             response
                 .head_mut()
                 .set_connection_type(ConnectionType::Close);
         }
-        let took = start.elapsed();
+        let elapsed = start.elapsed();
         let status = response.status();
-        self.metrics
-            .completed(place.route, place.pattern, head.method(), status, took);
+        self.metrics.completed(
+            matched.route,
+            matched.pattern,
+            head.method(),
+            status,
+            elapsed,
+        );
         if tracing::enabled!(tracing::Level::DEBUG) {
             let status = status.as_u16();
-            log(&head, client, &request_id, place.pattern, status, took);
+            log(&head, client, &request_id, matched.pattern, status, elapsed);
         }
-        span.end_request(place.pattern, status.as_u16());
+        span.end_request(matched.pattern, status.as_u16());
         in_flight.completed();
         response
     }
@@ -238,7 +243,7 @@ impl<B: Backend> Pipeline<B> {
         mut body: Payload,
         client: ClientAddress,
         request_id: &RequestId,
-        place: &mut MatchedRoute,
+        matched: &mut MatchedRoute,
     ) -> Result<HttpResponse, ApiError> {
         let endless = body::is_endless(&request);
         let mut frames = Payload::None;
@@ -248,7 +253,7 @@ impl<B: Backend> Pipeline<B> {
         let (index, captures) = match self.find(&request) {
             RouteMatch::Route(index, captures) => (index, captures),
             RouteMatch::Method(pattern, allow) => {
-                place.pattern = pattern;
+                matched.pattern = pattern;
                 let error = ApiError::new(
                     ErrorCode::MethodNotAllowed,
                     format!("Method not allowed: use {allow}"),
@@ -273,7 +278,7 @@ impl<B: Backend> Pipeline<B> {
             }
         };
         let route = &ROUTES[index];
-        *place = MatchedRoute {
+        *matched = MatchedRoute {
             route: Some(index),
             pattern: route.pattern,
         };
@@ -294,7 +299,7 @@ impl<B: Backend> Pipeline<B> {
         let ((principal, host_namespace), captures) = match admitted {
             Ok(found) => found,
             Err(error) if route.endpoint.is_socket() && is_expiry(&error) => {
-                return sockets::refuse_expired(&request, frames).await.ok_or(error);
+                return sockets::reject_expired(&request, frames).await.ok_or(error);
             }
             Err(error) => {
                 body::drain(&mut body).await;
@@ -344,14 +349,14 @@ impl<B: Backend> Pipeline<B> {
         !is_shared && owner.is_some() && owner == self.host_namespace(request).unwrap_or_default()
     }
 
-    /// The route of a request. An `OPTIONS` that comes so far is for a function, and takes its route for GET.
+    /// Finds the route of a request. An `OPTIONS` only gets here if a function handles it, and uses the GET route.
     fn find(&self, request: &HttpRequest) -> RouteMatch {
         let method = match request.method() {
             &Method::OPTIONS => &Method::GET,
             method => method,
         };
         match self.table.find(method, request.uri().path()) {
-            // On a namespace's own host, whatever is no endpoint belongs to its site.
+            // On a namespace's own host, every path that is not an API endpoint belongs to its site.
             RouteMatch::Nothing if matches!(self.host_namespace(request), Ok(Some(_))) => {
                 self.table.site(method)
             }
@@ -360,14 +365,14 @@ impl<B: Backend> Pipeline<B> {
     }
 }
 
-/// The host that the client asked.
+/// The host that the request is addressed to.
 pub(crate) fn host(request: &HttpRequest) -> &str {
     let header = request.headers().get(HOST);
     let named = header.and_then(|value| value.to_str().ok());
     named.or_else(|| request.uri().host()).unwrap_or_default()
 }
 
-/// The id of a request: part of the trace that its client names, else the begin of a new one.
+/// Generates a request id, in the trace of the client's `traceparent` or else in a new trace.
 fn request_id(request: &HttpRequest) -> RequestId {
     let mut headers = request.headers().get_all(TRACEPARENT);
     let only = headers.next().filter(|_| headers.next().is_none());
@@ -387,7 +392,7 @@ fn panicked(request_id: &RequestId) -> ApiError {
 /// Counts a request while it is in flight. If this is dropped before [`Self::completed`], the client has left.
 struct InFlight<'a> {
     metrics: &'a Metrics,
-    answered: bool,
+    responded: bool,
 }
 
 impl<'a> InFlight<'a> {
@@ -395,19 +400,19 @@ impl<'a> InFlight<'a> {
         metrics.in_flight.inc();
         Self {
             metrics,
-            answered: false,
+            responded: false,
         }
     }
 
     fn completed(mut self) {
-        self.answered = true;
+        self.responded = true;
     }
 }
 
 impl Drop for InFlight<'_> {
     fn drop(&mut self) {
         self.metrics.in_flight.dec();
-        if !self.answered {
+        if !self.responded {
             self.metrics.abandoned.inc();
         }
     }
@@ -421,7 +426,7 @@ fn log(
     request_id: &RequestId,
     pattern: &str,
     status: u16,
-    took: std::time::Duration,
+    elapsed: std::time::Duration,
 ) {
     let client_id: String = head
         .headers()
@@ -439,7 +444,7 @@ fn log(
         client = client.ip.map(tracing::field::display),
         https = client.https,
         client_request_id = ?client_id,
-        micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX),
+        micros = u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX),
         "request"
     );
 }

@@ -5,16 +5,16 @@ use orama_proto::{ApiError, Scope};
 
 use super::credential::{forbidden, unauthorized};
 
-/// Who may send a request. An API key and a token that was made for it are the same here. The scope `admin` includes
-/// all others.
+/// Who may send a request. A token that was issued for an API key counts as that key. The scope `admin` includes all
+/// others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Policy {
     /// Everybody. Credentials are not read, so that a wrong one does not make a probe fail.
     Public,
     /// Everybody, but a credential that is given must be valid.
     AnyCredential,
-    /// The callers of functions: the same, but an API key needs the scope `invoke`. The function's settings decide
-    /// the rest.
+    /// For invocations: like `AnyCredential`, but an API key needs the scope `invoke`. The function's settings may
+    /// restrict access further.
     Optional,
     /// An API key with the scope `admin`.
     Owner,
@@ -33,22 +33,22 @@ pub(crate) enum Policy {
 impl Policy {
     /// Checks a caller whose credential is valid, or who has none.
     pub(crate) fn check(self, principal: &Principal) -> Result<(), ApiError> {
-        let is_person = principal.end_user().is_some();
+        let is_end_user = principal.end_user().is_some();
         match self {
             Self::Public | Self::AnyCredential => Ok(()),
             Self::Optional if principal.key_limits().is_none() => Ok(()),
-            Self::Optional => key(principal, &[Scope::Invoke]),
+            Self::Optional => require_key(principal, &[Scope::Invoke]),
             _ if *principal == Principal::Anonymous => Err(unauthorized(
                 "missing API key: send `Authorization: Bearer <key>`",
             )),
             Self::OwnerOrAdmin if *principal == Principal::Admin => Ok(()),
-            Self::Owner | Self::OwnerOrAdmin => key(principal, &[Scope::Admin]),
-            Self::Key(scopes) => key(principal, scopes),
-            Self::Topic(_) | Self::User if is_person => Ok(()),
-            Self::Topic(scope) => key(principal, &[scope]),
-            // The token of a key has devices like an end user, under the name of the namespace.
+            Self::Owner | Self::OwnerOrAdmin => require_key(principal, &[Scope::Admin]),
+            Self::Key(scopes) => require_key(principal, scopes),
+            Self::Topic(_) | Self::User if is_end_user => Ok(()),
+            Self::Topic(scope) => require_key(principal, &[scope]),
+            // An API key's token can register devices like an end user, with the namespace as its subject.
             Self::User if matches!(principal, Principal::Jwt { .. }) => {
-                key(principal, &[Scope::Admin])
+                require_key(principal, &[Scope::Admin])
             }
             Self::User => Err(unauthorized(
                 "this endpoint needs an end user's token, not an API key",
@@ -60,10 +60,10 @@ impl Policy {
 }
 
 /// Checks that the caller has an API key with one of these scopes.
-fn key(principal: &Principal, scopes: &[Scope]) -> Result<(), ApiError> {
-    let listed = |scopes: &[Scope], between| {
+fn require_key(principal: &Principal, scopes: &[Scope]) -> Result<(), ApiError> {
+    let listed = |scopes: &[Scope], separator| {
         let names: Vec<_> = scopes.iter().map(|scope| scope.as_str()).collect();
-        names.join(between)
+        names.join(separator)
     };
     match principal.key_limits() {
         Some(limits) if scopes.iter().any(|scope| limits.allow(*scope)) => Ok(()),

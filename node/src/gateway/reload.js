@@ -7,7 +7,7 @@
     "position:fixed;inset:0;z-index:2147483647;margin:0;padding:2em;overflow:auto;" +
     "white-space:pre-wrap;font:14px/1.5 monospace;color:#fdd;background:#200e";
 
-  async function look() {
+  async function poll() {
     try {
       const build = await (await fetch(`${location.origin}/_orama/build`)).json();
       if (build.deployed !== deployed) return location.reload();
@@ -19,7 +19,7 @@
     } catch {
       // The node is down. Keep polling, because it may restart.
     }
-    setTimeout(look, 500);
+    setTimeout(poll, 500);
   }
-  look();
+  poll();
 })();

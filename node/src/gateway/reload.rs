@@ -19,15 +19,15 @@ use super::respond;
 const SCRIPT_PATH: &str = "/_orama/reload.js";
 const BUILD_PATH: &str = "/_orama/build";
 
-/// What has become of the last build.
+/// The result of the last build.
 #[derive(Debug, Default)]
 pub struct Reload(Mutex<Build>);
 
 #[derive(Debug, Default, Serialize)]
 struct Build {
-    /// When the last deploy succeeded, in microseconds. A page that was made with another number reloads.
+    /// When the last deploy succeeded, in microseconds. A page that was served with a different value reloads.
     deployed: u64,
-    /// What the last one said, if it failed.
+    /// The output of the last deploy, if it failed.
     error: Option<String>,
 }
 
@@ -41,7 +41,7 @@ impl Reload {
         build.error = error;
     }
 
-    /// Has the request for a page served in full and without compression, so that the script can be added.
+    /// Disables compression and conditional responses for an HTML request, so that the script can be added.
     pub(super) fn prepare(headers: &mut HeaderMap) {
         if has_html(headers, ACCEPT) {
             for name in [ACCEPT_ENCODING, IF_NONE_MATCH, IF_MODIFIED_SINCE] {
@@ -50,14 +50,14 @@ impl Reload {
         }
     }
 
-    /// Handles the script's requests, and adds the script to the pages that `usual` returns.
+    /// Handles the script's requests, and adds the script to the pages that `inner` returns.
     pub(super) async fn handle(
         &self,
         request: &HttpRequest,
-        usual: impl Future<Output = HttpResponse>,
+        inner: impl Future<Output = HttpResponse>,
     ) -> HttpResponse {
         if request.method() != Method::GET {
-            return usual.await;
+            return inner.await;
         }
         let mut response = match request.path() {
             SCRIPT_PATH => respond::bytes("text/javascript", include_str!("reload.js").into()),
@@ -68,7 +68,7 @@ impl Reload {
             _ => {
                 // Read first, so that a page which is made during a deploy reloads after it.
                 let deployed = self.0.lock().deployed;
-                let response = usual.await;
+                let response = inner.await;
                 let is_page = has_html(request.headers(), ACCEPT)
                     && has_html(response.headers(), CONTENT_TYPE)
                     && !response.headers().contains_key(CONTENT_ENCODING)
@@ -80,8 +80,8 @@ impl Reload {
                 with_script(response, deployed).await
             }
         };
-        let never = HeaderValue::from_static("no-store");
-        response.headers_mut().insert(CACHE_CONTROL, never);
+        let no_store = HeaderValue::from_static("no-store");
+        response.headers_mut().insert(CACHE_CONTROL, no_store);
         response
     }
 }
@@ -99,7 +99,7 @@ async fn with_script(page: HttpResponse, deployed: u64) -> HttpResponse {
     for name in [CONTENT_LENGTH, ETAG] {
         head.headers_mut().remove(name);
     }
-    // Browsers take what follows the end of a document into its body.
+    // Browsers append content after the end of a document to its body.
     let script = format!("<script src=\"{SCRIPT_PATH}\" data-deployed=\"{deployed}\"></script>\n");
     head.set_body(BoxBody::new([&html[..], script.as_bytes()].concat()))
 }

@@ -12,14 +12,14 @@ use super::headers::{AUTHORIZATION, X_API_KEY};
 use super::pipeline::host;
 use super::routes::Endpoint;
 
-/// The slashes in `/v1/invoke/{namespace}/{function}`, behind which a function's own path begins.
-const SLASHES_ABOVE: usize = 4;
-/// The heads of most requests have less as JSON.
-const USUAL_BYTES: usize = 1024;
+/// The number of slashes in `/v1/invoke/{namespace}/{function}`. The function's own path starts at the next slash.
+const PREFIX_SLASHES: usize = 4;
+/// The initial buffer size, which fits the JSON of most request heads.
+const INITIAL_BYTES: usize = 1024;
 
 /// The head as JSON. `Authorization` and `X-API-Key` are left out unless `is_shown` accepts their values, because a
 /// caller from another namespace gives its key to the platform and not to the function.
-pub(super) fn of(
+pub(super) fn to_json(
     request: &HttpRequest,
     endpoint: Endpoint,
     client: ClientAddress,
@@ -38,13 +38,13 @@ pub(super) fn of(
         },
         client: client.ip.map_or_else(String::new, |ip| ip.to_string()),
     };
-    // Texts always are JSON.
-    let mut json = Vec::with_capacity(USUAL_BYTES);
+    // Serializing strings cannot fail.
+    let mut json = Vec::with_capacity(INITIAL_BYTES);
     serde_json::to_writer(&mut json, &head).ok()?;
     std::str::from_utf8(&json).ok().map(Arc::from)
 }
 
-/// Headers are written from where they are, since this is on the way of every call that reads its request.
+/// Serializes headers without copying them, because this runs for every invocation that reads its request.
 struct Headers<'a> {
     all: &'a HeaderMap,
     /// Replaces `X-Forwarded-Proto`.
@@ -91,7 +91,7 @@ pub(super) fn own_path(path: &str, endpoint: Endpoint) -> &str {
         Endpoint::Site => path,
         Endpoint::InvokeIn => {
             let mut slashes = path.match_indices('/').map(|(at, _)| at);
-            let own = slashes.nth(SLASHES_ABOVE);
+            let own = slashes.nth(PREFIX_SLASHES);
             own.and_then(|at| path.get(at..)).unwrap_or("/")
         }
         _ => "/",
@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_function_reads_its_part_and_no_credential() {
+    fn request_head_has_the_function_path_and_no_credentials() {
         let request = TestRequest::patch()
             .uri("/v1/invoke/shop/page/items/7%2F8?a=1&b=%20")
             .insert_header(("host", "shop.example"))
@@ -138,8 +138,8 @@ mod tests {
             .append_header(("x-hub-signature-256", "sha256=00"))
             .peer_addr("203.0.113.7:1234".parse().unwrap())
             .to_http_request();
-        let client = ClientAddress::of(&request, &Default::default());
-        let head = of(&request, Endpoint::InvokeIn, client, &|_| false).unwrap();
+        let client = ClientAddress::resolve(&request, &Default::default());
+        let head = to_json(&request, Endpoint::InvokeIn, client, &|_| false).unwrap();
         let head: Value = serde_json::from_str(&head).unwrap();
         let expected = json!({
             "method": "PATCH",

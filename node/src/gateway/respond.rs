@@ -17,7 +17,7 @@ use serde::Serialize;
 
 use super::headers::{EXPOSE_ALL, EXPOSE_PLATFORM, RETRY_AFTER, X_REQUEST_ID};
 
-/// Parts of a response that are smaller than this together are copied into one.
+/// A response up to this size is joined into one buffer.
 const COPIED_BYTES: usize = 64 * KIB;
 
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
@@ -67,7 +67,7 @@ pub(crate) fn bytes(kind: &'static str, body: Bytes) -> HttpResponse {
     response
 }
 
-/// A response whose JSON has several parts. Large ones are not joined.
+/// A response whose JSON has several parts. Large responses are sent without joining the parts.
 pub(crate) fn json_parts(status: StatusCode, parts: Vec<Bytes>) -> HttpResponse {
     let length: usize = parts.iter().map(Bytes::len).sum();
     if length <= COPIED_BYTES {
@@ -126,13 +126,13 @@ pub(crate) fn preflight(request: &HeaderMap) -> HttpResponse {
     response
 }
 
-/// Marks the response of a function that says itself which other origins may read it.
+/// Marks the response of a function that sets its own CORS headers.
 pub(crate) struct OwnCors;
 
 /// The headers of a response that get no default value, because a site's rules have set or removed them.
 pub(crate) struct OwnHeaders(pub(crate) Vec<HeaderName>);
 
-/// Adds the common headers. Those that a function or a handler has set stay.
+/// Adds the common headers, without overwriting headers that a function or a handler has set.
 pub(crate) fn finish(response: &mut HttpResponse, request_id: &RequestId, path: &str) {
     let own_cors = response.extensions().contains::<OwnCors>();
     let own = response.extensions_mut().remove::<OwnHeaders>();

@@ -51,9 +51,9 @@ impl Endpoint {
 #[derive(Debug)]
 struct Parameter {
     /// `query` or `header`.
-    place: &'static str,
+    location: &'static str,
     name: &'static str,
-    meaning: &'static str,
+    description: &'static str,
 }
 
 /// The label of requests without a route.
@@ -115,18 +115,18 @@ impl Undescribed {
     }
 }
 
-const fn query(name: &'static str, meaning: &'static str) -> Parameter {
+const fn query(name: &'static str, description: &'static str) -> Parameter {
     Parameter {
-        place: "query",
+        location: "query",
         name,
-        meaning,
+        description,
     }
 }
 
-const fn header(name: &'static str, meaning: &'static str) -> Parameter {
+const fn header(name: &'static str, description: &'static str) -> Parameter {
     Parameter {
-        place: "header",
+        location: "header",
         name,
-        meaning,
+        description,
     }
 }

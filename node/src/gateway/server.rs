@@ -28,31 +28,33 @@ use super::{Gateway, GatewayError, GatewayOptions, Reload};
 const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long closing a connection may take.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
-/// Most connections that wait to be accepted.
+/// The maximum number of connections that wait to be accepted.
 const BACKLOG: i32 = 2048;
-/// How long a client may be silent before TCP checks whether it is still there.
+/// How long a connection may be idle before TCP sends keepalive probes.
 const KEEPALIVE_IDLE_TIME: Duration = Duration::from_secs(15);
-/// The pause between such checks. The system gives up after nine of them.
+/// The interval of these probes. The kernel gives up after nine.
 const KEEPALIVE_PROBE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Serves the pipeline on an address, and the console on another. They share the threads, the limits and the drain.
 pub(super) fn listen<B>(
     options: &GatewayOptions,
-    front: Pipeline<B>,
+    pipeline: Pipeline<B>,
     sockets: Arc<Sockets>,
 ) -> Result<Gateway, GatewayError>
 where
     B: Backend + Send + Sync,
 {
-    let unheard = |source| GatewayError::Listen {
+    let listen_error = |source| GatewayError::Listen {
         addr: options.addr,
         source,
     };
-    let listener = TcpListener::bind(options.addr).map_err(unheard)?;
-    // Again, for a longer queue than the standard library asks for.
-    SockRef::from(&listener).listen(BACKLOG).map_err(unheard)?;
-    let addr = listener.local_addr().map_err(unheard)?;
-    let front = Arc::new(front);
+    let listener = TcpListener::bind(options.addr).map_err(listen_error)?;
+    // Calling `listen` again raises the backlog above the standard library's default.
+    SockRef::from(&listener)
+        .listen(BACKLOG)
+        .map_err(listen_error)?;
+    let addr = listener.local_addr().map_err(listen_error)?;
+    let pipeline = Arc::new(pipeline);
     let server = Server::build()
         .workers(options.workers)
         .max_concurrent_connections(options.max_connections)
@@ -60,7 +62,7 @@ where
         .disable_signals();
     let (stopping, keep_alive) = (server.graceful_shutdown_signal(), options.keep_alive);
     let service = move |reload: Option<Arc<Reload>>, console: Option<Arc<Console>>| {
-        let (front, stopping) = (front.clone(), stopping.clone());
+        let (pipeline, stopping) = (pipeline.clone(), stopping.clone());
         let (reloads, is_console) = (reload.is_some(), console.is_some());
         let app = App::new().wrap_fn(move |mut request, service| {
             if reloads {
@@ -73,17 +75,17 @@ where
             service.call(request)
         });
         let app = app.default_service(web::to(move |request: HttpRequest, body: web::Payload| {
-            let (front, reload, console) = (front.clone(), reload.clone(), console.clone());
+            let (pipeline, reload, console) = (pipeline.clone(), reload.clone(), console.clone());
             async move {
-                let _under_way = ActiveRequest::begin(&request);
+                let _active_request = ActiveRequest::begin(&request);
                 if let Some(console) = console {
-                    return Box::pin(console.handle(&front, request, body.into_inner())).await;
+                    return Box::pin(console.handle(&pipeline, request, body.into_inner())).await;
                 }
                 let Some(reload) = reload else {
-                    return front.handle(request, body.into_inner()).await;
+                    return pipeline.handle(request, body.into_inner()).await;
                 };
-                let usual = Box::pin(front.handle(request.clone(), body.into_inner()));
-                reload.handle(&request, usual).await
+                let inner = Box::pin(pipeline.handle(request.clone(), body.into_inner()));
+                reload.handle(&request, inner).await
             }
         }));
         let app = app.into_factory().map_err(|error| error.error_response());
@@ -91,8 +93,8 @@ where
             .keep_alive(KeepAlive::Timeout(keep_alive))
             .client_request_timeout(HEAD_TIMEOUT)
             .client_disconnect_timeout(CLOSE_TIMEOUT)
-            // A client that closes its side has left: what it asked for is dropped, and the
-            // function ends. One that only says that it sends no more looks the same.
+            // A client that closes its side counts as disconnected: its request is dropped, and the function ends. A
+            // deliberate half-close cannot be distinguished from that.
             .h1_allow_half_closed(false)
             .graceful_shutdown_signal(move || {
                 let stopping = stopping.clone();
@@ -105,10 +107,10 @@ where
             let peer = socket.peer_addr().ok();
             let peer = peer.map(|peer| SocketAddr::new(peer.ip().to_canonical(), peer.port()));
             // Detects clients that vanished with their machine or network.
-            let asked = TcpKeepalive::new()
+            let probes = TcpKeepalive::new()
                 .with_time(KEEPALIVE_IDLE_TIME)
                 .with_interval(KEEPALIVE_PROBE_INTERVAL);
-            let options = SockRef::from(&socket).set_tcp_keepalive(&asked);
+            let options = SockRef::from(&socket).set_tcp_keepalive(&probes);
             // Nagle's algorithm would delay the small writes of streaming responses and WebSockets.
             if let Err(error) = options.and_then(|()| socket.set_nodelay(true)) {
                 tracing::debug!(%error, "cannot set the TCP options of a connection");
@@ -128,14 +130,14 @@ where
     let (public, reload) = (service.clone(), options.reload.clone());
     let mut server = server.listen("gateway", listener, move || public(reload.clone(), None));
     let mut console_addr = None;
-    if let Some(wanted) = &options.console {
-        let (console, listener) = Console::bind(wanted, &options.sign_in)?;
+    if let Some(console_options) = &options.console {
+        let (console, listener) = Console::bind(console_options, &options.sign_in)?;
         console_addr = Some(console.addr);
         let console = Arc::new(console);
         let service = move || service(None, Some(console.clone()));
         server = server.and_then(|server| server.listen("console", listener, service));
     }
-    let server = server.map_err(unheard)?.run();
+    let server = server.map_err(listen_error)?.run();
     Ok(Gateway {
         addr,
         console: console_addr,

@@ -68,15 +68,20 @@ fn node_at(addr: SocketAddr) -> Node {
     let metrics = Metrics::register(&registry).unwrap();
     let sockets = Arc::new(Sockets::register(64, 1, Duration::from_secs(30), &registry).unwrap());
     let fake = Arc::new(Fake::new());
-    let front_options = PipelineOptions {
+    let pipeline_options = PipelineOptions {
         base_domain: None,
         isolate_cookies: false,
         trusted_proxies: Default::default(),
         rebalance_connections: true,
     };
-    let front = Pipeline::new(front_options, Shared(fake.clone()), health.clone(), metrics);
+    let pipeline = Pipeline::new(
+        pipeline_options,
+        Shared(fake.clone()),
+        health.clone(),
+        metrics,
+    );
     Node {
-        gateway: listen(&options, front, sockets).unwrap(),
+        gateway: listen(&options, pipeline, sockets).unwrap(),
         fake,
         health,
         registry,
@@ -88,7 +93,7 @@ async fn connect(gateway: &Gateway) -> TcpStream {
 }
 
 /// Reads one response with a `Content-Length`.
-async fn answer(stream: &mut TcpStream) -> String {
+async fn read_response(stream: &mut TcpStream) -> String {
     let mut bytes = Vec::new();
     let mut buffer = [0; 4096];
     loop {
@@ -114,7 +119,7 @@ async fn answer(stream: &mut TcpStream) -> String {
 }
 
 #[actix_web::test]
-async fn a_connection_is_kept_over_answers_and_errors() {
+async fn connection_is_reused_after_successes_and_errors() {
     let node = node();
     let mut stream = connect(&node.gateway).await;
     actix_web::rt::spawn(node.gateway.server);
@@ -133,14 +138,14 @@ async fn a_connection_is_kept_over_answers_and_errors() {
     ] {
         stream.write_all(request.as_bytes()).await.unwrap();
         let text = if request.starts_with("HEAD") {
-            // It announces a length and sends nothing.
+            // The response has a content length but no body.
             let mut buffer = [0; 4096];
             let n = stream.read(&mut buffer).await.unwrap();
             let text = String::from_utf8_lossy(&buffer[..n]).into_owned();
             assert!(text.ends_with("\r\n\r\n"), "{text}");
             text
         } else {
-            answer(&mut stream).await
+            read_response(&mut stream).await
         };
         assert!(
             text.starts_with(&format!("HTTP/1.1 {status} ")),
@@ -160,9 +165,9 @@ async fn an_incomplete_head_on_a_reused_connection_gets_408() {
     actix_web::rt::spawn(node.gateway.server);
     let request = "GET /v1/auth/whoami HTTP/1.1\r\nHost: x\r\n\r\n";
     stream.write_all(request.as_bytes()).await.unwrap();
-    answer(&mut stream).await;
+    read_response(&mut stream).await;
     stream.write_all(&request.as_bytes()[..20]).await.unwrap();
-    // The whole test has less time than an idle connection.
+    // This timeout is shorter than the keep-alive timeout.
     let mut text = String::new();
     let end = tokio::time::timeout(Duration::from_secs(60), stream.read_to_string(&mut text));
     end.await.unwrap().unwrap();
@@ -182,24 +187,24 @@ async fn an_upgrade_header_does_not_change_where_a_body_ends() {
     );
     for _ in 0..2 {
         stream.write_all(request.as_bytes()).await.unwrap();
-        let text = answer(&mut stream).await;
+        let text = read_response(&mut stream).await;
         assert!(text.starts_with("HTTP/1.1 200 "), "{text}");
     }
 }
 
 #[actix_web::test]
-async fn a_refused_websocket_gets_its_answer() {
+async fn rejected_websocket_upgrade_gets_a_response() {
     let node = node();
     let mut stream = connect(&node.gateway).await;
     actix_web::rt::spawn(node.gateway.server);
     let head = "GET /v1/functions HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n";
     stream.write_all(head.as_bytes()).await.unwrap();
-    let text = answer(&mut stream).await;
+    let text = read_response(&mut stream).await;
     assert!(text.starts_with("HTTP/1.1 401 "), "{text}");
 }
 
 #[actix_web::test]
-async fn an_upload_over_the_limit_reads_its_answer() {
+async fn oversized_upload_receives_413() {
     let node = node();
     let mut stream = connect(&node.gateway).await;
     actix_web::rt::spawn(node.gateway.server);
@@ -215,7 +220,7 @@ async fn an_upload_over_the_limit_reads_its_answer() {
         stream.write_all(&chunk).await.unwrap();
     }
     stream.write_all(b"\r\n--b--\r\n").await.unwrap();
-    let text = answer(&mut stream).await;
+    let text = read_response(&mut stream).await;
     assert!(text.starts_with("HTTP/1.1 413 "), "{text}");
     assert!(
         text.contains("PAYLOAD_TOO_LARGE") && text.contains("32 MiB"),
@@ -224,7 +229,7 @@ async fn an_upload_over_the_limit_reads_its_answer() {
 }
 
 #[actix_web::test]
-async fn a_stop_ends_idle_connections_and_waits_for_busy_ones() {
+async fn shutdown_closes_idle_connections_and_waits_for_requests() {
     let node = node();
     let mut idle = connect(&node.gateway).await;
     let mut busy = connect(&node.gateway).await;
@@ -234,7 +239,7 @@ async fn a_stop_ends_idle_connections_and_waits_for_busy_ones() {
     idle.write_all(b"GET /v1/auth/whoami HTTP/1.1\r\nHost: x\r\n\r\n")
         .await
         .unwrap();
-    answer(&mut idle).await;
+    read_response(&mut idle).await;
     busy.write_all(b"GET /v1/auth/whoami?wait HTTP/1.1\r\nHost: x\r\n\r\n")
         .await
         .unwrap();
@@ -259,7 +264,7 @@ async fn a_stop_ends_idle_connections_and_waits_for_busy_ones() {
         tokio::task::yield_now().await;
     }
     node.fake.gate.notify_one();
-    let text = answer(&mut busy).await;
+    let text = read_response(&mut busy).await;
     assert!(text.contains("waited"), "{text}");
     assert!(
         text.to_ascii_lowercase().contains("connection: close"),
@@ -275,7 +280,7 @@ async fn a_stop_ends_idle_connections_and_waits_for_busy_ones() {
 }
 
 #[actix_web::test]
-async fn a_used_address_is_named() {
+async fn bind_error_names_the_address() {
     let first = node();
     let options = GatewayOptions {
         keep_alive: Duration::from_secs(75),
@@ -297,20 +302,20 @@ async fn a_used_address_is_named() {
         },
     };
     let metrics = Metrics::register(&Registry::new()).unwrap();
-    let front_options = PipelineOptions {
+    let pipeline_options = PipelineOptions {
         base_domain: None,
         isolate_cookies: false,
         trusted_proxies: Default::default(),
         rebalance_connections: true,
     };
-    let front = Pipeline::new(
-        front_options,
+    let pipeline = Pipeline::new(
+        pipeline_options,
         Shared(first.fake.clone()),
         first.health,
         metrics,
     );
     let sockets = first.gateway.sockets;
-    let problem = listen(&options, front, sockets)
+    let problem = listen(&options, pipeline, sockets)
         .map(|_| ())
         .unwrap_err()
         .to_string();
@@ -333,6 +338,6 @@ async fn an_ipv4_client_of_an_ipv6_listener_has_an_ipv4_address() {
     actix_web::rt::spawn(node.gateway.server);
     let request = b"GET /v1/auth/whoami?peer HTTP/1.1\r\nHost: x\r\n\r\n";
     stream.write_all(request).await.unwrap();
-    let text = answer(&mut stream).await;
+    let text = read_response(&mut stream).await;
     assert!(text.ends_with("\"127.0.0.1\""), "{text}");
 }

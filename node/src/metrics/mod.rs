@@ -27,7 +27,7 @@ pub struct MetricsServer {
     /// The address with the port that was picked.
     pub addr: SocketAddr,
     pub handle: ServerHandle,
-    /// Notified when somebody has asked for `/livez`.
+    /// Notified on each request for `/livez`.
     pub probed: Arc<Notify>,
 }
 
@@ -77,7 +77,7 @@ pub fn start(
     })
     .workers(1)
     .max_connections(CONNECTIONS_MAX)
-    // An idle client holds none of the few connections.
+    // Idle clients must not hold any of the few connections.
     .keep_alive(KeepAlive::Disabled)
     .shutdown_timeout(1)
     .disable_signals()
@@ -101,13 +101,13 @@ pub fn start(
 impl State {
     fn handle(&self, request: &HttpRequest) -> HttpResponse {
         if request.headers().contains_key(OF_FUNCTIONS) {
-            return refused(ApiError::new(
+            return error_response(ApiError::new(
                 ErrorCode::Forbidden,
                 "this port is closed to functions",
             ));
         }
         if request.method() != Method::GET && request.method() != Method::HEAD {
-            return refused(ApiError::new(
+            return error_response(ApiError::new(
                 ErrorCode::MethodNotAllowed,
                 "Method not allowed: use GET",
             ));
@@ -118,18 +118,18 @@ impl State {
                 self.probed.notify_one();
                 HttpResponse::Ok().json(serde_json::json!({"status": "ok"}))
             }
-            "/quorumz" if self.health.is_cut_off() => refused(ApiError::new(
+            "/quorumz" if self.health.is_cut_off() => error_response(ApiError::new(
                 ErrorCode::ServiceUnavailable,
                 "the node cannot reach a quorum of its cluster",
             )),
             "/readyz" | "/quorumz" if self.health.is_ready() => {
                 HttpResponse::Ok().json(serde_json::json!({"status": "ok"}))
             }
-            "/readyz" | "/quorumz" => refused(ApiError::new(
+            "/readyz" | "/quorumz" => error_response(ApiError::new(
                 ErrorCode::ServiceUnavailable,
                 self.health.description(),
             )),
-            _ => refused(ApiError::not_found("no such endpoint")),
+            _ => error_response(ApiError::not_found("no such endpoint")),
         }
     }
 
@@ -141,7 +141,7 @@ impl State {
                 .body(text),
             Err(error) => {
                 tracing::error!(%error, "the metrics cannot be written");
-                refused(ApiError::new(
+                error_response(ApiError::new(
                     ErrorCode::Internal,
                     "the metrics cannot be written",
                 ))
@@ -150,7 +150,7 @@ impl State {
     }
 }
 
-fn refused(mut error: ApiError) -> HttpResponse {
+fn error_response(mut error: ApiError) -> HttpResponse {
     let status =
         StatusCode::from_u16(error.code.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     error.request_id = Some(RequestId::random().to_string());
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn readiness_follows_the_node() {
+    fn probes_reflect_the_node_state() {
         let state = state();
         assert_eq!((get(&state, "/livez"), get(&state, "/readyz")), (200, 503));
         assert_eq!(get(&state, "/quorumz"), 503);
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn functions_see_nothing() {
+    fn requests_from_functions_are_forbidden() {
         let state = state();
         for path in ["/metrics", "/livez", "/readyz", "/other"] {
             let request = TestRequest::get().uri(path);
@@ -205,21 +205,21 @@ mod tests {
     }
 
     #[actix_web::test]
-    async fn a_connection_has_one_answer_and_gives_its_place_back() {
+    async fn connection_closes_after_one_response() {
         let local = ([127, 0, 0, 1], 0).into();
         let server = start(local, Health::starting(), &Registry::new(), Path::new("/")).unwrap();
         let mut stream = tokio::net::TcpStream::connect(server.addr).await.unwrap();
-        // The second head is half a one, for which nobody waits.
+        // The server must not wait for the incomplete second request.
         let request = b"GET /livez HTTP/1.1\r\nHost: x\r\n\r\nGET /livez";
         stream.write_all(request).await.unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await.unwrap();
-        assert!(answer.starts_with("HTTP/1.1 200 OK\r\n"), "{answer}");
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.unwrap();
+        assert!(response.starts_with("HTTP/1.1 200 OK\r\n"), "{response}");
         server.handle.stop(false).await;
     }
 
     #[actix_web::test]
-    async fn the_process_is_measured() {
+    async fn scrape_includes_process_metrics() {
         let state = state();
         let body = state.scrape().into_body();
         let text = actix_web::body::to_bytes(body).await.unwrap();

@@ -19,14 +19,14 @@ use crate::interrupt::Interrupt;
 use crate::socket::Socket;
 use crate::target::Token;
 
-/// What stands for the name of each member in a URL.
+/// The placeholder for each member's name in a URL.
 const EACH_MEMBER: &str = "{name}";
 /// The name of the function, and of the topic.
 const NAME: &str = "check";
 /// The output of the test function.
-const ANSWER: u64 = 42;
+const EXPECTED_OUTPUT: u64 = 42;
 
-/// The sections of a module that writes [`ANSWER`], so that no compiler is needed. The test below has it as text.
+/// The sections of a module that writes [`EXPECTED_OUTPUT`], so that no compiler is needed. The test below has it as text.
 const MODULE: [&[u8]; 8] = [
     b"\0asm\x01\0\0\0",
     b"\x01\x0c\x02\x60\x04\x7f\x7f\x7f\x7f\x01\x7f\x60\0\0",
@@ -41,7 +41,7 @@ const MODULE: [&[u8]; 8] = [
 /// Runs the command.
 ///
 /// # Errors
-/// What did not work first, with the node's URL.
+/// The first step that failed, with the node's URL.
 pub(super) async fn run(
     app: &mut App,
     operator: &Client,
@@ -52,10 +52,10 @@ pub(super) async fn run(
     let mut interrupt = Interrupt::new()?;
     let name = format!("check-{:08x}", uuid::Uuid::new_v4().as_fields().0);
     let request = CreateNamespaceRequest { name };
-    let made = operator.json(Method::POST, &["admin", "namespaces"], &request);
-    let made: CreateNamespaceResponse = made.await?.parse()?;
+    let created = operator.json(Method::POST, &["admin", "namespaces"], &request);
+    let created: CreateNamespaceResponse = created.await?.parse()?;
     let checked = tokio::select! {
-        checked = check_all(app, urls, Token::new(made.api_key)) => checked,
+        checked = check_all(app, urls, Token::new(created.api_key)) => checked,
         () = interrupt.next() => Err(CliError::Interrupted("interrupted".into())),
     };
     let name = request.name.as_str();
@@ -118,18 +118,18 @@ async fn check_all(app: &mut App, urls: Vec<Url>, key: Token) -> Result<Vec<Stri
 }
 
 async fn step(
-    what: &str,
+    description: &str,
     node: &Client,
     work: impl Future<Output = Result<(), CliError>>,
 ) -> Result<(), CliError> {
-    let late = |_| {
+    let timed_out = |_| {
         Err(CliError::Failed(format!(
             "no response within {CALL_TIMEOUT:?}"
         )))
     };
     let done = tokio::time::timeout(CALL_TIMEOUT, work).await;
-    let at = format!("{what} through {}", node.url());
-    done.unwrap_or_else(late).map_err(|error| error.at(at))
+    let at = format!("{description} through {}", node.url());
+    done.unwrap_or_else(timed_out).map_err(|error| error.at(at))
 }
 
 async fn prepare(node: &Client) -> Result<(), CliError> {
@@ -142,11 +142,11 @@ async fn prepare(node: &Client) -> Result<(), CliError> {
 
 async fn call(node: &Client) -> Result<(), CliError> {
     let path = ["functions", NAME, "invoke"];
-    let answer = node.json(Method::POST, &path, &json!({})).await?;
-    expect(&answer.parse()?, &ANSWER.into())
+    let response = node.json(Method::POST, &path, &json!({})).await?;
+    expect(&response.parse()?, &EXPECTED_OUTPUT.into())
 }
 
-/// Adds a row, and finds it with all that were added through other nodes.
+/// Inserts a row, and checks that the rows inserted through other nodes are visible too.
 async fn row(node: &Client, rows: u64) -> Result<(), CliError> {
     sql(node, "exec", "INSERT INTO checks DEFAULT VALUES").await?;
     let found = sql(node, "query", "SELECT count(*) AS n FROM checks").await?;
@@ -155,8 +155,8 @@ async fn row(node: &Client, rows: u64) -> Result<(), CliError> {
 
 async fn sql(node: &Client, endpoint: &str, sql: &str) -> Result<Value, CliError> {
     let body = json!({ "sql": sql });
-    let answer = node.json(Method::POST, &["rqlite", endpoint], &body).await;
-    answer?.parse()
+    let response = node.json(Method::POST, &["rqlite", endpoint], &body).await;
+    response?.parse()
 }
 
 async fn message(node: &Client, publisher: &Client) -> Result<(), CliError> {
@@ -167,14 +167,17 @@ async fn message(node: &Client, publisher: &Client) -> Result<(), CliError> {
     };
     let path = ["pubsub", "publish"];
     publisher.json(Method::POST, &path, &message).await?;
-    let heard = next_frame(&mut socket).await?;
-    expect(&heard["data"], &message.data_base64.into())
+    let received = next_frame(&mut socket).await?;
+    expect(&received["data"], &message.data_base64.into())
 }
 
 async fn socket(node: &Client) -> Result<(), CliError> {
     let mut socket = node.socket(&["functions", NAME, "ws"], &[]).await?;
     socket.send(Message::text("{}")).await.map_err(broken)?;
-    expect(&next_frame(&mut socket).await?["output"], &ANSWER.into())
+    expect(
+        &next_frame(&mut socket).await?["output"],
+        &EXPECTED_OUTPUT.into(),
+    )
 }
 
 async fn next_frame(socket: &mut Socket) -> Result<Value, CliError> {
@@ -186,14 +189,16 @@ async fn next_frame(socket: &mut Socket) -> Result<Value, CliError> {
     Err(broken("it was closed"))
 }
 
-fn broken(why: impl std::fmt::Display) -> CliError {
-    CliError::Failed(format!("the WebSocket failed: {why}"))
+fn broken(reason: impl std::fmt::Display) -> CliError {
+    CliError::Failed(format!("the WebSocket failed: {reason}"))
 }
 
-fn expect(found: &Value, wanted: &Value) -> Result<(), CliError> {
-    match found == wanted {
+fn expect(found: &Value, expected: &Value) -> Result<(), CliError> {
+    match found == expected {
         true => Ok(()),
-        false => Err(CliError::Failed(format!("expected {wanted}, got {found}"))),
+        false => Err(CliError::Failed(format!(
+            "expected {expected}, got {found}"
+        ))),
     }
 }
 
@@ -202,7 +207,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_module_is_this_text() {
+    fn embedded_module_matches_its_wat_source() {
         let text = r#"(module
             (import "wasi_snapshot_preview1" "fd_write" (func (param i32 i32 i32 i32) (result i32)))
             (memory (export "memory") 1)

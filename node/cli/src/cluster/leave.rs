@@ -1,11 +1,11 @@
-//! `orama cluster leave`: asks for confirmation, starts the removal, and waits until the node is gone.
+//! `orama cluster leave`: prompts for confirmation, starts the removal, and waits until the node has left.
 
 use std::time::{Duration, Instant};
 
 use orama_proto::api::{ClusterNode, ClusterStatus, LeaveResponse};
 use reqwest::Method;
 
-use super::verdict::still_holds;
+use super::verdict::leave_progress;
 use crate::App;
 use crate::client::{Client, Response};
 use crate::error::CliError;
@@ -19,17 +19,17 @@ const ID_MIN_CHARS: usize = 4;
 /// The timings of the command, which tests shorten.
 struct Timings {
     /// The pause between two checks.
-    look_every: Duration,
+    poll_interval: Duration,
     /// How long to wait without any response before giving up.
-    blind_for: Duration,
+    unresponsive_timeout: Duration,
     /// How long the command waits in total. The removal continues without it.
-    watch_for: Duration,
+    total_timeout: Duration,
 }
 
-const PACE: Timings = Timings {
-    look_every: Duration::from_secs(2),
-    blind_for: Duration::from_secs(30),
-    watch_for: Duration::from_secs(1800),
+const TIMINGS: Timings = Timings {
+    poll_interval: Duration::from_secs(2),
+    unresponsive_timeout: Duration::from_secs(30),
+    total_timeout: Duration::from_secs(1800),
 };
 
 pub(super) async fn run(
@@ -43,44 +43,49 @@ pub(super) async fn run(
          cannot be reused."
     );
     prompt::confirm(app, force, &question).await?;
-    leave(app, client, node, &PACE).await
+    leave(app, client, node, &TIMINGS).await
 }
 
-async fn leave(app: &mut App, client: &Client, node: &str, pace: &Timings) -> Result<(), CliError> {
+async fn leave(
+    app: &mut App,
+    client: &Client,
+    node: &str,
+    timings: &Timings,
+) -> Result<(), CliError> {
     let path = ["admin", "cluster", "nodes", node, "leave"];
     let body = serde_json::json!({});
     let leave = client.json_within(Method::POST, &path, &body, RESPONSE_TIMEOUT);
     tokio::pin!(leave);
-    let mut watch = Watch::new(node, pace);
-    let answer = loop {
+    let mut watch = Watch::new(node, timings);
+    let response = loop {
         tokio::select! {
-            answer = &mut leave => break answer,
-            () = tokio::time::sleep(pace.look_every) => {
+            response = &mut leave => break response,
+            () = tokio::time::sleep(timings.poll_interval) => {
                 watch.check(app, client).await;
             }
         }
     };
-    let answer = match answer {
-        Ok(answer) => answer,
-        // The node that was asked has left, as the status showed before.
-        Err(CliError::Unreachable { .. }) if watch.is_own() && watch.leaving => {
-            return silent(app, node, None);
+    let response = match response {
+        Ok(response) => response,
+        // The node that served the request was itself leaving, and has now stopped.
+        Err(CliError::Unreachable { .. }) if watch.is_gateway() && watch.leaving => {
+            return report_stopped(app, node, None);
         }
         Err(error) => return Err(error),
     };
     // A node of another version may respond without an id.
-    if let Ok(said) = answer.parse::<LeaveResponse>() {
-        watch.record_response(said);
+    if let Ok(parsed) = response.parse::<LeaveResponse>() {
+        watch.record_response(parsed);
     }
     // 202: the node does not wait any longer, but the removal continues.
-    if answer.accepted() {
+    if response.accepted() {
         let began = Instant::now();
         loop {
             match watch.check(app, client).await {
-                Observation::There => {}
-                Observation::Gone => break,
-                Observation::Unresponsive if watch.is_own() => {
-                    return silent(app, node, Some(&answer));
+                Observation::StillMember => {}
+                Observation::Removed => break,
+                Observation::Unresponsive if watch.is_gateway() => {
+                    return report_stopped(app, node, Some(&response));
                 }
                 Observation::Unresponsive => {
                     return Err(CliError::Failed(format!(
@@ -89,29 +94,29 @@ async fn leave(app: &mut App, client: &Client, node: &str, pace: &Timings) -> Re
                     )));
                 }
             }
-            if began.elapsed() > pace.watch_for {
+            if began.elapsed() > timings.total_timeout {
                 return Err(CliError::Failed(format!(
                     "node {node:?} is still leaving; `orama cluster status` shows the progress"
                 )));
             }
-            tokio::time::sleep(pace.look_every).await;
+            tokio::time::sleep(timings.poll_interval).await;
         }
     }
     if app.out.json() {
-        return app.out.raw(&answer.body);
+        return app.out.raw(&response.body);
     }
     app.out.line(format!("Node {node:?} has left the cluster."))
 }
 
 /// Reports that the leaving node, which also served the request, stopped responding. This is how a successful removal
 /// ends.
-fn silent(app: &mut App, node: &str, answer: Option<&Response>) -> Result<(), CliError> {
+fn report_stopped(app: &mut App, node: &str, response: Option<&Response>) -> Result<(), CliError> {
     app.out.progress(format_args!(
         "Node {node:?} served this request and has stopped responding. To confirm that it has left, run \
          `orama --api-url URL cluster status` against another node."
     ));
-    match answer {
-        Some(answer) if app.out.json() => app.out.raw(&answer.body),
+    match response {
+        Some(response) if app.out.json() => app.out.raw(&response.body),
         None if app.out.json() => Ok(()),
         _ => app.out.line(format!(
             "Node {node:?} has stopped, as expected after leaving."
@@ -119,104 +124,105 @@ fn silent(app: &mut App, node: &str, answer: Option<&Response>) -> Result<(), Cl
     }
 }
 
-/// Prints what is still to be done whenever that changes.
+/// Tracks the removal, and prints its progress whenever that changes.
 struct Watch<'a> {
     /// The node's name or id on the command line.
-    called: &'a str,
+    name_or_id: &'a str,
     /// The node's whole id once it is known, because a name may later belong to another node.
     id: Option<String>,
-    /// Whether the node that responds is the one that leaves, as far as known.
-    own: bool,
+    /// Whether the responding node is known to be the leaving node.
+    is_gateway: bool,
     /// Whether the cluster's status has shown the node as leaving.
     leaving: bool,
-    pace: &'a Timings,
-    said: String,
-    /// Since when there has been no response.
-    blind: Option<Instant>,
+    timings: &'a Timings,
+    last_line: String,
+    /// When the gateway stopped responding.
+    unresponsive_since: Option<Instant>,
 }
 
 /// The result of a check.
 #[derive(Debug, PartialEq, Eq)]
 enum Observation {
-    There,
-    Gone,
+    StillMember,
+    Removed,
     /// There has been no response for too long.
     Unresponsive,
 }
 
 impl<'a> Watch<'a> {
-    fn new(called: &'a str, pace: &'a Timings) -> Self {
+    fn new(name_or_id: &'a str, timings: &'a Timings) -> Self {
         Self {
-            called,
+            name_or_id,
             id: None,
-            own: false,
+            is_gateway: false,
             leaving: false,
-            pace,
-            said: String::new(),
-            blind: None,
+            timings,
+            last_line: String::new(),
+            unresponsive_since: None,
         }
     }
 
     /// Records the server's response.
-    fn record_response(&mut self, said: LeaveResponse) {
-        if said.id.is_empty() {
+    fn record_response(&mut self, parsed: LeaveResponse) {
+        if parsed.id.is_empty() {
             return;
         }
-        self.own = said.id == said.answered_by;
-        self.id = Some(said.id);
+        self.is_gateway = parsed.id == parsed.answered_by;
+        self.id = Some(parsed.id);
     }
 
-    fn is_own(&self) -> bool {
-        self.own
+    fn is_gateway(&self) -> bool {
+        self.is_gateway
     }
 
     /// Checks whether the node is still a member.
     async fn check(&mut self, app: &mut App, client: &Client) -> Observation {
         let line = match super::read_status(client).await {
             Ok((_, status)) => {
-                self.blind = None;
+                self.unresponsive_since = None;
                 match self.find(&status) {
                     Some(node) => {
                         self.id = Some(node.id.clone());
-                        self.own = node.name == status.answered_by;
+                        self.is_gateway = node.name == status.answered_by;
                         self.leaving = node.state == "leaving";
-                        still_holds(&status, node)
+                        leave_progress(&status, node)
                     }
-                    None => return Observation::Gone,
+                    None => return Observation::Removed,
                 }
             }
-            // The node that leaves may be the one that was asked, or this is a short interruption.
+            // The gateway may be the leaving node itself, or briefly unreachable.
             Err(error) => {
-                let since = *self.blind.get_or_insert_with(Instant::now);
-                if since.elapsed() > self.pace.blind_for {
+                let since = *self.unresponsive_since.get_or_insert_with(Instant::now);
+                if since.elapsed() > self.timings.unresponsive_timeout {
                     return Observation::Unresponsive;
                 }
                 format!("cannot check the progress: {error}")
             }
         };
-        if line != self.said {
+        if line != self.last_line {
             app.out.progress(&line);
-            self.said = line;
+            self.last_line = line;
         }
-        Observation::There
+        Observation::StillMember
     }
 
     fn find<'s>(&self, status: &'s ClusterStatus) -> Option<&'s ClusterNode> {
         match &self.id {
             Some(id) => status.nodes.iter().find(|n| n.id == *id),
-            None => find(status, self.called),
+            None => find(status, self.name_or_id),
         }
     }
 }
 
 /// Finds a node like the server does: by its name, its id, or a unique prefix of its id that is long enough.
-fn find<'a>(status: &'a ClusterStatus, called: &str) -> Option<&'a ClusterNode> {
+fn find<'a>(status: &'a ClusterStatus, name_or_id: &str) -> Option<&'a ClusterNode> {
     let nodes = || status.nodes.iter();
-    if let Some(node) = nodes().find(|n| n.name == called || n.id == called) {
+    if let Some(node) = nodes().find(|n| n.name == name_or_id || n.id == name_or_id) {
         return Some(node);
     }
-    let mut alike = nodes().filter(|n| called.len() >= ID_MIN_CHARS && n.id.starts_with(called));
-    match (alike.next(), alike.next()) {
+    let mut matches =
+        nodes().filter(|n| name_or_id.len() >= ID_MIN_CHARS && n.id.starts_with(name_or_id));
+    match (matches.next(), matches.next()) {
         (Some(node), None) => Some(node),
         _ => None,
     }

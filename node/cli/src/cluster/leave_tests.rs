@@ -8,9 +8,9 @@ use crate::scripted::ScriptedGateway;
 use crate::target::Variables;
 
 const QUICK: Timings = Timings {
-    look_every: Duration::from_millis(5),
-    blind_for: Duration::from_millis(20),
-    watch_for: Duration::from_secs(30),
+    poll_interval: Duration::from_millis(5),
+    unresponsive_timeout: Duration::from_millis(20),
+    total_timeout: Duration::from_secs(30),
 };
 
 fn status(answered_by: &str, nodes: &[(&str, &str)]) -> ClusterStatus {
@@ -36,7 +36,7 @@ fn status(answered_by: &str, nodes: &[(&str, &str)]) -> ClusterStatus {
     }
 }
 
-fn answer(id: &str, answered_by: &str) -> String {
+fn response(id: &str, answered_by: &str) -> String {
     serde_json::to_string(&LeaveResponse {
         message: "is leaving".into(),
         id: id.into(),
@@ -46,14 +46,14 @@ fn answer(id: &str, answered_by: &str) -> String {
     .unwrap()
 }
 
-/// Runs the command with a server that answers the request to leave, gives these statuses, and then stops. The command
-/// asks for the status already while its request is in progress.
-async fn ran(
+/// Runs the command against a server that responds to the leave request, returns these statuses, and then stops. The
+/// command already polls the status while its request is in progress.
+async fn run_leave(
     node: &str,
-    left: (u16, String),
+    leave_response: (u16, String),
     statuses: Vec<(u16, String)>,
 ) -> Result<(), CliError> {
-    let server = ScriptedGateway::with_reads(vec![left], statuses).await;
+    let server = ScriptedGateway::with_reads(vec![leave_response], statuses).await;
     let dir = tempfile::tempdir().unwrap();
     let mut app = App {
         home: Home::at(dir.path()),
@@ -66,7 +66,7 @@ async fn ran(
     leave(&mut app, &client, node, &QUICK).await
 }
 
-/// How many answers a server gives that should not stop during a test.
+/// Enough responses that the server does not stop during a test.
 const ALWAYS: usize = 10_000;
 
 fn json(status: &ClusterStatus) -> (u16, String) {
@@ -74,7 +74,7 @@ fn json(status: &ClusterStatus) -> (u16, String) {
 }
 
 #[test]
-fn the_beginning_of_an_id_must_be_long_and_say_which() {
+fn id_prefix_must_be_long_enough_and_unique() {
     let status = status(
         "n1",
         &[
@@ -83,45 +83,49 @@ fn the_beginning_of_an_id_must_be_long_and_say_which() {
             ("aaaa000000000000", "b1c2d"),
         ],
     );
-    let found = |called| find(&status, called).map(|n| n.id.as_str());
+    let found = |name_or_id| find(&status, name_or_id).map(|n| n.id.as_str());
     assert_eq!(found("n2"), Some("b1c2ffffffffffff"));
     assert_eq!(found("b1c2ffffffffffff"), Some("b1c2ffffffffffff"));
     assert_eq!(found("b1c2f"), Some("b1c2ffffffffffff"));
-    // A name goes before the beginning of an id.
+    // A name takes precedence over an id prefix.
     assert_eq!(found("b1c2d"), Some("aaaa000000000000"));
-    for nobody in ["b1", "b1c", "b1c2", "", "n3", "aaa"] {
-        assert_eq!(found(nobody), None, "{nobody}");
+    for unknown in ["b1", "b1c", "b1c2", "", "n3", "aaa"] {
+        assert_eq!(found(unknown), None, "{unknown}");
     }
 }
 
 #[tokio::test]
-async fn another_node_with_a_like_id_is_not_waited_for() {
-    // n2 is gone at the first look; "b1c2" begins the id of one that stays.
+async fn leave_ignores_another_node_with_a_similar_id() {
+    // n2 has left by the first poll, and "b1c2" is also an id prefix of a remaining node.
     let others = status("n1", &[("b1c2ffffffffffff", "n1")]);
-    let left = (202, answer("b1c2000000000000", "b1c2ffffffffffff"));
-    ran("b1c2", left, vec![json(&others); ALWAYS])
+    let leave_response = (202, response("b1c2000000000000", "b1c2ffffffffffff"));
+    run_leave("b1c2", leave_response, vec![json(&others); ALWAYS])
         .await
         .unwrap();
     // Likewise a node that took over the name.
     let renamed = status("n1", &[("cccc000000000000", "n2")]);
-    let left = (202, answer("bbbb000000000000", "aaaa000000000000"));
-    ran("n2", left, vec![json(&renamed); ALWAYS]).await.unwrap();
+    let leave_response = (202, response("bbbb000000000000", "aaaa000000000000"));
+    run_leave("n2", leave_response, vec![json(&renamed); ALWAYS])
+        .await
+        .unwrap();
 }
 
 #[tokio::test]
-async fn silence_of_the_node_that_leaves_is_its_end() {
-    let itself = answer("bbbb000000000000", "bbbb000000000000");
-    ran("n2", (202, itself), vec![]).await.unwrap();
-    // An answer without an id: the state of the cluster tells.
+async fn leave_succeeds_if_the_leaving_gateway_stops() {
+    let itself = response("bbbb000000000000", "bbbb000000000000");
+    run_leave("n2", (202, itself), vec![]).await.unwrap();
+    // If the response has no id, the cluster status identifies the node.
     let seen = status("n2", &[("bbbb000000000000", "n2")]);
     let old = (202, r#"{"message":"is leaving"}"#.to_owned());
-    ran("n2", old, vec![json(&seen)]).await.unwrap();
+    run_leave("n2", old, vec![json(&seen)]).await.unwrap();
 }
 
 #[tokio::test]
-async fn silence_of_another_node_is_an_error() {
-    let by_another = answer("bbbb000000000000", "aaaa000000000000");
-    let error = ran("n2", (202, by_another), vec![]).await.unwrap_err();
+async fn leave_fails_if_another_gateway_stops() {
+    let by_another = response("bbbb000000000000", "aaaa000000000000");
+    let error = run_leave("n2", (202, by_another), vec![])
+        .await
+        .unwrap_err();
     assert!(
         error
             .to_string()

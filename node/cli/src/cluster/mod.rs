@@ -34,22 +34,22 @@ pub async fn run(app: &mut App, command: ClusterCommand) -> Result<(), CliError>
             without: Some(node),
             ..
         } => {
-            let (answer, status) = read_status(&client).await?;
-            may_stop(app, &answer, &status, &node)
+            let (response, status) = read_status(&client).await?;
+            may_stop(app, &response, &status, &node)
         }
         ClusterCommand::Status { wait, .. } => {
-            let (answer, status) = match wait {
+            let (response, status) = match wait {
                 Some(limit) => wait::until_healthy(app, &client, limit).await?,
                 None => read_status(&client).await?,
             };
-            show(app, &answer, &status)
+            show(app, &response, &status)
         }
         ClusterCommand::Check { through } => check::run(app, &client, &through).await,
         ClusterCommand::Drain { node, undo } => {
             let path = ["admin", "cluster", "nodes", &node, "drain"];
             let body = serde_json::json!({ "undo": undo });
-            let answer = client.json(Method::POST, &path, &body).await?;
-            done(app, &answer, format!("Node {node:?}: done."))
+            let response = client.json(Method::POST, &path, &body).await?;
+            done(app, &response, format!("Node {node:?}: done."))
         }
         ClusterCommand::Leave { node, force } => leave::run(app, &client, &node, force).await,
         ClusterCommand::DataGroups { count } => {
@@ -57,18 +57,22 @@ pub async fn run(app: &mut App, command: ClusterCommand) -> Result<(), CliError>
                 ["admin", "cluster", "data-groups"],
                 DataGroupsRequest { count },
             );
-            let answer = client.json(Method::PUT, &path, &body).await?;
+            let response = client.json(Method::PUT, &path, &body).await?;
             done(
                 app,
-                &answer,
+                &response,
                 format!("The cluster has {count} data groups."),
             )
         }
         ClusterCommand::Transfer { group, node } => {
             let path = ["admin", "cluster", "groups", &group, "transfer"];
             let body = TransferRequest { node: node.clone() };
-            let answer = client.json(Method::POST, &path, &body).await?;
-            done(app, &answer, format!("Node {node:?} leads group {group}."))
+            let response = client.json(Method::POST, &path, &body).await?;
+            done(
+                app,
+                &response,
+                format!("Node {node:?} leads group {group}."),
+            )
         }
     }
 }
@@ -76,20 +80,20 @@ pub async fn run(app: &mut App, command: ClusterCommand) -> Result<(), CliError>
 /// Reports whether every group keeps its quorum without this node.
 fn may_stop(
     app: &mut App,
-    answer: &Response,
+    response: &Response,
     status: &ClusterStatus,
-    wanted: &str,
+    name_or_id: &str,
 ) -> Result<(), CliError> {
     let found = status
         .nodes
         .iter()
-        .find(|n| n.name == wanted || n.id == wanted);
-    let node = found.ok_or_else(|| CliError::Failed(format!("there is no node {wanted:?}")))?;
-    let stopped = verdict::stopped_without(status, node);
+        .find(|n| n.name == name_or_id || n.id == name_or_id);
+    let node = found.ok_or_else(|| CliError::Failed(format!("there is no node {name_or_id:?}")))?;
+    let stopped = verdict::groups_losing_quorum_without(status, node);
     if stopped.is_empty() {
         return done(
             app,
-            answer,
+            response,
             format!(
                 "{} may be stopped: every group keeps its quorum without it.",
                 node.name
@@ -105,16 +109,16 @@ fn may_stop(
 
 /// Reads the cluster's status.
 async fn read_status(client: &Client) -> Result<(Response, ClusterStatus), CliError> {
-    let answer = client.get(&STATUS, &[]).await?;
-    let status = answer.parse()?;
-    Ok((answer, status))
+    let response = client.get(&STATUS, &[]).await?;
+    let status = response.parse()?;
+    Ok((response, status))
 }
 
 /// Prints the verdict first, because an operator with an urgent problem reads one line.
-fn show(app: &mut App, answer: &Response, status: &ClusterStatus) -> Result<(), CliError> {
-    let verdict = Verdict::of(status);
+fn show(app: &mut App, response: &Response, status: &ClusterStatus) -> Result<(), CliError> {
+    let verdict = Verdict::new(status);
     if app.out.json() {
-        app.out.raw(&answer.body)?;
+        app.out.raw(&response.body)?;
     } else {
         for line in verdict.lines() {
             app.out.line(line)?;
@@ -128,7 +132,7 @@ fn show(app: &mut App, answer: &Response, status: &ClusterStatus) -> Result<(), 
         }
         app.out.table(&view::groups(status), "No groups.")?;
         app.out.line("")?;
-        app.out.line(view::foot(status))?;
+        app.out.line(view::footer(status))?;
     }
     match verdict.into_problem() {
         None => Ok(()),

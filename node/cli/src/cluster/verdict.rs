@@ -5,9 +5,9 @@ use orama_proto::limits::CLOCK_SKEW_MAX_MS;
 use orama_proto::topology::Release;
 use orama_sql::disk::RESERVED_BYTES;
 
-use super::view::{name_of, unreachable};
+use super::view::{is_unreachable, node_name};
 
-/// The kind of a problem or note, which decides its advice. Names are those of nodes.
+/// The kind of a problem or note, which selects its advice. The strings are node names.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Cause {
     NoLeader,
@@ -31,22 +31,23 @@ pub(super) enum Cause {
 pub(super) struct Verdict {
     /// Worst first; empty if the cluster is healthy.
     pub(super) problems: Vec<(String, Cause)>,
-    /// Facts that are no problem but worth knowing.
+    /// Facts that need no action but are worth knowing.
     pub(super) notes: Vec<(String, Cause)>,
     /// The summary of a healthy cluster.
     pub(super) healthy: String,
 }
 
 impl Verdict {
-    pub(super) fn of(status: &ClusterStatus) -> Self {
+    pub(super) fn new(status: &ClusterStatus) -> Self {
         let nodes = &status.nodes;
-        let silent: Vec<&ClusterNode> = nodes.iter().filter(|n| unreachable(status, n)).collect();
-        let answering = nodes.len() - silent.len();
+        let silent: Vec<&ClusterNode> =
+            nodes.iter().filter(|n| is_unreachable(status, n)).collect();
+        let responding = nodes.len() - silent.len();
         let mut problems = Vec::new();
         problems.extend(leaderless(status).map(|text| (text, Cause::NoLeader)));
         if let Some(first) = silent.first() {
             let text = format!(
-                "{answering} of {} nodes respond: {} cannot be reached",
+                "{responding} of {} nodes respond: {} cannot be reached",
                 nodes.len(),
                 list(silent.iter().map(|n| n.name.as_str()))
             );
@@ -54,7 +55,7 @@ impl Verdict {
         }
         problems.extend(at_risk(status).map(|text| (text, Cause::AtRisk)));
         problems.extend(network(status).map(|text| (text, Cause::Network)));
-        let full = nodes.iter().filter(|n| !has_room(n));
+        let full = nodes.iter().filter(|n| !has_disk_space(n));
         let full = full.map(|n| format!("{} is out of disk space and rejects writes", n.name));
         problems.extend(full.map(|text| (text, Cause::Disk)));
         let other = nodes.iter().filter(|n| n.metadata_differ);
@@ -66,7 +67,7 @@ impl Verdict {
             );
             (text, Cause::MetadataDiffers)
         }));
-        problems.extend(wrong_clocks(status).map(|text| (text, Cause::Clocks)));
+        problems.extend(clock_skew(status).map(|text| (text, Cause::Clocks)));
         problems.extend(overdue(status).map(|text| (text, Cause::Erasure)));
         let mut notes = Vec::new();
         let draining = nodes.iter().filter(|n| n.state == "draining");
@@ -75,7 +76,7 @@ impl Verdict {
             (text, Cause::Draining(n.name.clone()))
         }));
         let leaving = nodes.iter().filter(|n| n.state == "leaving");
-        notes.extend(leaving.map(|n| (still_holds(status, n), Cause::Leaving)));
+        notes.extend(leaving.map(|n| (leave_progress(status, n), Cause::Leaving)));
         if silent.is_empty() && nodes.len() > 1 {
             let needed = nodes.iter().filter_map(|n| indispensable(status, n));
             notes.extend(needed.map(|text| (text, Cause::Indispensable)));
@@ -93,7 +94,7 @@ impl Verdict {
             "This node runs standalone, and every group has a leader".to_owned()
         } else {
             format!(
-                "{answering} of {} nodes respond; every group has a leader",
+                "{responding} of {} nodes respond; every group has a leader",
                 nodes.len()
             )
         };
@@ -162,42 +163,44 @@ fn mixed_timing(status: &ClusterStatus) -> Option<String> {
 
 /// The members and workers that still hold deleted data after the deadline.
 fn overdue(status: &ClusterStatus) -> impl Iterator<Item = String> {
-    let everyone = status.nodes.iter().chain(&status.workers);
-    everyone.filter(|n| !n.erasure_overdue.is_empty()).map(|n| {
-        let stores = n.erasure_overdue.join(", ");
-        format!("{} is overdue with erasing deleted data ({stores})", n.name)
-    })
+    let all_nodes = status.nodes.iter().chain(&status.workers);
+    all_nodes
+        .filter(|n| !n.erasure_overdue.is_empty())
+        .map(|n| {
+            let stores = n.erasure_overdue.join(", ");
+            format!("{} is overdue with erasing deleted data ({stores})", n.name)
+        })
 }
 
 /// The nodes that are too old to erase, in a cluster where others do.
 fn not_erasing(status: &ClusterStatus) -> Option<String> {
-    let everyone = status.nodes.iter().chain(&status.workers);
+    let all_nodes = status.nodes.iter().chain(&status.workers);
     let (old, new): (Vec<_>, Vec<_>) =
-        everyone.partition(|n| Release::of(&n.version) < Release::ERASURE);
+        all_nodes.partition(|n| Release::of(&n.version) < Release::ERASURE);
     (!old.is_empty() && !new.is_empty()).then(|| {
         let names = list(old.iter().map(|n| n.name.as_str()));
         format!("the older release on {names} does not erase deleted data")
     })
 }
 
-/// Whether a group has a leader that responds and can reach a quorum. A node that is cut off still reports the last
-/// leader that it heard from.
-fn is_led(status: &ClusterStatus, group: &ClusterGroup) -> bool {
-    let answers = |id: &String| {
+/// Whether a group has a leader that responds and can reach a quorum. A partitioned node still reports its last known
+/// leader.
+fn has_leader(status: &ClusterStatus, group: &ClusterGroup) -> bool {
+    let responds = |id: &String| {
         let node = status.nodes.iter().find(|n| n.id == *id);
-        node.is_none_or(|n| !unreachable(status, n))
+        node.is_none_or(|n| !is_unreachable(status, n))
     };
-    let following = group.voters.iter().filter(|id| answers(id)).count();
-    let decides = 2 * following > group.voters.len() || group.voters.is_empty();
-    group.leader.as_ref().is_some_and(answers) && decides
+    let following = group.voters.iter().filter(|id| responds(id)).count();
+    let has_quorum = 2 * following > group.voters.len() || group.voters.is_empty();
+    group.leader.as_ref().is_some_and(responds) && has_quorum
 }
 
-/// Groups without a leader, which cannot be changed. `meta` is the worst.
+/// Reports groups without a leader, which accept no writes. `meta` is the most serious case.
 fn leaderless(status: &ClusterStatus) -> Option<String> {
     let without: Vec<&str> = status
         .groups
         .iter()
-        .filter(|g| !is_led(status, g))
+        .filter(|g| !has_leader(status, g))
         .map(|g| g.name.as_str())
         .collect();
     if without.contains(&"meta") {
@@ -217,12 +220,12 @@ fn leaderless(status: &ClusterStatus) -> Option<String> {
 }
 
 /// Whether a node can store changes, as far as that is known.
-fn has_room(node: &ClusterNode) -> bool {
+fn has_disk_space(node: &ClusterNode) -> bool {
     node.free_bytes.is_none_or(|free| free >= RESERVED_BYTES)
 }
 
 /// Reports clock skew large enough that nodes reject each other's tokens.
-fn wrong_clocks(status: &ClusterStatus) -> Option<String> {
+fn clock_skew(status: &ClusterStatus) -> Option<String> {
     let ahead = || status.nodes.iter().filter_map(|n| n.clock_ahead_ms);
     let apart = ahead().max()? - ahead().min()?;
     let seconds = apart / 1_000;
@@ -232,13 +235,16 @@ fn wrong_clocks(status: &ClusterStatus) -> Option<String> {
 }
 
 /// The groups that would have no write quorum without this node. Leadership is ignored: failover takes seconds.
-pub(super) fn stopped_without<'a>(status: &'a ClusterStatus, node: &ClusterNode) -> Vec<&'a str> {
+pub(super) fn groups_losing_quorum_without<'a>(
+    status: &'a ClusterStatus,
+    node: &ClusterNode,
+) -> Vec<&'a str> {
     let works = |id: &&String| {
         let found = status
             .nodes
             .iter()
             .find(|n| n.id == **id && n.id != node.id);
-        found.is_some_and(|n| !unreachable(status, n) && has_room(n))
+        found.is_some_and(|n| !is_unreachable(status, n) && has_disk_space(n))
     };
     let groups = status.groups.iter().filter(|g| !g.voters.is_empty());
     groups
@@ -248,7 +254,7 @@ pub(super) fn stopped_without<'a>(status: &'a ClusterStatus, node: &ClusterNode)
 }
 
 fn indispensable(status: &ClusterStatus, node: &ClusterNode) -> Option<String> {
-    let stopped = stopped_without(status, node);
+    let stopped = groups_losing_quorum_without(status, node);
     (!stopped.is_empty()).then(|| {
         format!(
             "{} is a single point of failure: {} would lose quorum",
@@ -262,30 +268,30 @@ fn indispensable(status: &ClusterStatus, node: &ClusterNode) -> Option<String> {
 fn at_risk(status: &ClusterStatus) -> Option<String> {
     let alive = |id: &&String| {
         let node = status.nodes.iter().find(|n| n.id == **id);
-        node.is_some_and(|n| !unreachable(status, n))
+        node.is_some_and(|n| !is_unreachable(status, n))
     };
-    let at_the_edge: Vec<&str> = status
+    let vulnerable: Vec<&str> = status
         .groups
         .iter()
-        .filter(|g| is_led(status, g) && g.voters.len() > 1)
+        .filter(|g| has_leader(status, g) && g.voters.len() > 1)
         .filter(|g| {
             let alive = g.voters.iter().filter(alive).count();
             alive < g.voters.len() && alive <= g.voters.len() / 2 + 1
         })
         .map(|g| g.name.as_str())
         .collect();
-    match at_the_edge.len() {
+    match vulnerable.len() {
         0 => None,
-        1 => Some(format!("group {} cannot lose another node", at_the_edge[0])),
+        1 => Some(format!("group {} cannot lose another node", vulnerable[0])),
         n if n == status.groups.len() => Some("no group can lose another node".to_owned()),
         n => Some(format!(
             "{n} groups cannot lose another node: {}",
-            list(at_the_edge)
+            list(vulnerable)
         )),
     }
 }
 
-/// Formats a list as `a, b and c`, and shortens long ones.
+/// Formats a list as `a, b and c`, and truncates it if it is long.
 fn list<'a>(items: impl IntoIterator<Item = &'a str>) -> String {
     const SHOWN: usize = 5;
     let items: Vec<&str> = items.into_iter().collect();
@@ -302,7 +308,7 @@ fn list<'a>(items: impl IntoIterator<Item = &'a str>) -> String {
 }
 
 /// The groups that a leaving node still belongs to.
-pub(super) fn still_holds(status: &ClusterStatus, node: &ClusterNode) -> String {
+pub(super) fn leave_progress(status: &ClusterStatus, node: &ClusterNode) -> String {
     let held: Vec<&str> = status
         .groups
         .iter()
@@ -312,7 +318,7 @@ pub(super) fn still_holds(status: &ClusterStatus, node: &ClusterNode) -> String 
     let led = status
         .groups
         .iter()
-        .filter(|g| g.leader.as_deref().map(|id| name_of(status, id)) == Some(node.name.clone()))
+        .filter(|g| g.leader.as_deref().map(|id| node_name(status, id)) == Some(node.name.clone()))
         .count();
     match held.len() {
         0 => format!("{} no longer holds any group", node.name),

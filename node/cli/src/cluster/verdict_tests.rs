@@ -37,7 +37,7 @@ fn group(id: u32, leader: Option<u8>) -> ClusterGroup {
     }
 }
 
-fn three() -> ClusterStatus {
+fn three_nodes() -> ClusterStatus {
     ClusterStatus {
         cluster_id: "c0ffee".into(),
         epoch: 7,
@@ -50,26 +50,26 @@ fn three() -> ClusterStatus {
 }
 
 fn lines(status: &ClusterStatus) -> Vec<String> {
-    Verdict::of(status).lines()
+    Verdict::new(status).lines()
 }
 
 #[test]
-fn all_is_well() {
+fn healthy_cluster_has_no_problems() {
     assert_eq!(
-        lines(&three()),
+        lines(&three_nodes()),
         ["3 of 3 nodes respond; every group has a leader."]
     );
-    assert_eq!(Verdict::of(&three()).into_problem(), None);
+    assert_eq!(Verdict::new(&three_nodes()).into_problem(), None);
     let alone = ClusterStatus {
         cluster_id: String::new(),
-        ..three()
+        ..three_nodes()
     };
     assert!(lines(&alone)[0].starts_with("This node runs standalone"));
 }
 
 #[test]
 fn a_lost_leader_is_worse_than_a_lost_node() {
-    let mut status = three();
+    let mut status = three_nodes();
     status.groups[2].leader = status.groups[1].leader.clone();
     status.nodes[2].state = "unreachable".into();
     assert_eq!(
@@ -88,8 +88,8 @@ fn a_lost_leader_is_worse_than_a_lost_node() {
     );
     status.groups[0].leader = None;
     assert!(lines(&status)[0].starts_with("PROBLEM: the metadata has no leader"));
-    // A leader that does not answer is none; a node that is silent does not answer.
-    let mut status = three();
+    // An unreachable leader counts as no leader, and a node in `silent` counts as unreachable.
+    let mut status = three_nodes();
     status.silent = vec!["n2".into()];
     let lines = lines(&status);
     assert_eq!(lines[0], "PROBLEM: group data-1 has no leader.");
@@ -97,8 +97,8 @@ fn a_lost_leader_is_worse_than_a_lost_node() {
 }
 
 #[test]
-fn what_is_meant_is_a_note_and_no_problem() {
-    let mut status = three();
+fn draining_and_mixed_versions_are_only_notes() {
+    let mut status = three_nodes();
     status.nodes[0].state = "draining".into();
     status.nodes[1].version = "0.2.0".into();
     assert_eq!(
@@ -109,12 +109,12 @@ fn what_is_meant_is_a_note_and_no_problem() {
             "Note: nodes run different versions: 0.1.0 and 0.2.0.",
         ]
     );
-    assert_eq!(Verdict::of(&status).into_problem(), None);
+    assert_eq!(Verdict::new(&status).into_problem(), None);
 }
 
 #[test]
-fn a_group_is_thin_when_the_next_loss_stops_it() {
-    let mut status = three();
+fn group_is_at_risk_if_another_failure_loses_quorum() {
+    let mut status = three_nodes();
     status.nodes.extend([node(4, "active"), node(5, "active")]);
     for group in &mut status.groups {
         group.voters = (1..=5).map(|n| format!("000000000000000{n}")).collect();
@@ -130,24 +130,24 @@ fn a_group_is_thin_when_the_next_loss_stops_it() {
 }
 
 #[test]
-fn what_a_leaving_node_holds_is_told() {
-    let mut status = three();
+fn leaving_node_lists_its_remaining_groups() {
+    let mut status = three_nodes();
     status.nodes[2].state = "leaving".into();
     assert_eq!(
-        still_holds(&status, &status.nodes[2]),
+        leave_progress(&status, &status.nodes[2]),
         "n3 is leaving: it still holds 3 group(s) (meta, data-1 and data-2) and leads 1"
     );
     for group in &mut status.groups {
         group.voters.retain(|id| *id != status.nodes[2].id);
     }
     assert_eq!(
-        still_holds(&status, &status.nodes[2]),
+        leave_progress(&status, &status.nodes[2]),
         "n3 no longer holds any group"
     );
 }
 
 #[test]
-fn long_lists_are_cut() {
+fn long_lists_are_truncated() {
     assert_eq!(list(["a"]), "a");
     assert_eq!(list(["a", "b", "c"]), "a, b and c");
     assert_eq!(
@@ -157,8 +157,8 @@ fn long_lists_are_cut() {
 }
 
 #[test]
-fn a_leader_without_a_majority_leads_nothing() {
-    let mut status = three();
+fn leader_without_quorum_counts_as_no_leader() {
+    let mut status = three_nodes();
     for node in &mut status.nodes[1..] {
         node.state = "unreachable".into();
     }
@@ -166,18 +166,18 @@ fn a_leader_without_a_majority_leads_nothing() {
     for group in &mut status.groups {
         group.leader = Some(leader.clone());
     }
-    let worst = Verdict::of(&status).into_problem().unwrap();
+    let worst = Verdict::new(&status).into_problem().unwrap();
     assert!(worst.starts_with("the metadata has no leader"), "{worst}");
 }
 
 #[test]
-fn full_disks_wrong_clocks_and_other_metadata_are_problems() {
-    let mut status = three();
+fn full_disks_clock_skew_and_diverged_metadata_are_problems() {
+    let mut status = three_nodes();
     for node in &mut status.nodes {
         (node.free_bytes, node.clock_ahead_ms) = (Some(1 << 40), Some(-200));
     }
-    assert_eq!(Verdict::of(&status).into_problem(), None);
-    assert!(stopped_without(&status, &status.nodes[2]).is_empty());
+    assert_eq!(Verdict::new(&status).into_problem(), None);
+    assert!(groups_losing_quorum_without(&status, &status.nodes[2]).is_empty());
     status.nodes[0].free_bytes = Some(0);
     status.nodes[1].clock_ahead_ms = Some(300_000);
     status.nodes[2].metadata_differ = true;
@@ -191,13 +191,13 @@ fn full_disks_wrong_clocks_and_other_metadata_are_problems() {
         ]
     );
     // Two of three must be able to store a change.
-    let stopped = stopped_without(&status, &status.nodes[2]);
+    let stopped = groups_losing_quorum_without(&status, &status.nodes[2]);
     assert_eq!(stopped, ["meta", "data-1", "data-2"]);
 }
 
 #[test]
 fn nodes_that_keep_deleted_data_are_named() {
-    let mut status = three();
+    let mut status = three_nodes();
     for node in &mut status.nodes[..2] {
         node.version = "0.2.14".into();
     }
@@ -214,8 +214,8 @@ fn nodes_that_keep_deleted_data_are_named() {
 }
 
 #[test]
-fn the_only_voter_of_two_nodes_is_named() {
-    let mut status = three();
+fn sole_voter_is_a_single_point_of_failure() {
+    let mut status = three_nodes();
     status.nodes.truncate(2);
     for group in &mut status.groups {
         group.leader = Some(status.nodes[0].id.clone());
@@ -234,7 +234,7 @@ fn the_only_voter_of_two_nodes_is_named() {
 fn warnings_add_commands_low_disk_space_and_old_backups() {
     let hours_ago =
         |hours: u64| LastBackup::At(Timestamp(Timestamp::now().0 - hours * 3_600_000_000));
-    let mut status = three();
+    let mut status = three_nodes();
     for backup in [hours_ago(25), LastBackup::Unknown] {
         assert!(cluster_warnings(&status, backup).warnings.is_empty());
     }
@@ -258,7 +258,7 @@ fn warnings_add_commands_low_disk_space_and_old_backups() {
 #[test]
 fn bad_links_and_unstable_nodes_are_named() {
     let pair = |a: &str, b: &str| [a.to_owned(), b.to_owned()];
-    let mut status = three();
+    let mut status = three_nodes();
     status.network.links_down = vec![pair("n1", "n2")];
     assert_eq!(lines(&status), ["PROBLEM: the link n1 <-> n2 is down."]);
     status.network.unstable = vec!["n3".into()];

@@ -8,12 +8,12 @@ use crate::table::Table;
 const ID_SHOWN: usize = 8;
 
 /// Whether a member did not respond.
-pub(super) fn unreachable(status: &ClusterStatus, node: &ClusterNode) -> bool {
+pub(super) fn is_unreachable(status: &ClusterStatus, node: &ClusterNode) -> bool {
     node.state == "unreachable" || status.silent.contains(&node.name)
 }
 
-/// A node's name. For one that is no longer a member it is the beginning of its id.
-pub(super) fn name_of(status: &ClusterStatus, id: &str) -> String {
+/// A node's name, or the start of its id if it is no longer a member.
+pub(super) fn node_name(status: &ClusterStatus, id: &str) -> String {
     match status.nodes.iter().find(|n| n.id == id) {
         Some(node) => node.name.clone(),
         None => format!("?{}", short(id)),
@@ -41,9 +41,9 @@ pub(super) fn nodes(status: &ClusterStatus) -> Table {
         "ID",
     ]);
     for node in status.nodes.iter().chain(&status.workers) {
-        let gone = unreachable(status, node);
+        let is_down = is_unreachable(status, node);
         let load = match node.load {
-            Some(load) if !gone => format!("{}/{}", load.running, load.queued),
+            Some(load) if !is_down => format!("{}/{}", load.running, load.queued),
             _ => "-".into(),
         };
         let mut address = node.addresses.first().cloned().unwrap_or_default();
@@ -53,7 +53,7 @@ pub(super) fn nodes(status: &ClusterStatus) -> Table {
         table.row([
             node.name.clone(),
             node.role.clone(),
-            if gone {
+            if is_down {
                 "UNREACHABLE".into()
             } else {
                 node.state.clone()
@@ -117,16 +117,16 @@ pub(super) fn groups(status: &ClusterStatus) -> Table {
 /// A node's name, marked when the node does not respond.
 fn marked(status: &ClusterStatus, id: &str) -> String {
     let node = status.nodes.iter().find(|n| n.id == id);
-    let mark = if node.is_some_and(|n| unreachable(status, n)) {
+    let mark = if node.is_some_and(|n| is_unreachable(status, n)) {
         "(!)"
     } else {
         ""
     };
-    format!("{}{mark}", name_of(status, id))
+    format!("{}{mark}", node_name(status, id))
 }
 
 /// The line below the tables, which names the node that they come from.
-pub(super) fn foot(status: &ClusterStatus) -> String {
+pub(super) fn footer(status: &ClusterStatus) -> String {
     if status.cluster_id.is_empty() {
         return format!("Reported by {}.", status.answered_by);
     }

@@ -25,17 +25,17 @@ pub(super) async fn until_healthy(
     limit: Duration,
 ) -> Result<(Response, ClusterStatus), CliError> {
     let end = Instant::now() + limit;
-    let mut said = String::new();
+    let mut last_reason = String::new();
     loop {
-        let asked = tokio::time::timeout_at(end, super::read_status(client)).await;
-        let over = Instant::now() + POLL_INTERVAL >= end;
-        let reason = match asked {
-            Ok(Ok((answer, status))) => match Verdict::of(&status).into_problem() {
-                Some(problem) if !over => problem,
-                _ => return Ok((answer, status)),
+        let result = tokio::time::timeout_at(end, super::read_status(client)).await;
+        let is_last_attempt = Instant::now() + POLL_INTERVAL >= end;
+        let reason = match result {
+            Ok(Ok((response, status))) => match Verdict::new(&status).into_problem() {
+                Some(problem) if !is_last_attempt => problem,
+                _ => return Ok((response, status)),
             },
             Ok(Err(error)) if error.exit() != Some(Exit::Unavailable) => return Err(error),
-            Ok(Err(error)) if over => return Err(error.at(waited(limit))),
+            Ok(Err(error)) if is_last_attempt => return Err(error.at(waited(limit))),
             Ok(Err(error)) => error.to_string(),
             Err(_) => {
                 return Err(CliError::Unreachable {
@@ -44,9 +44,9 @@ pub(super) async fn until_healthy(
                 });
             }
         };
-        if reason != said {
+        if reason != last_reason {
             app.out.progress(format_args!("Waiting: {reason}"));
-            said = reason;
+            last_reason = reason;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -59,10 +59,10 @@ pub(super) async fn until_healthy(
 pub(super) async fn until_gateway_ready(app: &mut App, limit: Duration) -> Result<(), CliError> {
     let client = Client::new(app.target()?.url, None)?;
     let end = Instant::now() + limit;
-    let mut said = String::new();
+    let mut last_reason = String::new();
     loop {
         match client.get(&["health"], &[]).await {
-            Ok(answer) if app.out.json() => return app.out.raw(&answer.body),
+            Ok(response) if app.out.json() => return app.out.raw(&response.body),
             Ok(_) => return app.out.line("The gateway is ready."),
             Err(error) if error.exit() != Some(Exit::Unavailable) => return Err(error),
             Err(error) if Instant::now() + POLL_INTERVAL >= end => {
@@ -70,9 +70,9 @@ pub(super) async fn until_gateway_ready(app: &mut App, limit: Duration) -> Resul
             }
             Err(error) => {
                 let reason = error.to_string();
-                if reason != said {
+                if reason != last_reason {
                     app.out.progress(format_args!("Waiting: {reason}"));
-                    said = reason;
+                    last_reason = reason;
                 }
             }
         }

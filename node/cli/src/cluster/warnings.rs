@@ -19,9 +19,9 @@ pub enum LastBackup {
     Unknown,
 }
 
-/// The findings of `orama cluster status`, and those about disk space and backups.
+/// The findings of `orama cluster status`, plus warnings about disk space and backups.
 pub fn cluster_warnings(status: &ClusterStatus, backup: LastBackup) -> WarningList {
-    let mut verdict = Verdict::of(status);
+    let mut verdict = Verdict::new(status);
     for node in &status.nodes {
         if let Some(free @ RESERVED_BYTES..DISK_LOW_BYTES) = node.free_bytes {
             let text = format!(

@@ -44,7 +44,7 @@ export function recovery(view) {
 }
 
 /**
- * Asks, restores, and then offers the undo.
+ * Prompts for confirmation, restores, and then offers to undo the restore.
  * @param {View} view @param {string} label @param {string} at @param {string | null} name of a table, or null for all
  */
 async function restore(view, label, at, name) {

@@ -33,7 +33,7 @@ async function monthlyUsage(view) {
     rows.push(...report.rows);
     after = report.next;
   }
-  // Of the namespaces that have had a name, the newest wins.
+  // If a name was reused, the newest namespace with that name is shown.
   rows.sort((a, b) => Date.parse(a.created_at) - Date.parse(b.created_at));
   return new Map(rows.map((row) => [row.namespace, row]));
 }

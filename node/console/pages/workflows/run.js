@@ -24,7 +24,7 @@ import {
 } from "../../ui.js";
 import { millis } from "../logs/waterfall.js";
 
-/** Of runs and of steps. @type {Record<string, Tone>} */
+/** The tone for each status of a run or step. @type {Record<string, Tone>} */
 const TONES = { running: "info", sleeping: "warn", waiting: "warn", completed: "good", done: "good", failed: "bad" };
 
 /** @param {string} status */
@@ -69,8 +69,8 @@ function timeline({ run, steps }) {
 
 /** @param {View} view @param {Schemas["WorkflowRun"]} run @param {() => unknown} changed */
 function actions(view, { id, status, version, ended_at }, changed) {
-  /** @param {string} message @param {Promise<boolean>} asked */
-  const report = async (message, asked) => (await asked) && (toast(message), changed());
+  /** @param {string} message @param {Promise<boolean>} confirmed */
+  const report = async (message, confirmed) => (await confirmed) && (toast(message), changed());
   function signal() {
     const fields = [
       field("Name", input("name", { required: true }), "The signal is kept until a step waits for it."),

@@ -16,8 +16,8 @@ use crate::gateway::body::{self, parse_json};
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
 
-/// The longest life of an API key that has an end: ten years.
-const KEY_LIFE_MAX_SECS: u64 = 3650 * 24 * 60 * 60;
+/// The longest TTL of an API key that expires: ten years.
+const KEY_TTL_MAX_SECS: u64 = 3650 * 24 * 60 * 60;
 
 impl Api {
     pub(super) async fn list_namespaces(&self, call: &Call) -> Result<HttpResponse, ApiError> {
@@ -40,8 +40,8 @@ impl Api {
 
     pub(super) async fn create_namespace(&self, call: Call) -> Result<HttpResponse, ApiError> {
         let request_id = call.request_id.clone();
-        let asked: CreateNamespaceRequest = body_of(call, "namespace").await?;
-        let namespace = Namespace::parse(&asked.name)?;
+        let request: CreateNamespaceRequest = read_json(call, "namespace").await?;
+        let namespace = Namespace::parse(&request.name)?;
         let key = self
             .platform
             .admin()
@@ -67,15 +67,15 @@ impl Api {
 
     pub(super) async fn list_keys(&self, call: &Call) -> Result<HttpResponse, ApiError> {
         self.await_consistency(call).await?;
-        self.keys_of(&self.existing(call).await?)
+        self.key_list(&self.existing_namespace(call).await?)
     }
 
     pub(super) async fn own_keys(&self, call: &Call) -> Result<HttpResponse, ApiError> {
         self.await_consistency(call).await?;
-        self.keys_of(&call.namespace()?)
+        self.key_list(&call.namespace()?)
     }
 
-    fn keys_of(&self, namespace: &Namespace) -> Result<HttpResponse, ApiError> {
+    fn key_list(&self, namespace: &Namespace) -> Result<HttpResponse, ApiError> {
         let keys: Vec<KeyInfo> = self
             .platform
             .meta()
@@ -96,20 +96,20 @@ impl Api {
     }
 
     pub(super) async fn create_key(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
-        let namespace = self.existing(&call).await?;
+        let namespace = self.existing_namespace(&call).await?;
         body::refuse_encoding(call.request.headers())?;
         let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
-        // Every field has a default, so saying nothing is allowed.
-        let asked = if body.is_empty() {
+        // Every field has a default, so the body may be empty.
+        let request = if body.is_empty() {
             CreateKeyRequest::default()
         } else {
             parse_json("key", &body)?
         };
-        let limits = key_limits(&asked)?;
+        let limits = key_limits(&request)?;
         let (record, key) = self
             .platform
             .auth()
-            .create_key(&call.request_id, &namespace, &asked.label, limits)
+            .create_key(&call.request_id, &namespace, &request.label, limits)
             .await?;
         respond::json(
             StatusCode::CREATED,
@@ -124,7 +124,7 @@ impl Api {
     }
 
     pub(super) async fn revoke_key(&self, call: &Call) -> Result<HttpResponse, ApiError> {
-        let namespace = self.existing(call).await?;
+        let namespace = self.existing_namespace(call).await?;
         self.platform
             .auth()
             .revoke_key(&call.request_id, &namespace, call.capture(1))
@@ -132,7 +132,7 @@ impl Api {
         self.revoked("API key revoked").await
     }
 
-    /// The response to a change that takes access away. It names the nodes that may not know of it.
+    /// The response to a change that revokes access. It lists the nodes that have not confirmed the change.
     pub(super) async fn revoked(&self, text: &str) -> Result<HttpResponse, ApiError> {
         let unconfirmed_nodes = self.platform.meta().unconfirmed_nodes().await;
         let message = match unconfirmed_nodes.is_empty() {
@@ -149,10 +149,10 @@ impl Api {
     }
 
     pub(super) async fn create_token(&self, call: Call) -> Result<HttpResponse, ApiError> {
-        let namespace = self.existing(&call).await?;
-        let asked: CreateTokenRequest = body_of(call, "token").await?;
-        super::audited::name_resource(&asked.subject);
-        let token = self.platform.auth().issue_token(&namespace, asked)?;
+        let namespace = self.existing_namespace(&call).await?;
+        let request: CreateTokenRequest = read_json(call, "token").await?;
+        super::audited::name_resource(&request.subject);
+        let token = self.platform.auth().issue_token(&namespace, request)?;
         respond::json(StatusCode::CREATED, &token)
     }
 
@@ -179,14 +179,14 @@ impl Api {
         })
     }
 
-    /// The namespace in the path. Before a 404 it is confirmed that no other node has just created it.
-    pub(super) async fn existing(&self, call: &Call) -> Result<Namespace, ApiError> {
+    /// The namespace in the path. Before returning 404, this checks that no other node has just created it.
+    pub(super) async fn existing_namespace(&self, call: &Call) -> Result<Namespace, ApiError> {
         let namespace = Namespace::parse(call.capture(0))?;
-        let there = || self.platform.meta().namespace(&namespace).is_some();
-        if !there() {
+        let exists = || self.platform.meta().namespace(&namespace).is_some();
+        if !exists() {
             self.platform.meta().catch_up().await?;
         }
-        if there() {
+        if exists() {
             Ok(namespace)
         } else {
             Err(ApiError::not_found(format!(
@@ -196,19 +196,19 @@ impl Api {
     }
 }
 
-fn key_limits(asked: &CreateKeyRequest) -> Result<KeyLimits, ApiError> {
-    let scopes = asked.scopes.as_deref().unwrap_or(&[Scope::Admin]);
+fn key_limits(request: &CreateKeyRequest) -> Result<KeyLimits, ApiError> {
+    let scopes = request.scopes.as_deref().unwrap_or(&[Scope::Admin]);
     if scopes.is_empty() {
         return Err(ApiError::validation("scopes must name at least one scope"));
     }
-    let ends = match asked.expires_in {
+    let ends = match request.expires_in {
         None => None,
-        Some(seconds @ 1..=KEY_LIFE_MAX_SECS) => {
+        Some(seconds @ 1..=KEY_TTL_MAX_SECS) => {
             Some(Timestamp(Timestamp::now().0 + seconds * 1_000_000))
         }
         Some(seconds) => {
             return Err(ApiError::validation(format!(
-                "expires_in must be between 1 and {KEY_LIFE_MAX_SECS} seconds (got {seconds})"
+                "expires_in must be between 1 and {KEY_TTL_MAX_SECS} seconds (got {seconds})"
             )));
         }
     };
@@ -221,11 +221,11 @@ pub(super) fn message(text: &str) -> Result<HttpResponse, ApiError> {
     })
 }
 
-pub(super) async fn body_of<T: serde::de::DeserializeOwned>(
+pub(super) async fn read_json<T: serde::de::DeserializeOwned>(
     mut call: Call,
-    what: &str,
+    body_name: &str,
 ) -> Result<T, ApiError> {
     body::refuse_encoding(call.request.headers())?;
     let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
-    parse_json(what, &body)
+    parse_json(body_name, &body)
 }

@@ -8,7 +8,7 @@ use orama_proto::audit::{AuditPage, PAGE_DEFAULT, PAGE_MAX};
 use orama_proto::{ApiError, Namespace};
 
 use super::Api;
-use super::logs::{number, only, time};
+use super::logs::{number, reject_unknown_parameters, time};
 use crate::gateway::audit::actions;
 use crate::gateway::credential::forbidden;
 use crate::gateway::pipeline::Call;
@@ -51,13 +51,13 @@ impl Api {
 }
 
 fn parse(query: &str) -> Result<AuditQuery, ApiError> {
-    only(query, PARAMETERS)?;
+    reject_unknown_parameters(query, PARAMETERS)?;
     // Clients of Orama Network may send a filter without a value.
     let text = |name| {
         let value = path::query(query, name)?.filter(|value| !value.is_empty());
         Ok::<_, ApiError>(value.map(Cow::into_owned))
     };
-    let moment = |name| text(name)?.map(|value| time(&value, name)).transpose();
+    let timestamp = |name| text(name)?.map(|value| time(&value, name)).transpose();
     let limit = match text("limit")?.map(|limit| limit.parse()) {
         None => PAGE_DEFAULT,
         Some(Ok(limit @ 1..)) => PAGE_MAX.min(limit),
@@ -78,8 +78,8 @@ fn parse(query: &str) -> Result<AuditQuery, ApiError> {
         resource: text("resource")?,
         request_id: text("request_id")?,
         failed,
-        since: moment("since")?,
-        until: moment("until")?,
+        since: timestamp("since")?,
+        until: timestamp("until")?,
         before: number(query, "before")?,
         after: number(query, "after")?,
         limit: limit as usize,
@@ -87,11 +87,11 @@ fn parse(query: &str) -> Result<AuditQuery, ApiError> {
 }
 
 /// Rejects a misspelt action, because an empty page would look as if nothing had happened.
-fn known_action(wanted: String) -> Result<String, ApiError> {
+fn known_action(filter: String) -> Result<String, ApiError> {
     let known = Vec::from_iter(actions());
-    let matches = |action: &&str| *action == wanted || action.split('.').next() == Some(&wanted);
+    let matches = |action: &&str| *action == filter || action.split('.').next() == Some(&filter);
     match known.iter().any(matches) {
-        true => Ok(wanted),
+        true => Ok(filter),
         false => Err(ApiError::validation(format!(
             "unknown action; use one of these, or its part before the dot: {}",
             known.join(", ")

@@ -14,7 +14,7 @@ use crate::gateway::credential::Credentials;
 use crate::gateway::pipeline::Call;
 use crate::gateway::routes::{ROUTES, Route};
 
-/// The error of a request whose client disconnected. It may have had its effect.
+/// The error code of a request whose client disconnected. The request may still have taken effect.
 const INTERRUPTED: &str = "INTERRUPTED";
 
 /// Names the resource of the current request, for a handler that finds it in the body or the query.
@@ -131,7 +131,7 @@ impl Api {
         }
     }
 
-    /// Stamps a draft. A record about a namespace that does not exist belongs to the cluster.
+    /// Adds the time to a draft. A record about a namespace that does not exist belongs to the cluster.
     fn complete(&self, mut record: AuditRecord) -> AuditRecord {
         let namespace = record.namespace.take();
         if let Some(entry) = namespace.and_then(|name| self.platform.meta().namespace(&name)) {
@@ -160,7 +160,7 @@ struct Recording<'a> {
 }
 
 impl Recording<'_> {
-    /// Queues the records that are not in the outbox, and returns whether there are any. Only the first call does.
+    /// Queues the records that are not in the outbox, and returns whether there are any. Later calls do nothing.
     fn finish(&self, outcome: Outcome) -> bool {
         let log = self.api.platform.audit();
         let request = self.scope.take();
@@ -183,11 +183,11 @@ impl Recording<'_> {
             Outcome::Interrupted => record.error = INTERRUPTED.to_owned(),
             Outcome::Failed(code) => {
                 record.error = code.as_str().to_owned();
-                // After a 5xx the request may have had its effect.
+                // After a 5xx, the request may still have taken effect.
                 is_sampled |= code.status() < 500;
             }
         }
-        // A name that was not accepted may be a credential or a secret's value, pasted in the wrong place.
+        // A rejected name may be a credential or a secret's value that was pasted into the wrong field.
         let is_unknown = matches!(
             outcome,
             Outcome::Failed(ErrorCode::ValidationFailed | ErrorCode::NotFound)

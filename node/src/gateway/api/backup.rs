@@ -1,4 +1,4 @@
-//! `/v1/admin/backup` and `/v1/admin/restore`: what `orama backup` and `orama restore` ask for.
+//! `/v1/admin/backup` and `/v1/admin/restore`: the endpoints behind `orama backup` and `orama restore`.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ use crate::gateway::pipeline::Call;
 use crate::gateway::routes::Endpoint;
 use crate::gateway::{body, path, respond};
 
-/// What stands for the operator where a namespace's owner is expected.
+/// The key id and namespace name that represent the operator where a tenant is expected.
 const OPERATOR: &str = "operator";
 
 impl Api {
@@ -184,9 +184,9 @@ impl Api {
         }
     }
 
-    /// The same call as if the owner of the namespace in its path had made it.
+    /// Turns an operator's call into a call by the owner of the namespace in its path.
     pub(super) async fn as_owner(&self, mut call: Call) -> Result<Call, ApiError> {
-        let namespace = self.existing(&call).await?;
+        let namespace = self.existing_namespace(&call).await?;
         call.captures.remove(0);
         call.principal = Arc::new(Principal::ApiKey {
             namespace,
@@ -195,7 +195,7 @@ impl Api {
         Ok(call)
     }
 
-    /// The same where the namespace is being restored: elsewhere the operator changes nothing in this way.
+    /// Like [`Self::as_owner`], but only while the namespace is being restored, because these calls change its data.
     pub(super) async fn as_restorer(&self, call: Call) -> Result<Call, ApiError> {
         let call = self.as_owner(call).await?;
         self.platform
@@ -205,16 +205,16 @@ impl Api {
         Ok(call)
     }
 
-    /// Reads a body of which there may be several at once, within the memory for uploads.
+    /// Reads a large body, which counts against the memory for uploads.
     pub(super) async fn large_body(
         &self,
         call: &mut Call,
         limit: usize,
-        of: &str,
+        owner: &str,
     ) -> Result<(Bytes, Option<Share>), ApiError> {
         body::refuse_encoding(call.request.headers())?;
-        let of = Namespace::parse(of)?;
-        call.read_counted(limit, self.uploads.of(&of)).await
+        let owner = Namespace::parse(owner)?;
+        call.read_counted(limit, self.uploads.of(&owner)).await
     }
 }
 
@@ -229,11 +229,11 @@ pub(super) fn named_namespace(call: &Call) -> Option<Cow<'_, str>> {
     }
 }
 
-/// The key that the request names. It is written nowhere.
+/// Parses the request's backup key, which is never stored or logged.
 fn backup_key(call: &Call) -> Result<MasterKeys, ApiError> {
-    let given = call.request.headers().get(ORAMA_BACKUP_KEY);
-    let given = given.and_then(|value| value.to_str().ok());
-    let key = given.and_then(|text| MasterKeys::parse(text).ok());
+    let header = call.request.headers().get(ORAMA_BACKUP_KEY);
+    let header = header.and_then(|value| value.to_str().ok());
+    let key = header.and_then(|text| MasterKeys::parse(text).ok());
     key.ok_or_else(|| {
         ApiError::validation("the header Orama-Backup-Key must be 32 bytes in base64")
     })

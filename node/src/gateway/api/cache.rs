@@ -33,92 +33,92 @@ impl Api {
     }
 
     pub(super) async fn cache_get(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
-        let asked: CacheKeyRequest = self.read_cache(&mut call, JSON_BODY_MAX_BYTES).await?;
-        let (namespace, keys) = (call.namespace()?, [asked.key]);
-        let found = self.platform.cache().get(&namespace, &asked.dmap, &keys);
+        let request: CacheKeyRequest = self.read_cache(&mut call, JSON_BODY_MAX_BYTES).await?;
+        let (namespace, keys) = (call.namespace()?, [request.key]);
+        let found = self.platform.cache().get(&namespace, &request.dmap, &keys);
         let value = found.await.map_err(cache::api_error)?.pop().flatten();
         let [key] = keys;
         match value {
-            Some(value) => respond::ok(&to_entry(key, value, Some(asked.dmap))?),
+            Some(value) => respond::ok(&to_entry(key, value, Some(request.dmap))?),
             None => Err(missing(&key)),
         }
     }
 
     pub(super) async fn cache_get_many(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
-        let asked: CacheKeysRequest = self.read_cache(&mut call, 4 * JSON_BODY_MAX_BYTES).await?;
+        let request: CacheKeysRequest = self.read_cache(&mut call, 4 * JSON_BODY_MAX_BYTES).await?;
         let namespace = call.namespace()?;
         let cache = self.platform.cache();
-        let found = cache.get(&namespace, &asked.dmap, &asked.keys).await;
+        let found = cache.get(&namespace, &request.dmap, &request.keys).await;
         let found = found.map_err(cache::api_error)?.into_iter();
-        let there = asked.keys.into_iter().zip(found);
-        let results = there.filter_map(|(key, value)| Some(to_entry(key, value?, None)));
+        let pairs = request.keys.into_iter().zip(found);
+        let results = pairs.filter_map(|(key, value)| Some(to_entry(key, value?, None)));
         respond::ok(&CacheResults {
             results: results.collect::<Result<_, _>>()?,
-            dmap: asked.dmap,
+            dmap: request.dmap,
         })
     }
 
     pub(super) async fn cache_put(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
-        let asked: CachePutRequest = self.read_cache(&mut call, PUT_BODY_MAX_BYTES).await?;
+        let request: CachePutRequest = self.read_cache(&mut call, PUT_BODY_MAX_BYTES).await?;
         let namespace = call.namespace()?;
-        let value = parse_value(&asked.value)?;
-        let lives = lifetime(asked.ttl.as_deref())?;
-        let (cache, map, key) = (self.platform.cache(), &asked.dmap, &asked.key);
-        let put = cache.put(&namespace, map, key, value, lives, asked.if_absent);
+        let value = parse_value(&request.value)?;
+        let ttl = parse_ttl(request.ttl.as_deref())?;
+        let (cache, map, key) = (self.platform.cache(), &request.dmap, &request.key);
+        let put = cache.put(&namespace, map, key, value, ttl, request.if_absent);
         put.await.map_err(cache::api_error)?;
-        done(asked.key, asked.dmap)
+        done(request.key, request.dmap)
     }
 
     pub(super) async fn cache_delete(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
-        let asked: CacheKeyRequest = self.read_cache(&mut call, JSON_BODY_MAX_BYTES).await?;
+        let request: CacheKeyRequest = self.read_cache(&mut call, JSON_BODY_MAX_BYTES).await?;
         let namespace = call.namespace()?;
         let cache = self.platform.cache();
-        let deleted = cache.delete(&namespace, &asked.dmap, &asked.key).await;
+        let deleted = cache.delete(&namespace, &request.dmap, &request.key).await;
         match deleted.map_err(cache::api_error)? {
-            true => done(asked.key, asked.dmap),
-            false => Err(missing(&asked.key)),
+            true => done(request.key, request.dmap),
+            false => Err(missing(&request.key)),
         }
     }
 
     pub(super) async fn cache_incr(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
-        let asked: CacheIncrRequest = self.read_cache(&mut call, JSON_BODY_MAX_BYTES).await?;
+        let request: CacheIncrRequest = self.read_cache(&mut call, JSON_BODY_MAX_BYTES).await?;
         let namespace = call.namespace()?;
-        let lives = lifetime(asked.ttl.as_deref())?;
+        let ttl = parse_ttl(request.ttl.as_deref())?;
         let cache = self.platform.cache();
-        let sum = cache.add(&namespace, &asked.dmap, &asked.key, asked.by, lives);
+        let sum = cache.add(&namespace, &request.dmap, &request.key, request.by, ttl);
         let sum = sum.await.map_err(cache::api_error)?;
         let sum = LiveValue::Number(sum);
-        respond::ok(&to_entry(asked.key, sum, Some(asked.dmap))?)
+        respond::ok(&to_entry(request.key, sum, Some(request.dmap))?)
     }
 
     pub(super) async fn cache_scan(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
-        let asked: CacheScanRequest = self.read_cache(&mut call, JSON_BODY_MAX_BYTES).await?;
+        let request: CacheScanRequest = self.read_cache(&mut call, JSON_BODY_MAX_BYTES).await?;
         let namespace = call.namespace()?;
-        let expression = asked.expression.as_deref();
+        let expression = request.expression.as_deref();
         let cache = self.platform.cache();
-        let found = cache.scan(&namespace, &asked.dmap, expression).await;
+        let found = cache.scan(&namespace, &request.dmap, expression).await;
         let found = found.map_err(cache::api_error)?;
         respond::ok(&CacheKeys {
             count: found.keys.len(),
             keys: found.keys,
             truncated: found.truncated,
-            dmap: asked.dmap,
+            dmap: request.dmap,
         })
     }
 
     pub(super) async fn cache_clear(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
-        let asked: CacheScanRequest = self.read_cache(&mut call, JSON_BODY_MAX_BYTES).await?;
+        let request: CacheScanRequest = self.read_cache(&mut call, JSON_BODY_MAX_BYTES).await?;
         let namespace = call.namespace()?;
-        let expression = asked.expression.as_deref();
+        let expression = request.expression.as_deref();
         let cache = self.platform.cache();
-        super::audited::name_resource(&asked.dmap);
-        let cleared = cache.clear(&namespace, &asked.dmap, expression).await;
+        super::audited::name_resource(&request.dmap);
+        let cleared = cache.clear(&namespace, &request.dmap, expression).await;
         let cleared = cleared.map_err(cache::api_error)?;
         respond::ok(&CacheCleared {
             status: "ok".into(),
             deleted: cleared.deleted,
             truncated: cleared.truncated,
-            dmap: asked.dmap,
+            dmap: request.dmap,
         })
     }
 
@@ -147,7 +147,7 @@ fn missing(key: &str) -> ApiError {
     ApiError::not_found(format!("Key not found: {key:?}"))
 }
 
-/// A value as it is stored. Text is stored without its quotes, so that functions read the same bytes.
+/// Converts JSON to a stored value. Strings lose their quotes, so that functions read the same bytes.
 fn parse_value(json: &RawValue) -> Result<LiveValue, ApiError> {
     let text = json.get();
     if text == "null" {
@@ -193,20 +193,20 @@ fn to_entry(key: String, value: LiveValue, dmap: Option<String>) -> Result<Cache
 }
 
 /// The TTL that `ttl` specifies; `None` means no expiry.
-fn lifetime(ttl: Option<&str>) -> Result<Option<Duration>, ApiError> {
+fn parse_ttl(ttl: Option<&str>) -> Result<Option<Duration>, ApiError> {
     match ttl.map(str::trim) {
         None | Some("") => Ok(None),
-        Some(text) => time(text),
+        Some(text) => parse_ttl_text(text),
     }
 }
 
-/// Parses a duration of Go, such as `300ms` or `1h30m`; 0 means for ever.
-fn time(text: &str) -> Result<Option<Duration>, ApiError> {
-    let wrong = || {
+/// Parses a Go duration, such as `300ms` or `1h30m`; 0 means no expiry.
+fn parse_ttl_text(text: &str) -> Result<Option<Duration>, ApiError> {
+    let invalid = || {
         let text = format!("ttl: {text:?} is not a duration such as 300ms, 30s, 5m or 1h30m");
         ApiError::validation(text)
     };
-    let time = orama_proto::quantities::parse_duration_with_unit(text).ok_or_else(wrong)?;
+    let time = orama_proto::quantities::parse_duration_with_unit(text).ok_or_else(invalid)?;
     Ok((!time.is_zero()).then_some(time))
 }
 
@@ -215,7 +215,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_come_back_as_they_were_given() {
+    fn json_values_round_trip() {
         for json in [
             "1",
             "-9223372036854775808",
@@ -229,9 +229,9 @@ mod tests {
             "{\"a\": null}",
         ] {
             let raw = RawValue::from_string(json.into()).unwrap();
-            let back = to_entry("k".into(), parse_value(&raw).unwrap(), None).unwrap();
+            let entry = to_entry("k".into(), parse_value(&raw).unwrap(), None).unwrap();
             let value = |json: &str| serde_json::from_str::<serde_json::Value>(json).unwrap();
-            assert_eq!(value(back.value.get()), value(json), "{json}");
+            assert_eq!(value(entry.value.get()), value(json), "{json}");
         }
         let null = RawValue::from_string("null".into()).unwrap();
         assert!(parse_value(&null).is_err());
@@ -243,8 +243,8 @@ mod tests {
     }
 
     #[test]
-    fn times_are_those_of_go() {
-        let secs = |text: &str| time(text).map(|time| time.map(|t| t.as_secs_f64()));
+    fn ttl_accepts_go_durations() {
+        let secs = |text: &str| parse_ttl_text(text).map(|time| time.map(|t| t.as_secs_f64()));
         for (text, expected) in [
             ("2s", Some(2.0)),
             ("1h30m", Some(5_400.0)),

@@ -13,7 +13,7 @@ use orama_proto::limits::{DATA_GROUPS_MAX, JSON_BODY_MAX_BYTES};
 use orama_proto::{ApiError, GroupId, NodeId};
 
 use super::Api;
-use super::admin::{body_of, message};
+use super::admin::{message, read_json};
 use crate::gateway::body::{self, parse_json};
 use crate::gateway::path;
 use crate::gateway::pipeline::Call;
@@ -25,7 +25,7 @@ impl Api {
     }
 
     pub(super) async fn drain_node(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
-        let asked = undo_of_query(path::query(call.request.query_string(), "undo")?)?;
+        let requested = parse_undo(path::query(call.request.query_string(), "undo")?)?;
         body::refuse_encoding(call.request.headers())?;
         let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
         let request = if body.is_empty() {
@@ -33,7 +33,7 @@ impl Api {
         } else {
             parse_json("drain", &body)?
         };
-        let undo = asked.unwrap_or(request.undo);
+        let undo = requested.unwrap_or(request.undo);
         let node = call.capture(0);
         self.platform
             .admin()
@@ -60,7 +60,7 @@ impl Api {
 
     pub(super) async fn set_data_groups(&self, call: Call) -> Result<HttpResponse, ApiError> {
         let request_id = call.request_id.clone();
-        let DataGroupsRequest { count } = body_of(call, "data groups").await?;
+        let DataGroupsRequest { count } = read_json(call, "data groups").await?;
         if !(1..=DATA_GROUPS_MAX).contains(&(count as usize)) {
             return Err(ApiError::validation(format!(
                 "count: must be from 1 to {DATA_GROUPS_MAX}"
@@ -76,22 +76,22 @@ impl Api {
     }
 
     pub(super) async fn transfer_group(&self, call: Call) -> Result<HttpResponse, ApiError> {
-        let group = group_of(call.capture(0))?;
+        let group = parse_group(call.capture(0))?;
         let request_id = call.request_id.clone();
-        let asked: TransferRequest = body_of(call, "transfer").await?;
-        AuditScope::describe(|record| record.detail("to", &asked.node));
-        if asked.node.is_empty() {
+        let requested: TransferRequest = read_json(call, "transfer").await?;
+        AuditScope::describe(|record| record.detail("to", &requested.node));
+        if requested.node.is_empty() {
             return Err(ApiError::validation("node: must not be empty"));
         }
         self.platform
             .admin()
-            .transfer(&request_id, group, &asked.node)
+            .transfer(&request_id, group, &requested.node)
             .await?;
-        message(&format!("Node \"{}\" leads {group}", asked.node))
+        message(&format!("Node \"{}\" leads {group}", requested.node))
     }
 
     pub(super) async fn get_register(&self, call: &Call) -> Result<HttpResponse, ApiError> {
-        let group = group_of(call.capture(0))?;
+        let group = parse_group(call.capture(0))?;
         respond::ok(
             &self
                 .platform
@@ -102,19 +102,19 @@ impl Api {
     }
 
     pub(super) async fn set_register(&self, call: Call) -> Result<HttpResponse, ApiError> {
-        let group = group_of(call.capture(0))?;
+        let group = parse_group(call.capture(0))?;
         let key = call.capture(1).to_owned();
-        let asked = checked(body_of(call, "register").await?)?;
+        let requested = validate_register(read_json(call, "register").await?)?;
         self.platform
             .admin()
-            .set_register(group, &key, asked)
+            .set_register(group, &key, requested)
             .await?;
         message("Register set")
     }
 }
 
 /// Reads `?undo`, `?undo=1` or `?undo=true`, and their opposites.
-fn undo_of_query(value: Option<Cow<'_, str>>) -> Result<Option<bool>, ApiError> {
+fn parse_undo(value: Option<Cow<'_, str>>) -> Result<Option<bool>, ApiError> {
     match value.as_deref() {
         None => Ok(None),
         Some("" | "1" | "true") => Ok(Some(true)),
@@ -124,7 +124,7 @@ fn undo_of_query(value: Option<Cow<'_, str>>) -> Result<Option<bool>, ApiError> 
 }
 
 /// Parses a group in a path: its number, `meta`, or `data-N`.
-pub(super) fn group_of(text: &str) -> Result<GroupId, ApiError> {
+pub(super) fn parse_group(text: &str) -> Result<GroupId, ApiError> {
     let named = text.strip_prefix("data-");
     let id = match text {
         "meta" => Some(0),
@@ -145,20 +145,19 @@ fn number(text: &str) -> Option<u32> {
 }
 
 /// Checks a new value for a register.
-fn checked(asked: RegisterValue) -> Result<RegisterValue, ApiError> {
-    if asked.value.is_none() {
+fn validate_register(requested: RegisterValue) -> Result<RegisterValue, ApiError> {
+    if requested.value.is_none() {
         return Err(ApiError::validation("value: is required"));
     }
-    if asked.if_value.is_some() && asked.if_absent {
+    if requested.if_value.is_some() && requested.if_absent {
         return Err(ApiError::validation(
             "if_value: cannot be given together with if_absent",
         ));
     }
-    Ok(asked)
+    Ok(requested)
 }
 
-/// The response when the node is gone, or when waiting for that took too long. In this case the cluster continues
-/// by itself.
+/// Returns 200 if the node has left, or 202 if the wait timed out. The removal then continues in the background.
 fn leave_response(
     node: &str,
     departure: Departure,
@@ -185,7 +184,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn groups_have_numbers_and_names() {
+    fn groups_are_parsed_by_number_or_name() {
         for (text, id) in [
             ("0", 0),
             ("meta", 0),
@@ -193,7 +192,7 @@ mod tests {
             ("data-3", 3),
             ("data-256", 256),
         ] {
-            assert_eq!(group_of(text).unwrap(), GroupId(id), "{text}");
+            assert_eq!(parse_group(text).unwrap(), GroupId(id), "{text}");
         }
         for text in [
             "",
@@ -206,15 +205,15 @@ mod tests {
             "4294967296",
             "Meta",
         ] {
-            let error = group_of(text).unwrap_err();
+            let error = parse_group(text).unwrap_err();
             assert_eq!(error.code, ErrorCode::ValidationFailed, "{text}");
             assert!(error.message.starts_with("group: "), "{text}");
         }
     }
 
     #[test]
-    fn undo_may_stand_in_the_query() {
-        let undo = |query: &'static str| undo_of_query(path::query(query, "undo").unwrap());
+    fn undo_is_accepted_as_a_query_parameter() {
+        let undo = |query: &'static str| parse_undo(path::query(query, "undo").unwrap());
         assert_eq!(undo("").unwrap(), None);
         assert_eq!(undo("undo").unwrap(), Some(true));
         assert_eq!(undo("undo=1").unwrap(), Some(true));
@@ -225,31 +224,32 @@ mod tests {
     #[test]
     fn a_register_is_set_under_at_most_one_condition() {
         let value = |text: &str| -> RegisterValue { serde_json::from_str(text).unwrap() };
-        assert!(checked(value(r#"{"value":"a"}"#)).is_ok());
-        assert!(checked(value(r#"{"value":"a","if_value":"b"}"#)).is_ok());
-        assert!(checked(value(r#"{"value":"a","if_absent":true}"#)).is_ok());
-        let wrong = |text| checked(value(text)).unwrap_err().message;
-        assert!(wrong("{}").starts_with("value: "));
+        assert!(validate_register(value(r#"{"value":"a"}"#)).is_ok());
+        assert!(validate_register(value(r#"{"value":"a","if_value":"b"}"#)).is_ok());
+        assert!(validate_register(value(r#"{"value":"a","if_absent":true}"#)).is_ok());
+        let error_message = |text| validate_register(value(text)).unwrap_err().message;
+        assert!(error_message("{}").starts_with("value: "));
         assert!(
-            wrong(r#"{"value":"a","if_value":"b","if_absent":true}"#).starts_with("if_value: ")
+            error_message(r#"{"value":"a","if_value":"b","if_absent":true}"#)
+                .starts_with("if_value: ")
         );
     }
 
     #[test]
-    fn a_leave_is_answered_with_the_id_it_concerned() {
-        let answer = |gone| {
+    fn leave_response_includes_the_node_id() {
+        let response = |gone| {
             let departure = Departure {
                 id: NodeId(7),
                 gone,
             };
             leave_response("n1", departure, NodeId(9))
         };
-        let (status, body) = answer(false);
+        let (status, body) = response(false);
         assert_eq!((status.as_u16(), body.gone), (202, false));
         assert_eq!(body.id, "0000000000000007");
         assert_eq!(body.answered_by, "0000000000000009");
         assert_eq!(body.message, "Node \"n1\" is leaving");
-        let (status, body) = answer(true);
+        let (status, body) = response(true);
         assert_eq!((status.as_u16(), body.gone), (200, true));
     }
 }

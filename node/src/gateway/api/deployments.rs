@@ -26,11 +26,11 @@ impl Api {
             .deployer()
             .upload_module(&namespace, wasm)
             .await?;
-        let answer = ModuleStored {
+        let response = ModuleStored {
             wasm_cid: stored.cid.to_string(),
             proof: stored.proof.unwrap_or_default(),
         };
-        respond::json(StatusCode::CREATED, &answer)
+        respond::json(StatusCode::CREATED, &response)
     }
 
     pub(super) async fn upload_assets(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
@@ -42,45 +42,45 @@ impl Api {
             .deployer()
             .upload_assets(&namespace, archive)
             .await?;
-        let answer = PagesStored {
+        let response = PagesStored {
             cid: stored.cid.to_string(),
             proof: stored.proof,
         };
-        respond::json(StatusCode::CREATED, &answer)
+        respond::json(StatusCode::CREATED, &response)
     }
 
     pub(super) async fn deploy_atomically(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let namespace = call.namespace()?;
         body::refuse_encoding(call.request.headers())?;
         let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
-        let wanted: PublishTogetherRequest = parse_json("deployment", &body)?;
-        let count = wanted.functions.len();
+        let request: PublishTogetherRequest = parse_json("deployment", &body)?;
+        let count = request.functions.len();
         if !(1..=FUNCTIONS_PER_DEPLOYMENT).contains(&count) {
             return Err(ApiError::validation(format!(
                 "functions must have 1 to {FUNCTIONS_PER_DEPLOYMENT} entries (got {count})"
             )));
         }
-        let publication = |wanted: orama_proto::api::Publication| {
-            let pages = wanted
+        let publication = |request: orama_proto::api::Publication| {
+            let pages = request
                 .pages
                 .map(|pages| stored("pages.cid", &pages.cid, pages.proof));
             Ok(Publication {
                 function: FunctionSettings {
-                    replaces: wanted.if_version,
-                    ..deploy::settings(wanted.metadata, &namespace)?
+                    replaces: request.if_version,
+                    ..deploy::settings(request.metadata, &namespace)?
                 },
-                module: stored("wasm_cid", &wanted.wasm_cid, wanted.proof)?,
+                module: stored("wasm_cid", &request.wasm_cid, request.proof)?,
                 pages: pages.transpose()?,
             })
         };
-        let publications = wanted.functions.into_iter().map(publication);
+        let publications = request.functions.into_iter().map(publication);
         let publications = publications.collect::<Result<Vec<_>, ApiError>>()?;
-        let (made, unchanged) = self
+        let (deployment, unchanged) = self
             .platform
             .deployer()
             .publish_atomically(&call.request_id, &namespace, &call.principal, publications)
             .await?;
-        let published = made
+        let published = deployment
             .functions
             .iter()
             .map(|(function, replaces)| NewVersion {
@@ -90,14 +90,14 @@ impl Api {
         respond::ok(&PublishTogetherResponse {
             published: published.collect(),
             unchanged: unchanged.iter().map(FunctionInfo::from).collect(),
-            ready_nodes: made.ready_nodes,
-            late_nodes: made.late_nodes,
-            warnings: made.warnings,
+            ready_nodes: deployment.ready_nodes,
+            late_nodes: deployment.late_nodes,
+            warnings: deployment.warnings,
         })
     }
 }
 
-/// What a field of a publication names.
+/// Parses a reference to an uploaded module or archive. Errors name `field`.
 fn stored(field: &str, cid: &str, proof: Option<String>) -> Result<StoredModule, ApiError> {
     let cid = ContentId::parse(cid);
     let cid = cid.map_err(|error| ApiError::validation(format!("{field}: {error}")))?;

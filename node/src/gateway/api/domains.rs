@@ -28,9 +28,9 @@ impl Api {
 
     pub(super) async fn add_domain(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
-        let asked: DomainInfo = parse_json("domain", &body)?;
-        let domain = Domain::parse(&asked.domain)?;
-        let namespace = Namespace::parse(&asked.namespace)?;
+        let request: DomainInfo = parse_json("domain", &body)?;
+        let domain = Domain::parse(&request.domain)?;
+        let namespace = Namespace::parse(&request.namespace)?;
         self.platform
             .admin()
             .add_domain(&call.request_id, &domain, &namespace)

@@ -14,21 +14,21 @@ use crate::gateway::body::{self, parse_json};
 use crate::gateway::pipeline::{Call, host};
 use crate::gateway::respond;
 
-/// Most bytes of these bodies, some of which anybody may send.
+/// The size limit of these bodies. It is small because some of the endpoints need no credential.
 const BODY_MAX_BYTES: usize = 16 * KIB;
 
 impl Api {
     pub(super) async fn challenge(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
-        let asked = read(&mut call, "challenge").await?;
-        respond::ok(&self.platform.auth().challenge(&site(&call), asked)?)
+        let request = read(&mut call, "challenge").await?;
+        respond::ok(&self.platform.auth().challenge(&site(&call), request)?)
     }
 
     pub(super) async fn sign_in(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
-        let asked = read(&mut call, "verify").await?;
+        let request = read(&mut call, "verify").await?;
         let session = self
             .platform
             .auth()
-            .sign_in(&call.request_id, &site(&call), &asked)
+            .sign_in(&call.request_id, &site(&call), &request)
             .await?;
         respond::ok(&session)
     }
@@ -43,10 +43,10 @@ impl Api {
     }
 
     pub(super) async fn log_out(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
-        let asked: LogoutRequest = read(&mut call, "logout").await?;
+        let request: LogoutRequest = read(&mut call, "logout").await?;
         self.platform
             .auth()
-            .log_out(&call.request_id, &call.principal, &asked)
+            .log_out(&call.request_id, &call.principal, &request)
             .await?;
         respond::ok(&json!({"status": "ok"}))
     }
@@ -109,7 +109,10 @@ fn site(call: &Call) -> SignInSite<'_> {
     }
 }
 
-async fn read<T: DeserializeOwned>(call: &mut Call, what: &str) -> Result<T, ApiError> {
+async fn read<T: DeserializeOwned>(call: &mut Call, body_name: &str) -> Result<T, ApiError> {
     body::refuse_encoding(call.request.headers())?;
-    parse_json(what, &call.read(BODY_MAX_BYTES, "the request body").await?)
+    parse_json(
+        body_name,
+        &call.read(BODY_MAX_BYTES, "the request body").await?,
+    )
 }

@@ -33,19 +33,19 @@ use crate::gateway::path::{self, FunctionRef};
 use crate::gateway::pipeline::Call;
 use crate::gateway::sockets::{Frame, MessageResult, Received, SocketCredential, close_reason};
 
-/// A client is disconnected when its frames have waited for this long.
-const ROOM_TIMEOUT: Duration = Duration::from_secs(30);
+/// A client is disconnected when its frame queue stays full for this long.
+const QUEUE_FULL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// After a deploy, the clients that have an instance of the version before are sent away within this time, so that
-/// they do not all come back at once.
+/// After a deploy, clients with an instance of the previous version are disconnected at random times within this
+/// period, so that they do not all reconnect at once.
 const REPLACEMENT_SPREAD: Duration = Duration::from_secs(10);
-/// The pause between two looks at the function while the metadata changes.
+/// The minimum time between two checks of the function while the metadata changes.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 const UNAVAILABLE: &str = "the function is no longer available to this client";
 
-/// A frame of the client.
-struct Sent {
+/// A data frame from the client.
+struct ClientFrame {
     data: Bytes,
     binary: bool,
     /// Its share of the memory for bodies.
@@ -56,21 +56,21 @@ struct Sent {
 struct Session {
     platform: Platform,
     namespace: Namespace,
-    asked: FunctionRef,
+    requested: FunctionRef,
     /// The version that was current when the socket was opened.
     function: Arc<FunctionVersion>,
     credential: Arc<SocketCredential>,
     client: Arc<Connected>,
     address: ClientAddress,
-    /// The subprotocol that the client and the function know.
+    /// The negotiated subprotocol.
     protocol: Option<String>,
 }
 
-/// Why a function gets no more frames of its client, in the words that it is told.
+/// Why a session ends. The function's close handler receives it as text.
 #[derive(Clone, Copy)]
 enum CloseCause {
     ClientLeft,
-    NodeStops,
+    Shutdown,
     Idle,
     Replaced,
 }
@@ -79,7 +79,7 @@ impl CloseCause {
     fn as_str(self) -> &'static str {
         match self {
             Self::ClientLeft => "client_disconnect",
-            Self::NodeStops => "server_shutdown",
+            Self::Shutdown => "server_shutdown",
             Self::Idle => "idle_timeout",
             Self::Replaced => "new_version",
         }
@@ -88,9 +88,9 @@ impl CloseCause {
 
 impl Api {
     pub(super) async fn function_socket(&self, call: Call) -> Result<HttpResponse, ApiError> {
-        let (namespace, asked) = target(&call)?;
+        let (namespace, requested) = target(&call)?;
         let platform = self.platform.clone();
-        let function = self.admit(&call, &namespace, &asked).await?;
+        let function = self.admit(&call, &namespace, &requested).await?;
         let options = function.spec.options.clone();
         let delivery = path::query(call.request.query_string(), "pubsub_delivery")?;
         let stamped = delivery.as_deref() == Some("stamped");
@@ -98,7 +98,7 @@ impl Api {
             true => Some(self.sockets.instance(&namespace)?),
             false => None,
         };
-        let credential = SocketCredential::of(&platform, &namespace, &call);
+        let credential = SocketCredential::new(&platform, &namespace, &call);
         let limit = options.frame_max();
         let protocols: Vec<&str> = options.ws_protocols.iter().map(String::as_str).collect();
         let opened = self
@@ -111,7 +111,7 @@ impl Api {
         let session = Session {
             platform,
             namespace,
-            asked,
+            requested,
             function,
             credential: Arc::clone(&credential),
             client: Arc::clone(&client),
@@ -122,52 +122,52 @@ impl Api {
         actix_web::rt::spawn(async move {
             let (queue, frames) = mpsc::channel(options.queue());
             let (platform, namespace) = (session.platform.clone(), session.namespace.clone());
-            let asked = session.asked.clone();
+            let requested = session.requested.clone();
             let handled = actix_web::rt::spawn(async move {
                 let _instance = instance;
                 session.handle_frames(frames, || health.is_draining()).await;
             });
             let outgoing = stream::unfold((), |()| async { Some((client.next().await, ())) });
             let outgoing = pin!(outgoing.map(|outgoing| to_frame(outgoing, stamped)));
-            let ends = pin!(async {
+            let revoked = pin!(async {
                 tokio::select! {
-                    reason = credential.ends() => reason,
-                    reason = access_ends(&platform, &namespace, &asked, &credential) => reason,
+                    reason = credential.until_invalid() => reason,
+                    reason = until_access_revoked(&platform, &namespace, &requested, &credential) => reason,
                 }
             });
             let (bodies, credential) = (platform.bodies().of(&namespace), &credential);
-            // The closure owns the queue. When it is dropped, the function gets the remaining frames and then
-            // the end.
-            let heard = async move |messages: Vec<Received>| {
-                let mut heard = MessageResult::default();
-                for sent in messages.into_iter().filter_map(text_or_bytes) {
-                    match credential.renewed(&sent.data).await {
-                        Some(answer) => heard.answers.push(answer),
-                        None => heard.close = take(&queue, sent).await.err(),
+            // The closure owns the queue's sender. Dropping it closes the queue, after the remaining frames are
+            // handled.
+            let on_messages = async move |messages: Vec<Received>| {
+                let mut result = MessageResult::default();
+                for frame in messages.into_iter().filter_map(data_frame) {
+                    match credential.handle_renewal(&frame.data).await {
+                        Some(response) => result.replies.push(response),
+                        None => result.close = enqueue(&queue, frame).await.err(),
                     }
-                    if heard.close.is_some() {
+                    if result.close.is_some() {
                         break;
                     }
                 }
-                heard
+                result
             };
             let running = socket
                 .flush_on_shutdown()
-                .run(bodies, outgoing, heard, ends);
+                .run(bodies, outgoing, on_messages, revoked);
             let ended = running.await;
-            let parting = async {
-                // Without the function there is nothing to wait for.
+            let cleanup = async {
+                // A join error means that the function's task has already ended.
                 let _ = tokio::join!(Box::pin(client.leave()), handled);
             };
-            ended.close(parting).await;
+            ended.close(cleanup).await;
         });
         Ok(response)
     }
 }
 
-/// Waits until the client may no longer invoke the function. A client that only listens to its bridged topics sends no
-/// frame at which this would be noticed.
-async fn access_ends(
+/// Waits until the client may no longer invoke the function. Checking each frame is not enough, because a client that
+/// only listens to bridged topics sends none.
+async fn until_access_revoked(
     platform: &Platform,
     namespace: &Namespace,
     FunctionRef { name, version }: &FunctionRef,
@@ -179,11 +179,11 @@ async fn access_ends(
         let invocable = platform
             .invoker()
             .target(&principal, namespace, name, *version);
-        // This node has known the function, so even an unconfirmed absence is newer than that.
+        // This node has seen the function, so a failed lookup cannot be caused by stale metadata.
         if invocable.await.is_err() {
-            // A deleted namespace takes its functions with it, and has a close code of its own.
-            let revoked = Box::pin(credential.ends()).now_or_never();
-            return revoked.unwrap_or_else(|| close_reason(REFUSED.into(), UNAVAILABLE));
+            // Deleting a namespace also deletes its functions, but has a different close code.
+            let revoked = Box::pin(credential.until_invalid()).now_or_never();
+            return revoked.unwrap_or_else(|| close_reason(POLICY_VIOLATION.into(), UNAVAILABLE));
         }
         sleep(CHECK_INTERVAL).await;
         if changes.changed().await.is_err() {
@@ -192,13 +192,13 @@ async fn access_ends(
     }
 }
 
-fn text_or_bytes((message, share): Received) -> Option<Sent> {
+fn data_frame((message, share): Received) -> Option<ClientFrame> {
     let (data, binary) = match message {
         AggregatedMessage::Text(text) => (text.into_bytes(), false),
         AggregatedMessage::Binary(bytes) => (bytes, true),
         _ => return None,
     };
-    Some(Sent {
+    Some(ClientFrame {
         data,
         binary,
         _share: share,
@@ -207,9 +207,9 @@ fn text_or_bytes((message, share): Received) -> Option<Sent> {
 
 /// Queues a frame for the function. While the queue is full, nothing more is read from the client. If it stays
 /// full, this returns the reason for closing the connection.
-async fn take(queue: &mpsc::Sender<Sent>, frame: Sent) -> Result<(), CloseReason> {
-    match timeout(ROOM_TIMEOUT, queue.send(frame)).await {
-        // A function that has ended gave its reason before.
+async fn enqueue(queue: &mpsc::Sender<ClientFrame>, frame: ClientFrame) -> Result<(), CloseReason> {
+    match timeout(QUEUE_FULL_TIMEOUT, queue.send(frame)).await {
+        // If the queue is closed, the function has ended and has already sent its close reason.
         Ok(_) => Ok(()),
         Err(_) => Err(close_reason(CloseCode::Size, "queue full")),
     }
@@ -246,18 +246,18 @@ fn bridged(message: &Delivery, stamped: bool) -> Bytes {
 
 impl Session {
     /// Passes frames to the function, one after the other, until there are no more.
-    async fn handle_frames(self, frames: mpsc::Receiver<Sent>, stopping: impl Fn() -> bool) {
+    async fn handle_frames(self, frames: mpsc::Receiver<ClientFrame>, stopping: impl Fn() -> bool) {
         match self.function.spec.options.ws_persistent {
-            true => Box::pin(self.converse(frames, stopping)).await,
+            true => Box::pin(self.run_persistent(frames, stopping)).await,
             false => self.invoke_each(frames, stopping).await,
         }
     }
 
     async fn next(
         &self,
-        frames: &mut mpsc::Receiver<Sent>,
+        frames: &mut mpsc::Receiver<ClientFrame>,
         stopping: &impl Fn() -> bool,
-    ) -> Result<Sent, CloseCause> {
+    ) -> Result<ClientFrame, CloseCause> {
         let idle = self.function.spec.options.ws_idle_timeout_sec;
         let next = match idle {
             0 => frames.recv().await,
@@ -269,18 +269,22 @@ impl Session {
             }
         };
         next.ok_or_else(|| match stopping() {
-            true => CloseCause::NodeStops,
+            true => CloseCause::Shutdown,
             false => CloseCause::ClientLeft,
         })
     }
 
-    async fn invoke_each(self, mut frames: mpsc::Receiver<Sent>, stopping: impl Fn() -> bool) {
+    async fn invoke_each(
+        self,
+        mut frames: mpsc::Receiver<ClientFrame>,
+        stopping: impl Fn() -> bool,
+    ) {
         loop {
-            let sent = match self.next(&mut frames, &stopping).await {
-                Ok(sent) => sent,
-                Err(over) => return self.close_normally(over),
+            let frame = match self.next(&mut frames, &stopping).await {
+                Ok(frame) => frame,
+                Err(cause) => return self.close_normally(cause),
             };
-            self.client.speaks(sent.binary);
+            self.client.speaks(frame.binary);
             let request_id = self.platform.telemetry().resume(RequestId::random());
             if let Err(error) = self.charge().await {
                 let rejection = response_frame(&request_id, Err(error), Duration::ZERO);
@@ -290,8 +294,8 @@ impl Session {
             let invoke = Invoke {
                 request_id: request_id.clone(),
                 namespace: self.namespace.clone(),
-                name: self.asked.name.clone(),
-                version: self.asked.version,
+                name: self.requested.name.clone(),
+                version: self.requested.version,
                 principal: self.credential.principal(),
                 trigger: Trigger::Websocket,
                 lineage: Lineage {
@@ -299,18 +303,22 @@ impl Session {
                     ..Lineage::default()
                 },
                 http_request: None,
-                input: sent.data,
+                input: frame.data,
                 repeatable: false,
             };
-            let begun = std::time::Instant::now();
+            let started = std::time::Instant::now();
             // Boxed, because most sockets are idle and need no memory for it.
             let completed = Box::pin(self.platform.invoker().invoke(invoke)).await;
-            let answer = response_frame(&request_id, completed, begun.elapsed());
-            self.client.send(answer).await;
+            let response = response_frame(&request_id, completed, started.elapsed());
+            self.client.send(response).await;
         }
     }
 
-    async fn converse(self, mut frames: mpsc::Receiver<Sent>, stopping: impl Fn() -> bool) {
+    async fn run_persistent(
+        self,
+        mut frames: mpsc::Receiver<ClientFrame>,
+        stopping: impl Fn() -> bool,
+    ) {
         let principal = self.credential.principal();
         let function = Arc::clone(&self.function);
         let opened = SocketSession::open(
@@ -320,46 +328,46 @@ impl Session {
             self.client.id(),
             self.protocol.as_deref(),
         );
-        let conversation = match opened.await {
-            Ok(Some(conversation)) => conversation,
+        let instance = match opened.await {
+            Ok(Some(instance)) => instance,
             Ok(None) => {
                 return self
                     .client
-                    .close(REFUSED, "the function rejected this client");
+                    .close(POLICY_VIOLATION, "the function rejected this client");
             }
             Err(error) => return self.fail(&error),
         };
         let mut replaced = pin!(self.replaced().fuse());
-        let why = loop {
+        let reason = loop {
             let next = tokio::select! {
                 biased;
-                // The frames that wait already are still handled.
+                // Frames that are already queued are still handled.
                 () = &mut replaced => {
                     frames.close();
                     continue;
                 }
                 next = self.next(&mut frames, &stopping) => next,
             };
-            let sent = match next {
-                Ok(sent) => sent,
-                Err(over) => {
-                    let over = if replaced.is_terminated() {
+            let frame = match next {
+                Ok(frame) => frame,
+                Err(cause) => {
+                    let cause = if replaced.is_terminated() {
                         CloseCause::Replaced
                     } else {
-                        over
+                        cause
                     };
                     let principal = self.credential.principal();
-                    conversation.close(&principal, over.as_str()).await;
-                    return self.close_normally(over);
+                    instance.close(&principal, cause.as_str()).await;
+                    return self.close_normally(cause);
                 }
             };
-            self.client.speaks(sent.binary);
+            self.client.speaks(frame.binary);
             // This protocol is the function's own and has no error frame, and a frame must not be lost silently.
             if self.charge().await.is_err() {
                 self.client.close(TRY_AGAIN_LATER, "rate limit exceeded");
                 break "rate_limited";
             }
-            match self.frame(&conversation, sent.data).await {
+            match self.frame(&instance, frame.data).await {
                 Ok(true) => {}
                 Ok(false) => {
                     self.client.close(NORMAL, "");
@@ -372,13 +380,13 @@ impl Session {
             }
         };
         let principal = self.credential.principal();
-        conversation.close(&principal, why).await;
+        instance.close(&principal, reason).await;
     }
 
-    /// Waits until another version serves the function, and then for this client's turn to leave. A client
-    /// that has asked for a certain version stays with it.
+    /// Waits until the function has a new version, and then for a random delay. A client that requested a specific
+    /// version keeps it.
     async fn replaced(&self) {
-        let (meta, FunctionRef { name, version }) = (self.platform.meta(), &self.asked);
+        let (meta, FunctionRef { name, version }) = (self.platform.meta(), &self.requested);
         let mut changes = meta.changes();
         loop {
             let current =
@@ -399,8 +407,8 @@ impl Session {
         let principal = self.credential.principal();
         let request = ClientRequest {
             namespace: &self.namespace,
-            name: &self.asked.name,
-            version: self.asked.version,
+            name: &self.requested.name,
+            version: self.requested.version,
             principal: &principal,
             ip: self.address.ip,
             is_from_unlisted_proxy: self.address.is_unlisted_proxy,
@@ -415,25 +423,25 @@ impl Session {
     }
 
     /// Closes the connection after all responses.
-    fn close_normally(&self, over: CloseCause) {
-        match over {
+    fn close_normally(&self, cause: CloseCause) {
+        match cause {
             CloseCause::Idle => self.client.close(NORMAL, "idle_timeout"),
-            CloseCause::NodeStops => self.client.close(RESTART, "the node is shutting down"),
+            CloseCause::Shutdown => self.client.close(RESTART, "the node is shutting down"),
             CloseCause::Replaced => self.client.close(RESTART, "the function has a new version"),
             CloseCause::ClientLeft => {}
         }
     }
 
-    async fn frame(&self, conversation: &SocketSession, frame: Bytes) -> Result<bool, ApiError> {
+    async fn frame(&self, instance: &SocketSession, frame: Bytes) -> Result<bool, ApiError> {
         let principal = self.credential.principal();
-        let FunctionRef { name, version } = &self.asked;
+        let FunctionRef { name, version } = &self.requested;
         // The function may have been disabled since, or its permission changed.
         let invocable = self
             .platform
             .invoker()
             .target(&principal, &self.namespace, name, *version);
         invocable.await?;
-        conversation.frame(&principal, frame).await
+        instance.frame(&principal, frame).await
     }
 
     /// Closes the connection because the function cannot continue.
@@ -445,7 +453,9 @@ impl Session {
             ErrorCode::NotFound
             | ErrorCode::Unauthorized
             | ErrorCode::Forbidden
-            | ErrorCode::FunctionNotDirectlyInvocable => self.client.close(REFUSED, UNAVAILABLE),
+            | ErrorCode::FunctionNotDirectlyInvocable => {
+                self.client.close(POLICY_VIOLATION, UNAVAILABLE)
+            }
             _ => self.client.close(
                 TRY_AGAIN_LATER,
                 "no capacity for the function now; try again",
@@ -456,16 +466,16 @@ impl Session {
 
 /// Close codes of WebSockets.
 const NORMAL: u16 = 1000;
-const REFUSED: u16 = 1008;
+const POLICY_VIOLATION: u16 = 1008;
 const FAILED: u16 = 1011;
 const RESTART: u16 = 1012;
 const TRY_AGAIN_LATER: u16 = 1013;
 
-/// The frame that answers a frame of the client.
+/// Builds the frame that carries an invocation's result.
 fn response_frame(
     request_id: &RequestId,
     completed: Result<Completed, ApiError>,
-    took: Duration,
+    elapsed: Duration,
 ) -> Bytes {
     let completed = match completed {
         Ok(completed) => completed,
@@ -474,18 +484,18 @@ fn response_frame(
                 ErrorCode::Timeout => "timeout",
                 _ => "error",
             };
-            let mut answer = json!({
+            let mut response = json!({
                 "request_id": request_id,
                 "status": status,
-                "duration_ms": u64::try_from(took.as_millis()).unwrap_or(u64::MAX),
+                "duration_ms": u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX),
                 "error": error.message,
                 "code": error.code,
                 "retryable": error.retryable,
             });
             if let Some(seconds) = error.retry_after {
-                answer["retry_after"] = seconds.into();
+                response["retry_after"] = seconds.into();
             }
-            return answer.to_string().into();
+            return response.to_string().into();
         }
     };
     let Completed {
@@ -499,7 +509,7 @@ fn response_frame(
         Ok("") => {}
         Ok(text) => {
             frame.push_str(r#","output":"#);
-            // JSON is handed on as it is.
+            // JSON output is embedded unchanged.
             match serde_json::from_str::<IgnoredAny>(text) {
                 Ok(_) => frame.push_str(text),
                 Err(_) => frame.push_str(&json!(text).to_string()),
@@ -525,7 +535,7 @@ mod tests {
 
     use super::*;
 
-    fn answered(output: &'static [u8]) -> Value {
+    fn frame_for(output: &'static [u8]) -> Value {
         let completed = Completed {
             output: Bytes::from_static(output),
             http: None,
@@ -537,23 +547,29 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_has_the_output_as_json_or_as_text() {
-        let of = |rest: Value| {
+    fn response_frame_embeds_output_as_json_or_text() {
+        let success = |rest: Value| {
             let mut all = json!({ "request_id": "r", "status": "success", "duration_ms": 3 });
             all.as_object_mut()
                 .unwrap()
                 .extend(rest.as_object().unwrap().clone());
             all
         };
-        assert_eq!(answered(b""), of(json!({})));
-        assert_eq!(answered(b"{\"a\": 1}"), of(json!({ "output": { "a": 1 } })));
-        assert_eq!(answered(b"he\"llo"), of(json!({ "output": "he\"llo" })));
+        assert_eq!(frame_for(b""), success(json!({})));
+        assert_eq!(
+            frame_for(b"{\"a\": 1}"),
+            success(json!({ "output": { "a": 1 } }))
+        );
+        assert_eq!(
+            frame_for(b"he\"llo"),
+            success(json!({ "output": "he\"llo" }))
+        );
         let binary = json!({ "output": "\u{fffd}", "output_base64": "/w==" });
-        assert_eq!(answered(b"\xff"), of(binary));
+        assert_eq!(frame_for(b"\xff"), success(binary));
     }
 
     #[test]
-    fn a_failure_says_whether_to_try_again() {
+    fn error_frame_includes_code_and_retryable_flag() {
         let error = ApiError::new(ErrorCode::Timeout, "too slow");
         let frame = response_frame(&RequestId::from("r"), Err(error), Duration::from_millis(7));
         let frame: Value = serde_json::from_slice(&frame).unwrap();

@@ -28,7 +28,7 @@ pub(super) fn not_found(name: &FunctionName, version: Option<u64>) -> ApiError {
     })
 }
 
-/// A version, with all its settings if they were asked for.
+/// Describes a version, with all its settings if `settings` is true.
 fn info(version: &FunctionVersion, settings: bool) -> FunctionInfo {
     FunctionInfo {
         settings: settings.then(|| VersionSettings::from(&version.spec)),
@@ -89,7 +89,7 @@ impl Api {
                 ..form.function
             },
             wasm: form.wasm,
-            pages: form.pages,
+            pages: form.assets,
             principal: call.principal,
         };
         let deployed = self
@@ -104,13 +104,13 @@ impl Api {
     }
 
     pub(super) async fn get_function(&self, call: &Call) -> Result<HttpResponse, ApiError> {
-        let wanted = FunctionRef::parse(call.capture(0))?;
+        let requested = FunctionRef::parse(call.capture(0))?;
         self.await_consistency(call).await?;
-        let found = self
-            .platform
-            .meta()
-            .function(&call.namespace()?, &wanted.name, wanted.version);
-        let missing = || not_found(&wanted.name, wanted.version);
+        let found =
+            self.platform
+                .meta()
+                .function(&call.namespace()?, &requested.name, requested.version);
+        let missing = || not_found(&requested.name, requested.version);
         let found = found.ok_or_else(missing)?;
         let settings = path::flag(call.request.query_string(), "settings")?;
         respond::ok(&FunctionInfo {
@@ -121,11 +121,11 @@ impl Api {
 
     /// The version that the path names.
     async fn named_version(&self, call: &Call) -> Result<Arc<FunctionVersion>, ApiError> {
-        let wanted = FunctionRef::parse(call.capture(0))?;
+        let requested = FunctionRef::parse(call.capture(0))?;
         self.await_consistency(call).await?;
         let meta = self.platform.meta();
-        let found = meta.function(&call.namespace()?, &wanted.name, wanted.version);
-        found.ok_or_else(|| not_found(&wanted.name, wanted.version))
+        let found = meta.function(&call.namespace()?, &requested.name, requested.version);
+        found.ok_or_else(|| not_found(&requested.name, requested.version))
     }
 
     pub(super) async fn get_module(&self, call: &Call) -> Result<HttpResponse, ApiError> {
@@ -143,14 +143,14 @@ impl Api {
     }
 
     pub(super) async fn delete_function(&self, call: &Call) -> Result<HttpResponse, ApiError> {
-        let wanted = FunctionRef::parse(call.capture(0))?;
+        let requested = FunctionRef::parse(call.capture(0))?;
         self.platform
             .deployer()
             .delete_function(
                 &call.request_id,
                 &call.namespace()?,
-                &wanted.name,
-                wanted.version,
+                &requested.name,
+                requested.version,
             )
             .await?;
         respond::ok(&Message {
@@ -205,18 +205,18 @@ impl Api {
         let FunctionRef { name, version, .. } = FunctionRef::parse(call.capture(0))?;
         body::refuse_encoding(call.request.headers())?;
         let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
-        let wanted = match version {
+        let requested = match version {
             Some(version) if matches!(body.trim_ascii(), b"" | b"{}") => {
                 RollbackRequest { version }
             }
             _ => parse_json("rollback", &body)?,
         };
-        if version.is_some_and(|version| version != wanted.version) {
+        if version.is_some_and(|version| version != requested.version) {
             return Err(ApiError::validation(
                 "the path and the body name different versions",
             ));
         }
-        if wanted.version == 0 {
+        if requested.version == 0 {
             return Err(ApiError::validation("version must be 1 or more (got 0)"));
         }
         let (copy, triggers) = self
@@ -226,13 +226,13 @@ impl Api {
                 &call.request_id,
                 &namespace,
                 &name,
-                wanted.version,
+                requested.version,
                 &call.principal,
             )
             .await?;
         let message = format!(
             "Function rolled back to version {} as version {}",
-            wanted.version, copy.function.version
+            requested.version, copy.function.version
         );
         let texts = |sources: Vec<TriggerSource>| {
             let texts = sources.iter().map(|source| source.as_str().to_owned());

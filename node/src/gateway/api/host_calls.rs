@@ -18,10 +18,10 @@ impl Api {
         body::refuse_encoding(call.request.headers())?;
         let bodies = self.platform.bodies().of(&namespace);
         let (body, _share) = call.read_counted(BODY_MAX_BYTES, bodies).await?;
-        let asked = parse_json("host call", &body)?;
+        let request = parse_json("host call", &body)?;
         drop(body);
         let host = self.platform.host_for_tests();
-        let answer = Box::pin(host.call(&call.request_id, &namespace, call.principal, asked));
-        respond::ok(&answer.await?)
+        let response = Box::pin(host.call(&call.request_id, &namespace, call.principal, request));
+        respond::ok(&response.await?)
     }
 }

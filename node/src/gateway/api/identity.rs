@@ -10,17 +10,17 @@ use orama_proto::invocation::Principal;
 use orama_proto::{ApiError, KeyLimits, Timestamp};
 
 use super::Api;
-use super::admin::body_of;
+use super::admin::read_json;
 use crate::gateway::credential::{Credentials, forbidden};
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
 
-/// How long a token that stands for an API key is valid, in seconds.
-const TOKEN_LIFE_SECS: u64 = 900;
+/// The TTL of a token that is issued for an API key, in seconds.
+const TOKEN_TTL_SECS: u64 = 900;
 
 impl Api {
     pub(super) fn who_am_i(&self, call: &Call) -> Result<HttpResponse, ApiError> {
-        let given = Credentials::find(call.request.headers())?
+        let credential = Credentials::find(call.request.headers())?
             .first
             .unwrap_or_default();
         let namespace = call.principal.namespace().map(ToString::to_string);
@@ -31,11 +31,11 @@ impl Api {
             namespace: namespace.clone(),
             ..WhoAmI::default()
         };
-        let who = match &*call.principal {
+        let identity = match &*call.principal {
             Principal::Anonymous | Principal::System => WhoAmI::default(),
             Principal::Admin => known("admin"),
             Principal::ApiKey { .. } => WhoAmI {
-                api_key: Some(mask_key(given)),
+                api_key: Some(mask_key(credential)),
                 expires_at: limits.and_then(KeyLimits::ends).map(Timestamp::secs),
                 ..known("api_key")
             },
@@ -45,12 +45,12 @@ impl Api {
                 ..self
                     .platform
                     .auth()
-                    .describe_token(given)
+                    .describe_token(credential)
                     .unwrap_or_else(|| known("jwt"))
             },
         };
         let scopes = limits.map(KeyLimits::scopes).unwrap_or_default();
-        respond::ok(&WhoAmI { scopes, ..who })
+        respond::ok(&WhoAmI { scopes, ..identity })
     }
 
     /// Issues a token for the API key itself. Its subject is the namespace, and it has the limits of the key.
@@ -61,29 +61,26 @@ impl Api {
             ));
         };
         let namespace = call.namespace()?;
-        let end = KeyLimits::of_id(key_id).ends();
-        let left = end.map_or(u64::MAX, |end| {
-            end.secs().saturating_sub(Timestamp::now().secs())
+        let expiry = KeyLimits::of_id(key_id).ends();
+        let remaining = expiry.map_or(u64::MAX, |expiry| {
+            expiry.secs().saturating_sub(Timestamp::now().secs())
         });
-        let life = Duration::from_secs(left.clamp(1, TOKEN_LIFE_SECS));
-        let token = self
-            .platform
-            .auth()
-            .token_of_key(&namespace, key_id, life)?;
+        let ttl = Duration::from_secs(remaining.clamp(1, TOKEN_TTL_SECS));
+        let token = self.platform.auth().token_of_key(&namespace, key_id, ttl)?;
         respond::ok(&TokenResponse {
             access_token: token.as_str().to_owned(),
             token_type: "Bearer".into(),
-            expires_in: life.as_secs(),
+            expires_in: ttl.as_secs(),
             namespace: namespace.into(),
         })
     }
 
-    /// Issues a token for an end user, whom the namespace's own back end has recognised.
+    /// Issues a token for an end user whom the namespace's own backend has authenticated.
     pub(super) async fn issue_users_token(&self, call: Call) -> Result<HttpResponse, ApiError> {
         let namespace = call.namespace()?;
-        let asked: CreateTokenRequest = body_of(call, "token").await?;
-        super::audited::name_resource(&asked.subject);
-        let token = self.platform.auth().issue_token(&namespace, asked)?;
+        let request: CreateTokenRequest = read_json(call, "token").await?;
+        super::audited::name_resource(&request.subject);
+        let token = self.platform.auth().issue_token(&namespace, request)?;
         respond::json(StatusCode::CREATED, &token)
     }
 

@@ -35,8 +35,8 @@ use crate::gateway::pipeline::Call;
 use crate::gateway::routes::Endpoint;
 use crate::gateway::{body, request_head, respond};
 
-/// Headers with information about the invocation.
-const OF_PLATFORM: &[&str] = &["x-request-id", "x-duration-ms", "x-orama-node"];
+/// Response headers that the platform sets and functions cannot override.
+const PLATFORM_HEADERS: &[&str] = &["x-request-id", "x-duration-ms", "x-orama-node"];
 
 /// Whether the client gave an idempotency key. The platform does not cache responses by it, but it may run the
 /// request a second time when the node that ran it is lost.
@@ -89,7 +89,7 @@ fn async_options(call: &Call) -> Result<Option<Box<InvokeOptions>>, ApiError> {
 
 impl Api {
     pub(super) async fn invoke(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
-        let target = match self.called(&call) {
+        let target = match self.resolve_target(&call) {
             Ok(target) => target,
             Err(error) => {
                 body::drain(&mut call.body).await;
@@ -112,13 +112,13 @@ impl Api {
                 .invoker()
                 .target(&call.principal, &namespace, name, version);
             let found = Box::pin(found).await?;
-            site = Box::pin(self.site_of(&found)).await?;
+            site = Box::pin(self.load_site(&found)).await?;
             known = Some(found);
         }
         if let Some(site) = &site
-            && let Some(page) = Box::pin(site.serve(&call)).await
+            && let Some(asset) = Box::pin(site.serve(&call)).await
         {
-            return Ok(page);
+            return Ok(asset);
         }
         let mut response = self
             .run(&mut call, namespace, function, known.as_deref())
@@ -132,7 +132,7 @@ impl Api {
         })
     }
 
-    /// `known` is the version that will run, as far as this node knows without asking.
+    /// `known` is the version that will run, according to this node's local metadata.
     async fn run(
         &self,
         call: &mut Call,
@@ -154,7 +154,7 @@ impl Api {
         }
         let repeatable = is_repeatable(call.request.headers());
         let bodies = self.platform.bodies().of(&namespace);
-        let later = match async_options(call) {
+        let queue_options = match async_options(call) {
             Ok(options) => options,
             Err(error) => {
                 super::quotas::drain_small_body(call).await;
@@ -162,7 +162,7 @@ impl Api {
             }
         };
         // An asynchronous invocation waits in its queue instead.
-        if later.is_none()
+        if queue_options.is_none()
             && *call.principal != Principal::Admin
             && let Err(error) = self.platform.quotas().check_invocation(namespace.as_str())
         {
@@ -191,7 +191,7 @@ impl Api {
             input,
             repeatable,
         };
-        if let Some(options) = later {
+        if let Some(options) = queue_options {
             let (events, invoker) = (self.platform.events(), self.platform.invoker());
             let accepted = Box::pin(events.invoke_async(invoker, invoke, &options)).await?;
             return respond::json(StatusCode::ACCEPTED, &accepted);
@@ -203,7 +203,7 @@ impl Api {
         }
         invoke.http_request = request.map(HttpExchange::new);
         let ended = self.platform.invoker().invoke(invoke).await?;
-        // The response to a longer call gains little, and would wait for others that are as long.
+        // After a longer invocation, batching gains little, and the response would wait behind other long invocations.
         if ended.duration_ms == 0 {
             yield_to_ready_tasks().await;
         }
@@ -239,10 +239,10 @@ impl Api {
         let own_auth = function
             .is_some_and(|function| function.spec.options.own_auth && function.spec.is_public);
         let is_shown = |value: &str| own_auth && !self.platform.auth().is_in_header(value);
-        request_head::of(&call.request, call.endpoint, call.client, &is_shown)
+        request_head::to_json(&call.request, call.endpoint, call.client, &is_shown)
     }
 
-    fn called(&self, call: &Call) -> Result<(Namespace, FunctionRef), ApiError> {
+    fn resolve_target(&self, call: &Call) -> Result<(Namespace, FunctionRef), ApiError> {
         if call.endpoint != Endpoint::Site {
             return target(call);
         }
@@ -278,16 +278,16 @@ pub(super) fn target(call: &Call) -> Result<(Namespace, FunctionRef), ApiError> 
     }
     let function = FunctionRef::parse(call.capture(0))?;
     let own = call.principal.namespace().or(call.host_namespace.as_ref());
-    let asked = match path::query(call.request.query_string(), "namespace")? {
+    let requested = match path::query(call.request.query_string(), "namespace")? {
         None => None,
         Some(text) => Some(Namespace::parse(&text)?),
     };
-    match (own, asked) {
-        (Some(own), Some(asked)) if *own != asked => Err(forbidden(
+    match (own, requested) {
+        (Some(own), Some(requested)) if *own != requested => Err(forbidden(
             "?namespace= names a different namespace than the credential or the host name",
         )),
         (Some(own), _) => Ok((own.clone(), function)),
-        (None, Some(asked)) => Ok((asked, function)),
+        (None, Some(requested)) => Ok((requested, function)),
         (None, None) => Err(ApiError::validation(
             "Namespace required: send a credential, ?namespace=NAME, or use /v1/invoke/{namespace}/{name}",
         )),
@@ -301,28 +301,28 @@ pub(super) fn completed(
     is_head: bool,
 ) -> Result<HttpResponse, ApiError> {
     let mut response = match completed.http {
-        Some(head) => chosen(head, completed.output, is_head),
+        Some(head) => custom_response(head, completed.output, is_head),
         None => output_response(completed.output, completed.duration_ms, request_id)?,
     };
     response
         .headers_mut()
         .insert(X_DURATION_MS, HeaderValue::from(completed.duration_ms));
-    name_node(&mut response, &completed.node);
+    set_node_header(&mut response, &completed.node);
     Ok(response)
 }
 
-/// Says which node ran the function.
-pub(super) fn name_node(response: &mut HttpResponse, node: &str) {
-    // A name that is no header value is left out: the response matters more.
+/// Adds the header that names the node that ran the function.
+pub(super) fn set_node_header(response: &mut HttpResponse, node: &str) {
+    // A name that is not a valid header value is omitted, so that the response can still be sent.
     if let Ok(node) = HeaderValue::from_bytes(node.as_bytes()) {
         response.headers_mut().insert(X_ORAMA_NODE, node);
     }
 }
 
-/// The response that the function chose. It cannot change the platform's own headers.
-pub(super) fn chosen(head: HttpHead, body: Bytes, is_head: bool) -> HttpResponse {
+/// Builds a response from the status and headers that the function set, except the platform's own headers.
+pub(super) fn custom_response(head: HttpHead, body: Bytes, is_head: bool) -> HttpResponse {
     let status = StatusCode::from_u16(head.status).unwrap_or(StatusCode::OK);
-    // Responses with these statuses have no body. A client would take one for the next response.
+    // These statuses allow no body. A client would read one as the start of the next response.
     let has_body = !matches!(status, StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED);
     let body = if !has_body {
         BoxBody::new(Bytes::new())
@@ -334,10 +334,10 @@ pub(super) fn chosen(head: HttpHead, body: Bytes, is_head: bool) -> HttpResponse
     let mut response = HttpResponse::with_body(status, body);
     for (name, value) in head.headers {
         let name = name.to_ascii_lowercase();
-        if belongs_to_connection(&name) || OF_PLATFORM.contains(&&*name) {
+        if belongs_to_connection(&name) || PLATFORM_HEADERS.contains(&&*name) {
             continue;
         }
-        // They were checked when the function set them.
+        // Names and values were validated when the function set them.
         if let (Ok(name), Ok(value)) = (
             HeaderName::try_from(name),
             HeaderValue::from_bytes(value.as_bytes()),
@@ -348,7 +348,7 @@ pub(super) fn chosen(head: HttpHead, body: Bytes, is_head: bool) -> HttpResponse
     response
 }
 
-/// Stands for the body that a function left out of its response to HEAD. Only the function knows its length.
+/// A placeholder for the body of a response to HEAD. Only the function knows its length.
 fn omitted_body(head: &HttpHead) -> BoxBody {
     let mut headers = head.headers.iter();
     let length = headers.find(|(name, _)| name.eq_ignore_ascii_case("content-length"));
@@ -388,7 +388,7 @@ mod tests {
 
     use super::*;
 
-    async fn body_of(output: &'static [u8]) -> Bytes {
+    async fn response_body(output: &'static [u8]) -> Bytes {
         let response =
             output_response(Bytes::from_static(output), 3, &RequestId::from("r")).unwrap();
         assert_eq!(
@@ -401,7 +401,7 @@ mod tests {
     #[actix_web::test]
     async fn json_passes_unchanged() {
         for output in ["{ \"a\" : 1 }", "42", "null", "\"é\"", " [1]\n", "1e9"] {
-            assert_eq!(body_of(output.as_bytes()).await, output);
+            assert_eq!(response_body(output.as_bytes()).await, output);
         }
         let output = Bytes::from_static(b"{}");
         let address = output.as_ptr();
@@ -411,23 +411,23 @@ mod tests {
     }
 
     #[actix_web::test]
-    async fn anything_else_is_wrapped() {
+    async fn non_json_output_is_wrapped_in_an_envelope() {
         for output in ["", "hello", "{broken", "{} {}", "01", "\u{feff}{}", "NaN"] {
             let body: InvokeText =
-                serde_json::from_slice(&body_of(output.as_bytes()).await).unwrap();
+                serde_json::from_slice(&response_body(output.as_bytes()).await).unwrap();
             assert_eq!((body.output.as_str(), body.duration_ms), (output, 3));
             assert_eq!(body.output_base64, None);
             assert_eq!(body.status, "success");
         }
         for output in [&b"\xff\x00"[..], b"\"\xff\""] {
-            let body: InvokeText = serde_json::from_slice(&body_of(output).await).unwrap();
+            let body: InvokeText = serde_json::from_slice(&response_body(output).await).unwrap();
             assert!(body.output.contains('\u{fffd}'));
             assert_eq!(body.output_base64, Some(STANDARD.encode(output)));
         }
     }
 
     #[actix_web::test]
-    async fn a_function_chooses_its_answer_but_not_the_platforms_headers() {
+    async fn function_sets_status_and_headers_except_platform_headers() {
         let header = |name: &str, value: &str| (name.to_owned(), value.to_owned());
         let head = HttpHead {
             status: 302,
@@ -440,7 +440,7 @@ mod tests {
                 header("X-Request-ID", "mine"),
             ],
         };
-        let response = chosen(head, Bytes::from_static(b"moved"), false);
+        let response = custom_response(head, Bytes::from_static(b"moved"), false);
         let headers = response.headers();
         assert_eq!(
             (response.status().as_u16(), headers.len()),

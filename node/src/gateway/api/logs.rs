@@ -17,7 +17,7 @@ use crate::gateway::path::{self, FunctionRef};
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
 
-/// Longest request or record id in a query.
+/// The longest request or record id in a query.
 const ID_MAX_CHARS: usize = 128;
 /// The parameters of a search.
 const SEARCH: &[&str] = &[
@@ -38,7 +38,7 @@ const DELETION: &[&str] = &["function", "since", "before", "all"];
 impl Api {
     pub(super) async fn search_logs(&self, call: &Call) -> Result<HttpResponse, ApiError> {
         let text = call.request.query_string();
-        only(text, SEARCH)?;
+        reject_unknown_parameters(text, SEARCH)?;
         let mut query = search(text, call.namespace()?)?;
         query.function = function(text)?;
         let found = self.platform.logs().query(query).await?;
@@ -53,12 +53,12 @@ impl Api {
 
     pub(super) async fn delete_logs(&self, call: &Call) -> Result<HttpResponse, ApiError> {
         let text = call.request.query_string();
-        only(text, DELETION)?;
+        reject_unknown_parameters(text, DELETION)?;
         let range = JournalRange {
             namespace: call.namespace()?,
             function: function(text)?,
-            from: moment(text, "since")?,
-            before: moment(text, "before")?,
+            from: id_bound(text, "since")?,
+            before: id_bound(text, "before")?,
         };
         let is_all = range.function.is_none() && range.from.is_none() && range.before.is_none();
         if is_all && !path::flag(text, "all")? {
@@ -110,8 +110,8 @@ impl Api {
     }
 }
 
-/// Rejects parameters that would be ignored: a response that has more than was asked for looks like a result.
-pub(super) fn only(query: &str, known: &[&str]) -> Result<(), ApiError> {
+/// Rejects unknown parameters, because an ignored filter would return too many records without any warning.
+pub(super) fn reject_unknown_parameters(query: &str, known: &[&str]) -> Result<(), ApiError> {
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
         let name = path::decode(pair.split('=').next().unwrap_or_default(), true)?;
         if !known.contains(&&*name) {
@@ -130,7 +130,7 @@ fn function(query: &str) -> Result<Option<FunctionName>, ApiError> {
         .transpose()
 }
 
-/// What a search asks for, but for the function.
+/// Parses all search parameters except `function`.
 fn search(query: &str, namespace: Namespace) -> Result<JournalQuery, ApiError> {
     let limit = match number(query, "limit")? {
         None => LOGS_DEFAULT,
@@ -168,8 +168,8 @@ fn search(query: &str, namespace: Namespace) -> Result<JournalQuery, ApiError> {
     });
     Ok(JournalQuery {
         limit,
-        after: id(query, "after")?.max(moment(query, "since")?),
-        before: moment(query, "before")?,
+        after: id(query, "after")?.max(id_bound(query, "since")?),
+        before: id_bound(query, "before")?,
         request_id: id(query, "request_id")?.map(|id| RequestId::from(id.as_str())),
         trace: trace.transpose()?,
         statuses,
@@ -180,9 +180,9 @@ fn search(query: &str, namespace: Namespace) -> Result<JournalQuery, ApiError> {
 }
 
 pub(super) fn number(query: &str, name: &str) -> Result<Option<u64>, ApiError> {
-    let wrong = |_| ApiError::validation(format!("{name} must be a whole number"));
+    let invalid = |_| ApiError::validation(format!("{name} must be a whole number"));
     let text = path::query(query, name)?;
-    text.map(|text| text.parse().map_err(wrong)).transpose()
+    text.map(|text| text.parse().map_err(invalid)).transpose()
 }
 
 fn id(query: &str, name: &str) -> Result<Option<String>, ApiError> {
@@ -194,8 +194,8 @@ fn id(query: &str, name: &str) -> Result<Option<String>, ApiError> {
     }
 }
 
-/// A moment as the first record id that it can have: ids sort by time, and a page ends at one.
-fn moment(query: &str, name: &str) -> Result<Option<String>, ApiError> {
+/// Converts a time to the lowest record id of that time. Ids sort by time, so a pagination cursor is accepted too.
+fn id_bound(query: &str, name: &str) -> Result<Option<String>, ApiError> {
     let Some(text) = path::query(query, name)? else {
         return Ok(None);
     };
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_are_clamped_and_all_else_is_strict() {
+    fn limit_is_clamped_and_invalid_parameters_are_rejected() {
         let limit = |query| parse(query).map(|query| query.limit);
         assert_eq!(limit(""), Ok(50));
         assert_eq!(limit("limit=7"), Ok(7));
@@ -260,17 +260,23 @@ mod tests {
         }
         assert!(path::flag("wasm_only=1", "wasm_only").unwrap());
         assert!(path::flag("wasm_only=yes", "wasm_only").is_err());
-        assert!(only("since=1h&&text=a%26b", SEARCH).is_ok());
-        let refused = only("sinse=1h", SEARCH).unwrap_err().message;
+        assert!(reject_unknown_parameters("since=1h&&text=a%26b", SEARCH).is_ok());
+        let rejection = reject_unknown_parameters("sinse=1h", SEARCH)
+            .unwrap_err()
+            .message;
         assert!(
-            refused.contains("\"sinse\"") && refused.contains("since"),
-            "{refused}"
+            rejection.contains("\"sinse\"") && rejection.contains("since"),
+            "{rejection}"
         );
     }
 
     #[test]
-    fn times_become_the_first_id_that_they_can_have() {
-        let at = |text: &str| moment(&format!("since={text}"), "since").unwrap().unwrap();
+    fn times_are_converted_to_record_id_bounds() {
+        let at = |text: &str| {
+            id_bound(&format!("since={text}"), "since")
+                .unwrap()
+                .unwrap()
+        };
         let day = first_id_at(1_769_817_600_000);
         assert_eq!(at("2026-01-31"), day);
         assert_eq!(at("2026-01-31T00:00:00Z"), day);
@@ -282,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn a_search_says_what_it_asks_for() {
+    fn search_filters_are_parsed_from_the_query() {
         let query =
             parse("after=a&request_id=r%31&status=failed&version=3&text=order+4711").unwrap();
         assert_eq!(query.after.as_deref(), Some("a"));

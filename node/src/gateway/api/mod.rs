@@ -60,7 +60,7 @@ pub(crate) struct Api {
     health: Health,
     /// The memory for modules that are being deployed.
     uploads: BodyMemory,
-    /// Largest body of an invocation.
+    /// The largest body of an invocation.
     body_max_bytes: usize,
     sockets: Arc<Sockets>,
     sign_in: Arc<SignIn>,

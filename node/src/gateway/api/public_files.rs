@@ -17,14 +17,14 @@ use crate::gateway::{download, path, respond};
 impl Api {
     pub(super) async fn file_url(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
-        let asked: FileUrlRequest = parse_json("url", &body)?;
-        super::audited::name_resource(&asked.cid);
+        let request: FileUrlRequest = parse_json("url", &body)?;
+        super::audited::name_resource(&request.cid);
         let namespace = call.namespace()?;
-        let made = self
+        let url = self
             .platform
             .storage()
-            .public_url(caller(&call, &namespace), asked);
-        respond::ok(&made.await.map_err(storage::api_error)?)
+            .public_url(caller(&call, &namespace), request);
+        respond::ok(&url.await.map_err(storage::api_error)?)
     }
 
     pub(super) async fn public_file(&self, call: &Call) -> Result<HttpResponse, ApiError> {
@@ -47,24 +47,24 @@ impl Api {
         let (record, file) = opened.map_err(storage::api_error)?;
         storage.note_read(&namespace, &record);
 
-        let kept = match until.map(|until| until.saturating_sub(Timestamp::now().secs())) {
+        let cache_control = match until.map(|until| until.saturating_sub(Timestamp::now().secs())) {
             None => "public, max-age=31536000, immutable".to_owned(),
-            Some(left) => format!("private, max-age={left}, immutable"),
+            Some(remaining) => format!("private, max-age={remaining}, immutable"),
         };
         // On any other host, scripts in the file would run in an origin that belongs to others too.
-        let is_shown =
+        let is_inline =
             media_type::is_passive(&kind) || call.host_namespace.as_ref() == Some(&namespace);
-        let shown = if is_shown { "inline" } else { "attachment" };
+        let disposition = if is_inline { "inline" } else { "attachment" };
         let mut response = file_response(
             call,
             &record,
             file,
             &media_type::header(&kind),
-            &kept,
-            shown,
+            &cache_control,
+            disposition,
         );
         download::set(&mut response, X_FRAME_OPTIONS, "SAMEORIGIN");
-        if !is_shown {
+        if !is_inline {
             download::set(&mut response, CONTENT_SECURITY_POLICY, "sandbox");
         }
         Ok(response)

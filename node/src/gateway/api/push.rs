@@ -27,12 +27,12 @@ impl Api {
 
     pub(super) async fn set_push_config(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let namespace = call.namespace()?;
-        let given: SetPushConfigRequest = read(&mut call, PUSH_CONFIG_MAX_BYTES).await?;
+        let request: SetPushConfigRequest = read(&mut call, PUSH_CONFIG_MAX_BYTES).await?;
         let by = call.principal.wallet();
         let set = self
             .platform
             .push()
-            .set_config(&call.request_id, &namespace, given, by);
+            .set_config(&call.request_id, &namespace, request, by);
         respond::ok(&set.await?)
     }
 
@@ -50,19 +50,19 @@ impl Api {
         let devices = self
             .platform
             .push()
-            .devices(asker(call, namespace), user)
+            .devices(sql_caller(call, namespace), user)
             .await?;
         respond::ok(&DeviceList { devices })
     }
 
     pub(super) async fn register_device(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
-        let given: RegisterDeviceRequest = read(&mut call, PUSH_DEVICE_MAX_BYTES).await?;
-        let device_id = given.device_id.clone();
+        let request: RegisterDeviceRequest = read(&mut call, PUSH_DEVICE_MAX_BYTES).await?;
+        let device_id = request.device_id.clone();
         let (namespace, user) = user(&call)?;
-        let registered = self
-            .platform
-            .push()
-            .register_device(asker(&call, namespace), user, given);
+        let registered =
+            self.platform
+                .push()
+                .register_device(sql_caller(&call, namespace), user, request);
         respond::ok(&RegisterDeviceResponse {
             status: "ok".into(),
             id: registered.await?,
@@ -74,21 +74,21 @@ impl Api {
         let (namespace, user) = user(call)?;
         self.platform
             .push()
-            .delete_device(asker(call, namespace), user, call.capture(0))
+            .delete_device(sql_caller(call, namespace), user, call.capture(0))
             .await?;
         done("ok")
     }
 
     pub(super) async fn send_push(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let namespace = call.namespace()?;
-        let asked: SendPushRequest = read(&mut call, PUSH_SEND_MAX_BYTES).await?;
-        if asked.user_id.is_empty() && asked.notification.push_token.is_none() {
+        let request: SendPushRequest = read(&mut call, PUSH_SEND_MAX_BYTES).await?;
+        if request.user_id.is_empty() && request.notification.push_token.is_none() {
             return Err(ApiError::validation("user_id required"));
         }
         let sent = self.platform.push().send(
-            asker(&call, &namespace),
-            &asked.user_id,
-            &asked.notification,
+            sql_caller(&call, &namespace),
+            &request.user_id,
+            &request.notification,
         );
         let report = sent.await?;
         match failure(&report) {
@@ -114,7 +114,7 @@ fn done(status: &str) -> Result<HttpResponse, ApiError> {
     })
 }
 
-/// What services left out, each once.
+/// The distinct messages about fields that push services omitted.
 fn notes(report: PushReport) -> Vec<String> {
     let results = report.results.into_iter().filter(|result| result.success);
     let notes: BTreeSet<String> = results.filter_map(|result| result.message).collect();
@@ -127,38 +127,38 @@ fn user(call: &Call) -> Result<(&Namespace, &str), ApiError> {
         Principal::Jwt {
             namespace, subject, ..
         } => Ok((namespace, subject)),
-        // The policy has refused it before.
+        // The route's policy has already rejected other callers.
         _ => Err(unauthorized(
             "devices belong to users: send an end user's token",
         )),
     }
 }
 
-fn asker<'a>(call: &'a Call, namespace: &'a Namespace) -> SqlCaller<'a> {
+fn sql_caller<'a>(call: &'a Call, namespace: &'a Namespace) -> SqlCaller<'a> {
     SqlCaller::new(namespace, &call.request_id)
 }
 
 /// The error for the client when not all devices got the notification.
 fn failure(report: &PushReport) -> Option<ApiError> {
     if !report.configured {
-        let why = report.error.clone().unwrap_or_default();
-        return Some(ApiError::new(ErrorCode::ServiceUnavailable, why));
+        let reason = report.error.clone().unwrap_or_default();
+        return Some(ApiError::new(ErrorCode::ServiceUnavailable, reason));
     }
     let failed = report
         .results
         .iter()
         .filter(|result| !result.success && !result.unregistered);
-    let told: Vec<_> = failed
+    let failures: Vec<_> = failed
         .map(|result| {
-            let why = result.message.as_deref().unwrap_or_default();
-            format!("{:?}: {why}", result.device_id)
+            let reason = result.message.as_deref().unwrap_or_default();
+            format!("{:?}: {reason}", result.device_id)
         })
         .collect();
-    (!told.is_empty()).then(|| {
-        let (failed, all) = (told.len(), report.devices_attempted);
+    (!failures.is_empty()).then(|| {
+        let (failed, all) = (failures.len(), report.devices_attempted);
         let text = format!(
             "{failed} of {all} devices did not get the notification. {}",
-            told.join("; ")
+            failures.join("; ")
         );
         ApiError::new(ErrorCode::UpstreamFailed, text)
     })

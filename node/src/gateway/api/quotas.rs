@@ -7,7 +7,7 @@ use orama_proto::limits::KIB;
 use orama_proto::quotas::Limit;
 use orama_proto::{ApiError, Namespace};
 
-use super::admin::{body_of, message};
+use super::admin::{message, read_json};
 use super::{Api, Endpoint};
 use crate::gateway::pipeline::Call;
 use crate::gateway::{body, respond};
@@ -123,25 +123,28 @@ impl Api {
     }
 
     /// The namespace in the path; `None` on the routes of the defaults.
-    async fn limited(&self, call: &Call) -> Result<Option<Namespace>, ApiError> {
+    async fn namespace_in_path(&self, call: &Call) -> Result<Option<Namespace>, ApiError> {
         match call.captures.is_empty() {
             true => Ok(None),
-            false => self.existing(call).await.map(Some),
+            false => self.existing_namespace(call).await.map(Some),
         }
     }
 
     pub(super) async fn limits(&self, call: &Call) -> Result<HttpResponse, ApiError> {
         self.await_consistency(call).await?;
-        let namespace = self.limited(call).await?;
+        let namespace = self.namespace_in_path(call).await?;
         let admin = self.platform.admin();
         respond::ok(&admin.limits(&call.request_id, namespace.as_ref()).await)
     }
 
     pub(super) async fn set_limits(&self, call: Call) -> Result<HttpResponse, ApiError> {
-        let (namespace, request_id) = (self.limited(&call).await?, call.request_id.clone());
-        let asked: SetLimitsRequest = body_of(call, "limits").await?;
+        let (namespace, request_id) = (
+            self.namespace_in_path(&call).await?,
+            call.request_id.clone(),
+        );
+        let request: SetLimitsRequest = read_json(call, "limits").await?;
         let (admin, namespace) = (self.platform.admin(), namespace.as_ref());
-        admin.set_limits(&request_id, namespace, &asked).await?;
+        admin.set_limits(&request_id, namespace, &request).await?;
         respond::ok(&admin.limits(&request_id, namespace).await)
     }
 
@@ -150,7 +153,7 @@ impl Api {
         call: &Call,
         suspended: bool,
     ) -> Result<HttpResponse, ApiError> {
-        let namespace = self.existing(call).await?;
+        let namespace = self.existing_namespace(call).await?;
         let admin = self.platform.admin();
         admin
             .set_suspended(&call.request_id, &namespace, suspended)

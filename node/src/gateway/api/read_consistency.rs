@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_wait_unless_they_say_not_to() {
+    fn reads_are_linearizable_by_default() {
         let level = |query| Level::parse(query).map_err(|e| e.code.status());
         assert_eq!(level(""), Ok(Level::Linearizable));
         assert_eq!(level("limit=1&level=linearizable"), Ok(Level::Linearizable));

@@ -37,12 +37,12 @@ impl Api {
         let namespace = call.namespace()?;
         body::refuse_encoding(call.request.headers())?;
         let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
-        let asked: SetSecretRequest = parse_json("secret", &body)?;
-        let value = Zeroizing::new(asked.value.into_bytes());
-        if asked.name.is_empty() {
+        let request: SetSecretRequest = parse_json("secret", &body)?;
+        let value = Zeroizing::new(request.value.into_bytes());
+        if request.name.is_empty() {
             return Err(ApiError::validation("secret name required"));
         }
-        let name = SecretName::parse(&asked.name)?;
+        let name = SecretName::parse(&request.name)?;
         self.platform
             .secrets()
             .set_secret(&call.request_id, &namespace, &name, value)

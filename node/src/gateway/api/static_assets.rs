@@ -30,12 +30,12 @@ use crate::gateway::{path, request_head};
 
 const INDEX: &str = "index.html";
 const NOT_FOUND: &str = "404.html";
-/// The server copies what it is given into a buffer of the connection, so a large file is given in pieces.
-const PIECE_BYTES: usize = 64 * KIB;
+/// The server copies each chunk into the connection's buffer, so large files are split.
+const CHUNK_BYTES: usize = 64 * KIB;
 
 /// The static assets of the version that a request is for.
 pub(super) struct Site {
-    pages: Arc<Assets>,
+    assets: Arc<Assets>,
     is_public: bool,
     is_spa: bool,
     /// Whether `_headers` and `_redirects` are applied.
@@ -44,7 +44,7 @@ pub(super) struct Site {
 
 impl Api {
     /// The static assets of a version that the caller may invoke, if it has any.
-    pub(super) async fn site_of(
+    pub(super) async fn load_site(
         &self,
         function: &FunctionVersion,
     ) -> Result<Option<Site>, ApiError> {
@@ -52,7 +52,7 @@ impl Api {
             return Ok(None);
         };
         Ok(Some(Site {
-            pages: self.platform.assets().get(archive).await?,
+            assets: self.platform.assets().get(archive).await?,
             is_public: function.spec.is_public
                 && !function.spec.is_internal
                 && function.spec.options.invocable_by.is_empty(),
@@ -65,53 +65,55 @@ impl Api {
 impl Site {
     /// The response to a GET, unless the function must handle it.
     pub(super) async fn serve(&self, call: &Call) -> Option<HttpResponse> {
-        let (whole, query) = (call.request.uri().path(), call.request.query_string());
-        let own = path::decode(request_head::own_path(whole, call.endpoint), false).ok()?;
-        let (page, folder) = (self.file(&own), self.file(&format!("{own}/")));
-        let has_file = page.or(folder).is_some();
+        let (full_path, query) = (call.request.uri().path(), call.request.query_string());
+        let site_path =
+            path::decode(request_head::own_path(full_path, call.endpoint), false).ok()?;
+        let (asset, folder) = (self.file(&site_path), self.file(&format!("{site_path}/")));
+        let has_file = asset.or(folder).is_some();
         match self
             .rules()
-            .and_then(|rules| rules.action(&own, query, has_file))
+            .and_then(|rules| rules.action(&site_path, query, has_file))
         {
             Some(Action::Redirect { status, location }) => {
                 let prefix = match location.starts_with('/') {
-                    true => request_head::prefix(whole, call.endpoint),
+                    true => request_head::prefix(full_path, call.endpoint),
                     false => "",
                 };
                 let status = StatusCode::from_u16(status).ok()?;
                 return Some(redirect(status, &format!("{prefix}{location}")));
             }
             Some(Action::Rewrite { status, path }) => {
-                let page = self
+                let asset = self
                     .file(&path)
                     .or_else(|| self.file(&format!("{path}/")))?;
                 return Some(match status {
-                    404 => self.not_found(call, page),
-                    _ => self.page(call, page).await,
+                    404 => self.not_found(call, asset),
+                    _ => self.asset(call, asset).await,
                 });
             }
             None => {}
         }
-        // Links in the page of a folder are relative to it only when its address ends with a slash.
-        if let Some(page) = page.filter(|_| own.ends_with('/') == whole.ends_with('/')) {
-            return Some(self.page(call, page).await);
+        // Relative links in a folder's index page only work if its URL ends with a slash.
+        if let Some(asset) = asset.filter(|_| site_path.ends_with('/') == full_path.ends_with('/'))
+        {
+            return Some(self.asset(call, asset).await);
         }
-        let last = whole.rsplit('/').next().unwrap_or_default();
+        let last = full_path.rsplit('/').next().unwrap_or_default();
         let to = match query {
             "" => format!("./{last}/"),
             query => format!("./{last}/?{query}"),
         };
-        // Not for ever: the next version may have a file of this name.
+        // The redirect is temporary, because the next version may have a file with this name.
         has_file.then(|| redirect(StatusCode::TEMPORARY_REDIRECT, &to))
     }
 
     fn rules(&self) -> Option<&AssetRules> {
-        self.has_rules.then_some(&self.pages.rules)
+        self.has_rules.then_some(&self.assets.rules)
     }
 
     /// The file at a decoded path.
     fn file(&self, path: &str) -> Option<&Asset> {
-        let (files, name) = (&self.pages.files, path.strip_prefix('/')?);
+        let (files, name) = (&self.assets.files, path.strip_prefix('/')?);
         if self.has_rules && asset_rules::FILES.contains(&name) {
             return None;
         }
@@ -123,23 +125,23 @@ impl Site {
         }
     }
 
-    async fn page(&self, call: &Call, page: &Asset) -> HttpResponse {
+    async fn asset(&self, call: &Call, asset: &Asset) -> HttpResponse {
         let headers = call.request.headers();
         let gzip = match accepts(headers, ACCEPT_ENCODING, "gzip") && !headers.contains_key(RANGE) {
-            true => page.gzip().await,
+            true => asset.gzip().await,
             false => None,
         };
-        let (content, ending) = match &gzip {
-            Some(packed) => (packed, "-gzip"),
-            None => (&page.content, ""),
+        let (content, suffix) = match &gzip {
+            Some(compressed) => (compressed, "-gzip"),
+            None => (&asset.content, ""),
         };
         let download = Download {
-            tag: &format!("\"{:032x}{ending}\"", page.hash),
+            tag: &format!("\"{:032x}{suffix}\"", asset.hash),
             bytes: content.len() as u64,
-            content_type: &media_type::header(page.media_type),
+            content_type: &media_type::header(asset.media_type),
             cache_control: self.cache_control(),
         };
-        let part = |from, until| pieces(content.slice(from as usize..until as usize));
+        let part = |from, until| chunks(content.slice(from as usize..until as usize));
         let mut response = download.to_response(call, part);
         set(&mut response, VARY, "Accept-Encoding");
         if gzip.is_some() && response.status().is_success() {
@@ -169,9 +171,9 @@ impl Site {
         if !wanted {
             return response;
         }
-        let mut response = match (self.file("/"), self.pages.files.get(NOT_FOUND)) {
-            (Some(app), _) if self.is_spa => self.page(call, app).await,
-            (_, Some(page)) => self.not_found(call, page),
+        let mut response = match (self.file("/"), self.assets.files.get(NOT_FOUND)) {
+            (Some(app), _) if self.is_spa => self.asset(call, app).await,
+            (_, Some(asset)) => self.not_found(call, asset),
             _ => return response,
         };
         let headers = response.headers_mut();
@@ -179,14 +181,14 @@ impl Site {
         response
     }
 
-    fn not_found(&self, call: &Call, page: &Asset) -> HttpResponse {
-        let body = SizedStream::new(page.content.len() as u64, pieces(page.content.clone()));
+    fn not_found(&self, call: &Call, asset: &Asset) -> HttpResponse {
+        let body = SizedStream::new(asset.content.len() as u64, chunks(asset.content.clone()));
         let mut response =
             HttpResponse::with_body(StatusCode::NOT_FOUND, body).map_into_boxed_body();
         set(
             &mut response,
             CONTENT_TYPE,
-            &media_type::header(page.media_type),
+            &media_type::header(asset.media_type),
         );
         set(&mut response, CACHE_CONTROL, self.cache_control());
         self.add_headers(call, &mut response);
@@ -197,11 +199,11 @@ impl Site {
     fn add_headers(&self, call: &Call, response: &mut HttpResponse) {
         set(response, X_FRAME_OPTIONS, "SAMEORIGIN");
         let Some(rules) = self.rules() else { return };
-        let own = request_head::own_path(call.request.uri().path(), call.endpoint);
-        let own = path::decode(own, false).unwrap_or(own.into());
+        let site_path = request_head::own_path(call.request.uri().path(), call.endpoint);
+        let site_path = path::decode(site_path, false).unwrap_or(site_path.into());
         // Caches need the platform's `Vary`, so a rule only adds to it.
         let mut replaced = vec![VARY];
-        for (name, value) in rules.headers(&own) {
+        for (name, value) in rules.headers(&site_path) {
             // Names and values were checked by the deploy.
             let Ok(name) = HeaderName::try_from(name.as_str()) else {
                 continue;
@@ -224,10 +226,10 @@ fn redirect(status: StatusCode, location: &str) -> HttpResponse {
     response
 }
 
-fn pieces(mut content: Bytes) -> impl Stream<Item = Result<Bytes, ApiError>> + use<> {
+fn chunks(mut content: Bytes) -> impl Stream<Item = Result<Bytes, ApiError>> + use<> {
     stream::iter(std::iter::from_fn(move || {
-        let piece = content.split_to(content.len().min(PIECE_BYTES));
-        (!piece.is_empty()).then_some(Ok(piece))
+        let chunk = content.split_to(content.len().min(CHUNK_BYTES));
+        (!chunk.is_empty()).then_some(Ok(chunk))
     }))
 }
 

@@ -1,4 +1,4 @@
-//! `/v1/stats`, `/v1/admin/stats` and `/v1/admin/warnings`: the last hour, and what the operator should fix.
+//! `/v1/stats`, `/v1/admin/stats` and `/v1/admin/warnings`: statistics of the last hour, and cluster problems.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use orama_proto::backup::LAST_BACKUP;
 use orama_proto::{ApiError, FunctionName, Namespace, Timestamp};
 
 use super::Api;
-use super::logs::only;
+use super::logs::reject_unknown_parameters;
 use crate::gateway::pipeline::Call;
 use crate::gateway::{path, respond};
 
@@ -19,7 +19,7 @@ const LAST_BACKUP_TIMEOUT: Duration = Duration::from_secs(2);
 impl Api {
     pub(super) async fn own_stats(&self, call: &Call) -> Result<HttpResponse, ApiError> {
         let query = call.request.query_string();
-        only(query, &["function", "minutes"])?;
+        reject_unknown_parameters(query, &["function", "minutes"])?;
         let function = path::query(query, "function")?;
         let gathered = self.platform.statistics().gather(StatsQuery {
             namespace: Some(call.namespace()?),
@@ -31,7 +31,7 @@ impl Api {
 
     pub(super) async fn cluster_stats(&self, call: &Call) -> Result<HttpResponse, ApiError> {
         let query = call.request.query_string();
-        only(query, &["namespace", "minutes"])?;
+        reject_unknown_parameters(query, &["namespace", "minutes"])?;
         let namespace = path::query(query, "namespace")?;
         let gathered = self.platform.statistics().gather(StatsQuery {
             namespace: namespace.map(|it| Namespace::parse(&it)).transpose()?,

@@ -19,13 +19,16 @@ fn contact(cluster: &Cluster) -> Option<Contact> {
     let own = cluster.node_id();
     let linked: Vec<NodeId> = cluster.linked().iter().map(|m| m.id).collect();
     let voters = cluster.voters();
-    // A worker is no member.
+    // A worker is not a member.
     let itself = usize::from(!cluster.is_worker());
-    let here = |id: &NodeId| *id == own || linked.contains(id);
+    let is_reachable = |id: &NodeId| *id == own || linked.contains(id);
     Some(Contact {
         members: cluster.others().len() + itself,
         linked: linked.len() + itself,
-        majority: is_quorum(voters.iter().filter(|id| here(id)).count(), voters.len()),
+        majority: is_quorum(
+            voters.iter().filter(|id| is_reachable(id)).count(),
+            voters.len(),
+        ),
     })
 }
 
@@ -48,8 +51,8 @@ impl Api {
             return Err(ApiError::new(ErrorCode::ServiceUnavailable, message).after(5.0));
         }
         let cluster = contact(self.platform.cluster());
-        // Still 200: cut off from the quorum, the node runs functions as before,
-        // and taking it out of a balancer would only make things worse.
+        // This still returns 200. A node without a quorum keeps running functions, so the load balancer should keep
+        // using it.
         let degraded = cluster.as_ref().is_some_and(|c| !c.majority);
         let status = match degraded {
             true => "degraded",
@@ -98,7 +101,7 @@ impl Api {
         respond::ok(&Version {
             version: env!("CARGO_PKG_VERSION").into(),
             commit: COMMIT.into(),
-            // Never the clock of the build: two builds of one commit are alike.
+            // The build's clock is never used, so that builds are reproducible.
             build_time: option_env!("ORAMA_BUILD_TIME").unwrap_or("unknown").into(),
             tzdb: Schedule::tzdb_version().into(),
             started_at: self.health.started_at(),
@@ -116,7 +119,7 @@ mod tests {
 
     /// Another commit may be checked out since the build, so this only tests that the commit exists.
     #[test]
-    fn the_commit_is_one_of_this_repository() {
+    fn build_commit_exists_in_the_repository() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
         if !root.join(".git").exists() {
             println!("skipped: these sources have no repository; the build was told {COMMIT}");
@@ -130,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn half_is_no_majority() {
+    fn half_of_the_voters_is_not_a_quorum() {
         for (part, whole, majority) in [(1, 1, true), (1, 2, false), (2, 3, true), (2, 4, false)] {
             assert_eq!(is_quorum(part, whole), majority, "{part} of {whole}");
         }

@@ -22,16 +22,16 @@ use super::Api;
 use crate::gateway::body::{self, parse_json};
 use crate::gateway::download::{self, Download};
 use crate::gateway::headers::CONTENT_DISPOSITION;
-use crate::gateway::multipart::{Source, is_form, step};
+use crate::gateway::multipart::{Source, is_form, with_stall_timeout};
 use crate::gateway::pipeline::Call;
 use crate::gateway::{path, respond};
 
-/// Largest body with a file in JSON.
+/// The largest body with a file in JSON.
 const JSON_UPLOAD_MAX_BYTES: usize = 16 * MIB;
-/// Most bytes of a form besides its file.
+/// The maximum size of a form besides its file.
 const FORM_BYTES: u64 = 4 * KIB as u64;
-/// Pieces that are read in advance for a client. This limits the memory for slow clients.
-const AHEAD: usize = 2;
+/// The number of chunks that are read ahead. This bounds the memory that a slow client holds.
+const READ_AHEAD_CHUNKS: usize = 2;
 
 fn page_length(query: &str) -> Result<usize, ApiError> {
     let limit = path::number(query, "limit")?.map_or(Ok(FILES_LISTED), usize::try_from);
@@ -48,7 +48,7 @@ impl Api {
                 actix_web::dev::Payload::None,
             ));
             let record = self.upload_form(&call, &source).await;
-            // Reads the bytes after the form, or the rest of a refused one.
+            // Drains the bytes after the form, or the rest of a rejected form.
             body::drain(&mut source).await;
             record?
         } else {
@@ -71,15 +71,16 @@ impl Api {
         let mut parts = Multipart::new(call.request.headers(), source.clone());
         let mut file: Option<(Upload, String)> = None;
         let mut pin = true;
-        while let Some(field) = step(parts.try_next()).await? {
+        while let Some(field) = with_stall_timeout(parts.try_next()).await? {
             match field.name().unwrap_or_default() {
                 "file" if file.is_none() => {
-                    let announced = body::announced(call.request.headers());
-                    // The form itself takes a little of it.
-                    let least = announced.map(|bytes| (bytes as u64).saturating_sub(FORM_BYTES));
-                    let upload = self.platform.storage().begin(caller, least).await;
+                    let content_length = body::content_length(call.request.headers());
+                    // The content length includes the form's own overhead.
+                    let min_bytes =
+                        content_length.map(|bytes| (bytes as u64).saturating_sub(FORM_BYTES));
+                    let upload = self.platform.storage().begin(caller, min_bytes).await;
                     let name = file_name(&field);
-                    let upload = take(field, upload.map_err(storage::api_error)?).await?;
+                    let upload = write_field(field, upload.map_err(storage::api_error)?).await?;
                     file = Some((upload, name));
                 }
                 "pin" => pin = flag(field).await?,
@@ -102,8 +103,8 @@ impl Api {
         let namespace = call.namespace()?;
         let bodies = self.platform.bodies().of(&namespace);
         let (body, _share) = call.read_counted(JSON_UPLOAD_MAX_BYTES, bodies).await?;
-        let asked: UploadRequest = parse_json("upload", &body)?;
-        let data = STANDARD.decode(&asked.data);
+        let request: UploadRequest = parse_json("upload", &body)?;
+        let data = STANDARD.decode(&request.data);
         let data = data.map_err(|_| ApiError::validation("data is not valid base64"))?;
         let caller = caller(call, &namespace);
         let storage = self.platform.storage();
@@ -111,7 +112,7 @@ impl Api {
             let mut upload = storage.begin(caller, Some(data.len() as u64)).await?;
             upload.write(data.into()).await?;
             upload
-                .finish(caller, &asked.name, asked.pin.unwrap_or(true))
+                .finish(caller, &request.name, request.pin.unwrap_or(true))
                 .await
         };
         store.await.map_err(storage::api_error)
@@ -131,12 +132,20 @@ impl Api {
         if is_use {
             storage.note_read(&namespace, &record);
         }
-        // A file never changes under its content id. It is for those alone who may read it.
-        let (kind, kept) = (
+        // A content id always has the same contents. Only authorized callers may read them, so shared caches must not
+        // store them.
+        let (kind, cache_control) = (
             "application/octet-stream",
             "private, max-age=31536000, immutable",
         );
-        Ok(file_response(call, &record, file, kind, kept, "attachment"))
+        Ok(file_response(
+            call,
+            &record,
+            file,
+            kind,
+            cache_control,
+            "attachment",
+        ))
     }
 
     pub(super) async fn file_status(&self, call: &Call) -> Result<HttpResponse, ApiError> {
@@ -193,11 +202,11 @@ impl Api {
 
     pub(super) async fn pin(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
-        let asked: PinRequest = parse_json("pin", &body)?;
+        let request: PinRequest = parse_json("pin", &body)?;
         let namespace = call.namespace()?;
         let storage = self.platform.storage();
-        let name = asked.name.as_deref();
-        let pinned = storage.pin(caller(&call, &namespace), &asked.cid, name);
+        let name = request.name.as_deref();
+        let pinned = storage.pin(caller(&call, &namespace), &request.cid, name);
         let record = pinned.await.map_err(storage::api_error)?;
         respond::ok(&Pinned {
             cid: record.cid,
@@ -250,13 +259,13 @@ pub(super) fn caller<'a>(call: &'a Call, namespace: &'a orama_proto::Namespace) 
 
 /// The name as the client sent it, without the directories that some clients add.
 fn file_name(field: &Field) -> String {
-    let given = field.content_disposition();
-    // Some clients have the real one here, and in the other field what old servers can read.
-    let extended = given.and_then(|given| given.get_filename_ext());
+    let header = field.content_disposition();
+    // Some clients send the real name in `filename*`, and an ASCII fallback in `filename`.
+    let extended = header.and_then(|header| header.get_filename_ext());
     let extended = extended.and_then(|name| String::from_utf8(name.value.clone()).ok());
     let plain = || {
-        given
-            .and_then(|given| given.get_filename())
+        header
+            .and_then(|header| header.get_filename())
             .map(str::to_owned)
     };
     extended
@@ -268,14 +277,14 @@ fn file_name(field: &Field) -> String {
         .to_owned()
 }
 
-async fn take(mut field: Field, mut upload: Upload) -> Result<Upload, ApiError> {
-    let (begun, mut came) = (Instant::now(), 0);
-    while let Some(bytes) = step(field.try_next()).await? {
-        came += bytes.len() as u64;
-        if body::is_too_slow(begun, came) {
+async fn write_field(mut field: Field, mut upload: Upload) -> Result<Upload, ApiError> {
+    let (started, mut received) = (Instant::now(), 0);
+    while let Some(bytes) = with_stall_timeout(field.try_next()).await? {
+        received += bytes.len() as u64;
+        if body::is_too_slow(started, received) {
             return Err(ApiError::validation(format!(
-                "the upload is too slow: {came} bytes in {} s",
-                begun.elapsed().as_secs()
+                "the upload is too slow: {received} bytes in {} s",
+                started.elapsed().as_secs()
             )));
         }
         upload.write(bytes).await.map_err(storage::api_error)?;
@@ -285,7 +294,7 @@ async fn take(mut field: Field, mut upload: Upload) -> Result<Upload, ApiError> 
 
 async fn flag(mut field: Field) -> Result<bool, ApiError> {
     let mut text = Vec::new();
-    while let Some(bytes) = step(field.try_next()).await? {
+    while let Some(bytes) = with_stall_timeout(field.try_next()).await? {
         text.extend_from_slice(&bytes);
         if text.len() > 16 {
             break;
@@ -298,14 +307,14 @@ async fn flag(mut field: Field) -> Result<bool, ApiError> {
     }
 }
 
-/// The response with a file. `shown` is `attachment` or `inline`.
+/// The response with a file. `disposition_type` is `attachment` or `inline`.
 pub(super) fn file_response(
     call: &Call,
     record: &FileRecord,
     file: OpenFile,
     content_type: &str,
     cache_control: &str,
-    shown: &str,
+    disposition_type: &str,
 ) -> HttpResponse {
     let download = Download {
         tag: &format!("\"{}\"", record.cid),
@@ -313,38 +322,38 @@ pub(super) fn file_response(
         content_type,
         cache_control,
     };
-    let mut response = download.to_response(call, move |from, until| pieces(file, from, until));
+    let mut response = download.to_response(call, move |from, until| chunks(file, from, until));
     if response.status().is_success() {
         download::set(
             &mut response,
             CONTENT_DISPOSITION,
-            &disposition(shown, &record.name),
+            &disposition(disposition_type, &record.name),
         );
     }
     response
 }
 
 /// Reads the bytes between two positions of a file.
-fn pieces(
+fn chunks(
     file: OpenFile,
     from: u64,
     until: u64,
 ) -> impl stream::Stream<Item = Result<Bytes, ApiError>> {
-    let read = file.range(from, until).map(move |(piece, begin, end)| {
+    let read = file.range(from, until).map(move |(index, begin, end)| {
         let file = file.clone();
         async move {
-            let bytes = file.piece(piece).await;
+            let bytes = file.piece(index).await;
             let bytes = bytes.map_err(|error| storage::api_error(error.into()))?;
             Ok(bytes.slice(begin.min(bytes.len())..end.min(bytes.len())))
         }
     });
-    stream::iter(read).buffered(AHEAD)
+    stream::iter(read).buffered(READ_AHEAD_CHUNKS)
 }
 
 /// Makes clients save the file under its name, whatever characters it has (RFC 6266). Some, such as curl, read only
 /// the plain form.
-fn disposition(shown: &str, name: &str) -> String {
-    let mut text = shown.to_owned();
+fn disposition(disposition_type: &str, name: &str) -> String {
+    let mut text = disposition_type.to_owned();
     if !name.is_empty() {
         let plain = |c: char| match c {
             ' '..='~' if c != '"' && c != '\\' => c,
@@ -370,7 +379,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_survive_in_headers() {
+    fn file_names_are_escaped_in_content_disposition() {
         assert_eq!(disposition("attachment", ""), "attachment");
         let expected = "attachment; filename=\"Gr__e ___.txt\"; filename*=UTF-8''Gr%C3%BC%C3%9Fe%20%22%0D%0A.txt";
         assert_eq!(disposition("attachment", "Grüße \"\r\n.txt"), expected);

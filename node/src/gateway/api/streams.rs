@@ -18,12 +18,12 @@ use orama_proto::invocation::Principal;
 use orama_proto::{ApiError, ErrorCode, Namespace};
 
 use super::Api;
-use super::invoke::{chosen, completed, name_node};
+use super::invoke::{completed, custom_response, set_node_header};
 use crate::gateway::background;
 use crate::gateway::batching::yield_to_ready_tasks;
 use crate::gateway::download::set;
 
-/// Tells nginx to pass each piece on at once.
+/// Tells nginx to forward each chunk without buffering.
 const X_ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 
 type Invocation = LocalBoxFuture<'static, Result<Completed, ApiError>>;
@@ -31,7 +31,7 @@ type Invocation = LocalBoxFuture<'static, Result<Completed, ApiError>>;
 /// The client's side of an invocation. It is dropped when the response has been sent, or the client has left.
 struct Client {
     http: Arc<HttpExchange>,
-    /// Until it has ended or has its own task.
+    /// `None` once the invocation has ended or has moved to its own task.
     invocation: Option<Invocation>,
     /// The namespace whose suspension stops the invocation.
     tenant: Option<(Platform, Namespace)>,
@@ -65,8 +65,8 @@ impl Client {
         (!self.http.has_begun()).then_some(ended)
     }
 
-    /// Gives the invocation its own task. Nobody polls a response while its client does not read, and the guest must
-    /// reach its timeout also then.
+    /// Moves the invocation to its own task. A response is not polled while its client does not read, but the guest
+    /// must still be able to time out.
     fn detach(&mut self) {
         let Some(invocation) = self.invocation.take() else {
             return;
@@ -84,14 +84,14 @@ impl Client {
         });
     }
 
-    /// The next piece of the body. An error breaks the connection, so that no client takes a part for the whole.
+    /// The next chunk of the body. An error aborts the connection, so that the client sees that the body is incomplete.
     async fn next(self) -> Result<Option<(Bytes, Self)>, ApiError> {
         let part = self.http.next().await;
         match part {
-            ResponsePart::Body(piece) => Ok(Some((piece, self))),
+            ResponsePart::Body(chunk) => Ok(Some((chunk, self))),
             ResponsePart::End { is_complete: true } => Ok(None),
             _ => {
-                // Meanwhile actix writes the earlier pieces, which it would discard with the connection.
+                // Lets actix write the earlier chunks, which it would otherwise discard with the connection.
                 yield_to_ready_tasks().await;
                 Err(broken())
             }
@@ -125,10 +125,10 @@ impl Api {
         let http = HttpExchange::streaming(request);
         invoke.http_request = Some(Arc::clone(&http));
         let (platform, request_id) = (self.platform.clone(), invoke.request_id.clone());
-        let is_tenants = *invoke.principal != Principal::Admin;
+        let is_tenant = *invoke.principal != Principal::Admin;
         let mut client = Client {
             http,
-            tenant: is_tenants.then(|| (platform.clone(), invoke.namespace.clone())),
+            tenant: is_tenant.then(|| (platform.clone(), invoke.namespace.clone())),
             invocation: Some(Box::pin(async move {
                 let _share = share;
                 platform.invoker().invoke(invoke).await
@@ -160,9 +160,9 @@ impl Api {
                 completed(whole, &request_id, is_head)
             }
             ResponsePart::Head(head) => {
-                let mut response = chosen(head, Bytes::new(), is_head);
+                let mut response = custom_response(head, Bytes::new(), is_head);
                 set(&mut response, X_ACCEL_BUFFERING, "no");
-                name_node(&mut response, &node);
+                set_node_header(&mut response, &node);
                 if is_head {
                     return Ok(response);
                 }

@@ -19,7 +19,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::Api;
-use super::admin::body_of;
+use super::admin::read_json;
 use crate::gateway::credential::forbidden;
 use crate::gateway::pipeline::Call;
 use crate::gateway::sockets::{Frame, MessageResult, Received, SocketCredential};
@@ -53,16 +53,16 @@ impl Api {
             let text = "the member_id of an end user must be the subject of their token";
             return Err(forbidden(text));
         }
-        let credential = SocketCredential::of(&self.platform, &namespace, &call);
+        let credential = SocketCredential::new(&self.platform, &namespace, &call);
         let request_id = call.request_id.clone();
         let opened =
             self.sockets
                 .open(&namespace, &call.request, call.body, MESSAGE_MAX_BYTES, &[]);
         let (response, socket) = opened.await?;
         let pubsub = self.platform.cluster().pubsub();
-        // Subscribed before the response, so that the client gets every message after the socket is open.
+        // Subscribes before responding, so that the client gets every message that is published after the socket opens.
         let subscription = pubsub.subscribe(&namespace, &topic).await;
-        // Present after the subscription, so that a client gets its own notice.
+        // Joins the presence list after subscribing, so that the client receives its own join event.
         let present = match member {
             Some(member) => {
                 let client = self.platform.clients().connect(&namespace);
@@ -83,12 +83,12 @@ impl Api {
             topic,
         };
         actix_web::rt::spawn(async move {
-            let heard = async |messages| MessageResult {
-                answers: publisher.take(messages).await,
+            let on_messages = async |messages| MessageResult {
+                replies: publisher.publish(messages).await,
                 close: None,
             };
             let bodies = publisher.platform.bodies().of(&publisher.namespace);
-            let ends = credential.ends_unless(|principal| {
+            let ends = credential.until_invalid_or_denied(|principal| {
                 let Publisher {
                     platform, topic, ..
                 } = &publisher;
@@ -97,13 +97,13 @@ impl Api {
                     .check_topic(principal, topic, TopicUse::Listen);
                 allowed.map_err(|_| "the topic is not open any more")
             });
-            let ended = socket.run(bodies, frames, heard, ends).await;
-            let parting = async {
+            let ended = socket.run(bodies, frames, on_messages, ends).await;
+            let cleanup = async {
                 if let Some(client) = present {
                     client.leave().await;
                 }
             };
-            ended.close(parting).await;
+            ended.close(cleanup).await;
         });
         Ok(response)
     }
@@ -135,7 +135,7 @@ impl Api {
 
     pub(super) async fn open_topic(&self, call: Call) -> Result<HttpResponse, ApiError> {
         let (namespace, request_id) = (call.namespace()?, call.request_id.clone());
-        let open: OpenTopic = body_of(call, "topic").await?;
+        let open: OpenTopic = read_json(call, "topic").await?;
         super::audited::name_resource(&open.pattern);
         self.platform
             .auth()
@@ -203,15 +203,14 @@ fn parse_query(query: &str) -> Result<SubscribeQuery, ApiError> {
     })
 }
 
-/// Waits for the next frame. An empty message makes none, because clients take a frame without data for
-/// damaged.
+/// Waits for the next frame. Empty messages are skipped, because clients treat a frame without data as corrupt.
 async fn next_text(subscription: &mut Subscription) -> Bytes {
     loop {
         match subscription.next().await {
             Event::Message(message) if message.data.is_empty() => {}
             // These messages are for the sockets of functions.
             Event::Message(message) if message.kind == MessageKind::Broadcast => {}
-            Event::Message(message) => return message.shown(show),
+            Event::Message(message) => return message.shown(encode_frame),
             Event::Dropped(count) => {
                 let notice = json!({
                     "_orama": "pubsub.dropped",
@@ -224,9 +223,9 @@ async fn next_text(subscription: &mut Subscription) -> Bytes {
     }
 }
 
-/// The frame of a message. Notices of the platform are in the frame itself, where one generation of clients
-/// expects them, and in `data`, where the other one does.
-fn show(message: &Delivery) -> Bytes {
+/// Encodes a message as a frame. Platform events appear both at the top level and in `data`, because different client
+/// versions expect them in different fields.
+fn encode_frame(message: &Delivery) -> Bytes {
     let millis = message.at.0 / 1_000;
     if message.kind == MessageKind::Event
         && let Ok(event) = serde_json::from_slice::<Map<String, Value>>(&message.data)
@@ -238,14 +237,14 @@ fn show(message: &Delivery) -> Bytes {
         frame.extend(event);
         return Value::Object(frame).to_string().into();
     }
-    // Each message comes this way, so it is written at once and not by way of a map.
+    // This is the hot path of every message, so the JSON is written directly, without building a map.
     let data = &message.data;
     let encoded = base64::encoded_len(data.len(), true).unwrap_or_default();
     let mut frame = Vec::with_capacity(encoded + message.topic.as_str().len() + 64);
     frame.extend_from_slice(br#"{"data":""#);
     let begin = frame.len();
     frame.resize(begin + encoded, 0);
-    // There is room, and writing to memory does not fail.
+    // The buffer is large enough, and writing to memory cannot fail.
     let _ = STANDARD.encode_slice(data, &mut frame[begin..]);
     frame.extend_from_slice(br#"","timestamp":"#);
     let _ = serde_json::to_writer(&mut frame, &millis);
@@ -266,18 +265,18 @@ struct Publisher {
 }
 
 impl Publisher {
-    /// Publishes messages together. Returns a notice for each that was refused.
-    async fn take(&self, messages: Vec<Received>) -> Vec<Bytes> {
-        let (mut answers, mut published) = (Vec::new(), Vec::with_capacity(messages.len()));
+    /// Publishes a batch of messages. Returns a notice for each rejected message.
+    async fn publish(&self, messages: Vec<Received>) -> Vec<Bytes> {
+        let (mut replies, mut published) = (Vec::new(), Vec::with_capacity(messages.len()));
         let (messages, _shares): (Vec<_>, Vec<_>) = messages.into_iter().unzip();
         for message in messages {
             let data = match message {
                 AggregatedMessage::Text(text) if is_ping(&text) => continue,
-                // Frames that renew a token are not published, because nobody else may see it.
+                // Frames that renew a token are not published, because other subscribers must not see the token.
                 AggregatedMessage::Text(text) => {
-                    match self.credential.renewed(text.as_bytes()).await {
-                        Some(answer) => {
-                            answers.push(answer);
+                    match self.credential.handle_renewal(text.as_bytes()).await {
+                        Some(response) => {
+                            replies.push(response);
                             continue;
                         }
                         None => text.into_bytes(),
@@ -290,7 +289,7 @@ impl Publisher {
             let admitted = quotas.admit_frame(namespace);
             match admitted.and_then(|()| quotas.admit_messages(namespace, 1)) {
                 Ok(()) => published.push((self.topic.clone(), data)),
-                Err(error) => answers.push(self.refusal(&error)),
+                Err(error) => replies.push(self.rejection(&error)),
             }
         }
         let count = published.len();
@@ -306,12 +305,12 @@ impl Publisher {
                 .await
         };
         if let Err(error) = published.await {
-            answers.extend(std::iter::repeat_n(self.refusal(&error), count));
+            replies.extend(std::iter::repeat_n(self.rejection(&error), count));
         }
-        answers
+        replies
     }
 
-    fn refusal(&self, error: &ApiError) -> Bytes {
+    fn rejection(&self, error: &ApiError) -> Bytes {
         let notice = json!({
             "_orama": "pubsub.refused",
             "topic": self.topic,
@@ -338,32 +337,32 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_query_is_checked() {
-        let asked = |query: &str| {
-            let asked = parse_query(query).map_err(|error| error.message)?;
-            let member = asked.member.map(|member| (member.id, member.meta));
-            Ok::<_, String>((String::from(asked.topic), member))
+    fn subscribe_query_is_parsed_and_validated() {
+        let parsed = |query: &str| {
+            let parsed = parse_query(query).map_err(|error| error.message)?;
+            let member = parsed.member.map(|member| (member.id, member.meta));
+            Ok::<_, String>((String::from(parsed.topic), member))
         };
         let topic = |topic: &str| Ok((topic.to_owned(), None));
         let member = |meta| Ok(("a".to_owned(), Some(("m m".to_owned(), meta))));
-        assert_eq!(asked("topic=a+b%3Ac&api_key=ak_1:ns"), topic("a b:c"));
-        assert_eq!(asked("topic=a&presence=1"), topic("a"));
+        assert_eq!(parsed("topic=a+b%3Ac&api_key=ak_1:ns"), topic("a b:c"));
+        assert_eq!(parsed("topic=a&presence=1"), topic("a"));
         let query = "topic=a&presence=true&member_id=m+m&member_meta=";
-        assert_eq!(asked(query), member(None));
-        assert_eq!(asked(&format!("{query}%7B")), member(None));
-        assert_eq!(asked(&format!("{query}%7B%7D")), member(Some(json!({}))));
+        assert_eq!(parsed(query), member(None));
+        assert_eq!(parsed(&format!("{query}%7B")), member(None));
+        assert_eq!(parsed(&format!("{query}%7B%7D")), member(Some(json!({}))));
         let long = format!("{query}{}", "1".repeat(5_000));
-        assert!(asked(&long).unwrap_err().contains("the limit is 4096"));
-        assert_eq!(asked("topic="), Err("missing 'topic'".into()));
+        assert!(parsed(&long).unwrap_err().contains("the limit is 4096"));
+        assert_eq!(parsed("topic="), Err("missing 'topic'".into()));
         assert_eq!(
-            asked("topic=a&presence=true"),
+            parsed("topic=a&presence=true"),
             Err("missing 'member_id' for presence".into())
         );
-        assert!(asked(&format!("topic={}", "a".repeat(2_000))).is_err());
+        assert!(parsed(&format!("topic={}", "a".repeat(2_000))).is_err());
     }
 
     #[test]
-    fn only_pings_are_swallowed() {
+    fn only_objects_of_type_ping_are_keepalives() {
         assert!(is_ping(r#"{"type":"ping"}"#));
         assert!(is_ping(r#" {"t": 1, "type":"p\u0069ng"}"#));
         for other in [

@@ -1,24 +1,24 @@
-//! `/v1/usage/{month}` and `/v1/admin/usage/{month}`: what namespaces have used.
+//! `/v1/usage/{month}` and `/v1/admin/usage/{month}`: usage reports of namespaces.
 
 use actix_web::HttpResponse;
 use orama_actors::reports::usage::{UsageOf, UsageQuery};
 use orama_proto::{ApiError, Namespace};
 
 use super::Api;
-use super::logs::only;
+use super::logs::reject_unknown_parameters;
 use crate::gateway::pipeline::Call;
 use crate::gateway::{path, respond};
 
 impl Api {
     pub(super) async fn own_usage(&self, call: &Call) -> Result<HttpResponse, ApiError> {
-        only(call.request.query_string(), &["by"])?;
+        reject_unknown_parameters(call.request.query_string(), &["by"])?;
         let of = UsageOf::Tenant(call.namespace()?);
         self.usage_report(call, of).await
     }
 
     pub(super) async fn monthly_usage(&self, call: &Call) -> Result<HttpResponse, ApiError> {
         let query = call.request.query_string();
-        only(query, &["by", "namespace", "after"])?;
+        reject_unknown_parameters(query, &["by", "namespace", "after"])?;
         let name = |parameter: &str| -> Result<_, ApiError> {
             let text = path::query(query, parameter)?;
             Ok(text.map(|text| Namespace::parse(&text)).transpose()?)
@@ -29,14 +29,15 @@ impl Api {
     }
 
     async fn usage_report(&self, call: &Call, of: UsageOf) -> Result<HttpResponse, ApiError> {
-        let invalid = |field: &str, why: &str| ApiError::validation(format!("{field}: {why}"));
+        let invalid =
+            |field: &str, reason: &str| ApiError::validation(format!("{field}: {reason}"));
         let month = call.capture(0).parse();
         let by = path::query(call.request.query_string(), "by")?.map(|by| by.parse());
         let query = UsageQuery {
-            month: month.map_err(|why| invalid("month", why))?,
+            month: month.map_err(|reason| invalid("month", reason))?,
             by: by
                 .transpose()
-                .map_err(|why| invalid("by", why))?
+                .map_err(|reason| invalid("by", reason))?
                 .unwrap_or_default(),
             of,
         };

@@ -6,7 +6,7 @@ use actix_web::{HttpRequest, HttpResponse};
 use bytes::Bytes;
 
 use super::headers::{CONSOLE_POLICY, protect};
-use crate::gateway::download::{names, set};
+use crate::gateway::download::{matches_etag, set};
 use crate::gateway::respond;
 
 pub(super) const PREFIX: &str = "/console/";
@@ -45,7 +45,7 @@ pub(super) fn serve(request: &HttpRequest) -> Option<HttpResponse> {
 fn file(request: &HttpRequest, asset: &Asset) -> HttpResponse {
     let cached = request.headers().get(IF_NONE_MATCH);
     let cached = cached.and_then(|tags| tags.to_str().ok());
-    let mut response = match cached.is_some_and(|tags| names(tags, asset.etag)) {
+    let mut response = match cached.is_some_and(|tags| matches_etag(tags, asset.etag)) {
         true => HttpResponse::new(StatusCode::NOT_MODIFIED),
         false => respond::bytes(asset.content_type, Bytes::from_static(asset.content)),
     };

@@ -22,14 +22,14 @@ const API_POLICY: &str = "sandbox allow-downloads; default-src 'none'; frame-anc
 const X_ORAMA_CONTENT_TYPE: HeaderName = HeaderName::from_static("x-orama-content-type");
 const MEDIA_TYPE_MAX_BYTES: usize = 100;
 
-const KEPT: [HeaderName; 5] = [
+const PRESERVED: [HeaderName; 5] = [
     X_REQUEST_ID,
     X_DURATION_MS,
     X_ORAMA_NODE,
     header::RETRY_AFTER,
     header::CONTENT_RANGE,
 ];
-const KEPT_OF_HANDSHAKE: [HeaderName; 3] = [
+const PRESERVED_IN_HANDSHAKE: [HeaderName; 3] = [
     header::UPGRADE,
     header::SEC_WEBSOCKET_ACCEPT,
     header::SEC_WEBSOCKET_PROTOCOL,
@@ -60,13 +60,13 @@ pub(super) fn restrict(response: &mut HttpResponse, path: &str) {
             }
         }
     };
-    keep(response, &KEPT);
+    keep(response, &PRESERVED);
     let is_platform_json = response.extensions().contains::<PlatformJson>();
     if is_platform_json {
         keep(response, &[header::ALLOW, header::WWW_AUTHENTICATE]);
         set(response, header::CONTENT_TYPE, "application/json");
     } else if response.status() == StatusCode::SWITCHING_PROTOCOLS {
-        keep(response, &KEPT_OF_HANDSHAKE);
+        keep(response, &PRESERVED_IN_HANDSHAKE);
     } else {
         set(response, header::CONTENT_TYPE, "application/octet-stream");
         if let Some(media_type) = text(&header::CONTENT_TYPE).and_then(media_type) {

@@ -89,7 +89,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn an_address_is_allowed_but_no_name_that_starts_with_one(
+        fn ip_address_is_allowed_but_not_as_a_domain_prefix(
             ip: std::net::IpAddr,
             port: u16,
             domain in "[a-z]{1,9}",

@@ -21,7 +21,7 @@ use crate::gateway::{body, respond};
 pub(super) const PATH: &str = "/console/session";
 const CODE_TTL: Duration = Duration::from_secs(3600);
 
-/// Hands out nothing until it is enabled, which only `orama dev` does.
+/// Issues sign-in links once it is enabled, which only `orama dev` does.
 #[derive(Default)]
 pub struct SignIn(Mutex<Option<Enabled>>);
 
@@ -68,7 +68,7 @@ impl SignIn {
         Ok(link)
     }
 
-    /// A wrong code leaves the right one valid, so that an old tab cannot spoil a new link.
+    /// An invalid code leaves the current code valid, so that an old tab cannot invalidate a new link.
     fn redeem(&self, given: &str, now: Instant) -> Option<Value> {
         let mut enabled = self.0.lock();
         let enabled = enabled.as_mut()?;

@@ -152,20 +152,20 @@ fn flag(field: &str, text: &str) -> Result<bool, ApiError> {
     match text.trim() {
         "1" | "t" | "T" | "true" | "TRUE" | "True" => Ok(true),
         "0" | "f" | "F" | "false" | "FALSE" | "False" => Ok(false),
-        other => Err(wrong(field, "true or false", other)),
+        other => Err(invalid(field, "true or false", other)),
     }
 }
 
 fn number(field: &str, text: &str) -> Result<u32, ApiError> {
     let text = text.trim();
-    // `parse` takes a leading plus.
+    // `parse` would accept a leading plus sign.
     Some(text)
         .filter(|text| text.bytes().all(|b| b.is_ascii_digit()))
         .and_then(|text| text.parse().ok())
-        .ok_or_else(|| wrong(field, "a plain whole number", text))
+        .ok_or_else(|| invalid(field, "a plain whole number", text))
 }
 
-fn wrong(field: &str, rule: &str, given: &str) -> ApiError {
+fn invalid(field: &str, rule: &str, given: &str) -> ApiError {
     let shown: String = given.chars().take(40).collect();
     let range = match field {
         "memory_limit_mb" => " between 1 and 256 MB",
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn zero_is_the_default_but_for_memory() {
+    fn zero_selects_the_default_except_for_memory() {
         let found = read(&[
             ("name", "f"),
             ("timeout_seconds", "0"),
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_values_name_the_field() {
+    fn invalid_value_errors_name_the_field() {
         for (field, value, expected) in [
             (
                 "memory_limit_mb",

@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use super::fields::Fields;
 use crate::gateway::body;
-use crate::gateway::multipart::{STALL_TIMEOUT, Source, is_form, step};
+use crate::gateway::multipart::{STALL_TIMEOUT, Source, is_form, with_stall_timeout};
 
 /// The maximum size of all parts other than the module and the static assets.
 const REST_MAX_BYTES: usize = 2 * MIB;
@@ -29,7 +29,7 @@ pub(crate) struct Form {
     /// The module's bytes, which are not checked yet.
     pub(crate) wasm: Bytes,
     /// The archive of static assets, which is not validated yet.
-    pub(crate) pages: Option<Bytes>,
+    pub(crate) assets: Option<Bytes>,
     /// The memory for these bytes.
     pub(crate) _share: Option<Share>,
 }
@@ -73,18 +73,18 @@ where
         return Err(not_multipart(request, source.clone()).await);
     }
     body::refuse_encoding(request.headers())?;
-    let announced = body::announced(request.headers());
-    let size = announced
+    let content_length = body::content_length(request.headers());
+    let size = content_length
         .unwrap_or(usize::MAX)
         .min(WASM_MAX_BYTES + ASSETS_MAX_BYTES + REST_MAX_BYTES);
     let share = memory.of(namespace).take(size).await?;
 
     let mut parts = Multipart::new(request.headers(), source.clone());
     let mut fields = Fields::default();
-    let (mut wasm, mut pages): (Option<Bytes>, Option<Bytes>) = (None, None);
-    while let Some(field) = step(parts.try_next()).await? {
+    let (mut wasm, mut assets): (Option<Bytes>, Option<Bytes>) = (None, None);
+    while let Some(field) = with_stall_timeout(parts.try_next()).await? {
         let name = field.name().unwrap_or_default().to_owned();
-        let taken: usize = wasm.iter().chain(&pages).map(Bytes::len).sum();
+        let received: usize = wasm.iter().chain(&assets).map(Bytes::len).sum();
         let file = match name.as_str() {
             "wasm" => Some((
                 &mut wasm,
@@ -92,24 +92,24 @@ where
                 WASM_MAX_BYTES,
             )),
             "pages" => Some((
-                &mut pages,
+                &mut assets,
                 "the archive of static assets (part 'pages')",
                 ASSETS_MAX_BYTES,
             )),
             _ => None,
         };
-        if let Some((file, what, limit)) = file {
+        if let Some((file, part_name, limit)) = file {
             if file.is_some() {
                 return Err(ApiError::validation(format!(
                     "Failed to parse form: the part '{name}' is given twice"
                 )));
             }
-            let left = announced.map(|bytes| bytes.saturating_sub(taken));
-            *file = Some(part(field, what, limit, left).await?);
+            let remaining = content_length.map(|bytes| bytes.saturating_sub(received));
+            *file = Some(part(field, part_name, limit, remaining).await?);
         } else {
             let known = fields.admit(&name)?;
-            let what = format!("the part '{known}'");
-            let text = part(field, &what, DEPLOY_FIELD_MAX_BYTES, None).await?;
+            let part_name = format!("the part '{known}'");
+            let text = part(field, &part_name, DEPLOY_FIELD_MAX_BYTES, None).await?;
             fields.set(known, &text)?;
         }
     }
@@ -123,7 +123,7 @@ where
     Ok(Form {
         function,
         wasm,
-        pages,
+        assets,
         _share: share,
     })
 }
@@ -138,8 +138,7 @@ where
         .get(CONTENT_TYPE)
         .and_then(|value| value.to_str().ok())
         .is_some_and(|kind| kind.to_ascii_lowercase().contains("json"));
-    // Enough to see the key, which upstream's clients write before the payload
-    // or after a few short ones.
+    // The first MiB is enough to find the key, because upstream clients write at most a few short fields before it.
     let mut start = Vec::new();
     while start.len() < MIB {
         match timeout(STALL_TIMEOUT, source.next()).await {
@@ -160,15 +159,15 @@ where
 /// Reads a part of at most `limit` bytes.
 async fn part(
     mut field: Field,
-    what: &str,
+    part_name: &str,
     limit: usize,
-    announced: Option<usize>,
+    content_length: Option<usize>,
 ) -> Result<Bytes, ApiError> {
-    // The announced size bounds the module's, so that it is allocated once.
-    let mut all = BytesMut::with_capacity(announced.unwrap_or(4 * KIB).min(limit));
-    while let Some(chunk) = step(field.try_next()).await? {
+    // The content length bounds the part's size, so the buffer is allocated once.
+    let mut all = BytesMut::with_capacity(content_length.unwrap_or(4 * KIB).min(limit));
+    while let Some(chunk) = with_stall_timeout(field.try_next()).await? {
         if all.len() + chunk.len() > limit {
-            return Err(body::too_large(what, limit));
+            return Err(body::too_large(part_name, limit));
         }
         all.extend_from_slice(&chunk);
     }

@@ -119,7 +119,7 @@ impl<B: Backend> Pipeline<B> {
         })
     }
 
-    /// Checks refused credentials again, since another node may have just created one.
+    /// Checks rejected credentials again, since another node may have just created them.
     async fn identify_confirmed(
         &self,
         credentials: Credentials<'_>,
@@ -130,8 +130,8 @@ impl<B: Backend> Pipeline<B> {
             .into_iter()
             .flatten()
         {
-            let answer = self.backend.authenticate_confirmed(text, namespace).await?;
-            checked.push((text, answer));
+            let confirmed = self.backend.authenticate_confirmed(text, namespace).await?;
+            checked.push((text, confirmed));
         }
         credential::identify(credentials, |text| {
             let found = checked.iter().find(|(known, _)| *known == text);

@@ -30,9 +30,9 @@ pub(crate) struct Table {
 
 impl Table {
     pub(crate) fn new() -> Self {
-        let cut = |route: &Route| route.pattern.split('/').skip(1).collect();
+        let split = |route: &Route| route.pattern.split('/').skip(1).collect();
         Self {
-            segments: ROUTES.iter().map(cut).collect(),
+            segments: ROUTES.iter().map(split).collect(),
         }
     }
 
@@ -41,19 +41,19 @@ impl Table {
         let mut given = [""; SEGMENTS_MAX + 1];
         let mut count = 0;
         let segments = path.strip_prefix('/').unwrap_or(path).split('/');
-        // One more than the longest pattern has tells that there are too many for it.
-        for (place, segment) in given.iter_mut().zip(segments) {
-            *place = segment;
+        // The one extra segment reveals a path that is longer than every pattern.
+        for (slot, segment) in given.iter_mut().zip(segments) {
+            *slot = segment;
             count += 1;
         }
         let given = &given[..count];
-        match self.segments.iter().position(|s| fits(s, given)) {
+        match self.segments.iter().position(|s| matches_pattern(s, given)) {
             Some(first) => self.with_method(method, first, given),
             None => RouteMatch::Nothing,
         }
     }
 
-    /// Finds the route of a namespace's own host, for a path that is no endpoint.
+    /// Finds the site route, for a path on a namespace's own host that is not an API endpoint.
     pub(crate) fn site(&self, method: &Method) -> RouteMatch {
         match self.segments.iter().position(|s| **s == [REST]) {
             Some(first) => self.with_method(method, first, &[]),
@@ -61,7 +61,7 @@ impl Table {
         }
     }
 
-    /// Finds the route with this method among those with the same pattern as the first one.
+    /// Finds the route with this method and the same pattern as route `first`.
     fn with_method(&self, method: &Method, first: usize, given: &[&str]) -> RouteMatch {
         let pattern = ROUTES[first].pattern;
         let wanted = if method == Method::HEAD { GET } else { method };
@@ -85,9 +85,9 @@ impl Table {
     }
 }
 
-fn fits(pattern: &[&str], given: &[&str]) -> bool {
+fn matches_pattern(pattern: &[&str], given: &[&str]) -> bool {
     let (pattern, given) = match pattern.split_last() {
-        // A namespace's own host is found by its name.
+        // The site route is selected by host name, never by path.
         Some((&REST, [])) => return false,
         Some((&REST, above)) if given.len() > above.len() => (above, &given[..above.len()]),
         _ => (pattern, given),

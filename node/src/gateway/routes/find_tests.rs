@@ -1,4 +1,4 @@
-//! Tests that every path leads to its route and to no other.
+//! Tests of route matching.
 
 use super::find::SEGMENTS_MAX;
 use super::*;
@@ -19,7 +19,7 @@ fn allow(method: &Method, path: &str) -> Option<String> {
 
 #[test]
 fn every_route_is_reached_by_its_own_pattern() {
-    // The host tells which requests are for a site.
+    // Site routes are selected by host name.
     for route in ROUTES.iter().filter(|r| r.endpoint != Endpoint::Site) {
         let path = route
             .pattern
@@ -37,7 +37,7 @@ fn every_route_is_reached_by_its_own_pattern() {
 }
 
 #[test]
-fn a_secret_called_invoke_stays_a_secret() {
+fn secret_named_invoke_matches_the_secret_route() {
     let path = "/v1/functions/secrets/invoke";
     assert_eq!(
         endpoint(DELETE, path),
@@ -51,10 +51,10 @@ fn a_secret_called_invoke_stays_a_secret() {
 }
 
 #[test]
-fn the_cluster_is_the_operators() {
-    let of_cluster = |r: &&Route| r.pattern.starts_with("/v1/admin/");
-    assert!(ROUTES.iter().filter(of_cluster).count() > 10);
-    for route in ROUTES.iter().filter(of_cluster) {
+fn admin_routes_require_the_admin_token() {
+    let is_admin = |r: &&Route| r.pattern.starts_with("/v1/admin/");
+    assert!(ROUTES.iter().filter(is_admin).count() > 10);
+    for route in ROUTES.iter().filter(is_admin) {
         assert_eq!(route.policy, Policy::Admin, "{}", route.pattern);
     }
 }
@@ -101,7 +101,7 @@ fn captures_are_decoded_once() {
 }
 
 #[test]
-fn everything_below_a_function_is_its_own() {
+fn paths_below_a_function_invoke_it() {
     let captures = || vec!["shop".to_owned(), "page".to_owned()];
     for path in [
         "/v1/invoke/shop/page",

@@ -43,11 +43,11 @@ const CAPTURES: &[(&str, &str)] = &[
 
 /// The document, which is generated only once.
 pub(in crate::gateway) fn document() -> Bytes {
-    static DOCUMENT: LazyLock<Bytes> = LazyLock::new(|| make().to_string().into());
+    static DOCUMENT: LazyLock<Bytes> = LazyLock::new(|| generate().to_string().into());
     DOCUMENT.clone()
 }
 
-pub(super) fn make() -> Value {
+pub(super) fn generate() -> Value {
     let settings = SchemaSettings::draft2020_12()
         .with(|settings| settings.definitions_path = "/components/schemas".into());
     let mut schemas = settings.into_generator();
@@ -56,16 +56,16 @@ pub(super) fn make() -> Value {
     let mut paths = Map::new();
     let mut names = BTreeSet::new();
     for route in ROUTES {
-        let answers = route.responses.iter().map(|(status, answer)| {
+        let described = route.responses.iter().map(|(status, response)| {
             let name = if *status < 300 {
                 "Success."
             } else {
                 "Rejected."
             };
-            let answer = json!({"description": name, "content": content(*answer)});
-            (status.to_string(), answer)
+            let response = json!({"description": name, "content": content(*response)});
+            (status.to_string(), response)
         });
-        let mut responses: Map<String, Value> = answers.collect();
+        let mut responses: Map<String, Value> = described.collect();
         responses.insert(
             "default".into(),
             json!({"$ref": "#/components/responses/Failure"}),
@@ -77,7 +77,7 @@ pub(super) fn make() -> Value {
             "security": security(route.policy),
             "responses": responses,
         });
-        // Names for the functions of generated clients; those outside of /v1 are the same again.
+        // Generated clients name their functions by operation id. Routes outside /v1 are aliases, and get none.
         if route.pattern.starts_with("/v1/") {
             operation["operationId"] = operation_id(route, &mut names).into();
         }
@@ -122,8 +122,8 @@ pub(super) fn make() -> Value {
     })
 }
 
-/// A name that no other operation has. Where several routes share one endpoint, the first has its name, and
-/// the others add what they differ in.
+/// A unique operation id. If several routes share an endpoint, the first gets its name, and the others append their
+/// method or last path segment.
 fn operation_id(route: &Route, names: &mut BTreeSet<String>) -> String {
     let name = format!("{:?}", route.endpoint);
     let capitalised = |word: &str| {
@@ -179,15 +179,15 @@ impl Route {
 fn parameters(route: &Route) -> Vec<Value> {
     let text = json!({"type": "string"});
     let of_path = route.captures().map(|name| {
-        let meaning = CAPTURES.iter().find(|(known, _)| *known == name);
-        let meaning = meaning.map_or("", |(_, meaning)| meaning);
-        json!({"in": "path", "name": name, "description": meaning, "required": true, "schema": text})
+        let description = CAPTURES.iter().find(|(known, _)| *known == name);
+        let description = description.map_or("", |(_, description)| description);
+        json!({"in": "path", "name": name, "description": description, "required": true, "schema": text})
     });
     let others = route.parameters.iter().map(|parameter| {
         json!({
-            "in": parameter.place,
+            "in": parameter.location,
             "name": parameter.name,
-            "description": parameter.meaning,
+            "description": parameter.description,
             "schema": text,
         })
     });
@@ -210,9 +210,9 @@ fn security(policy: Policy) -> Value {
 mod tests {
     use super::*;
 
-    /// Checks what the compiler does not.
+    /// The compiler cannot check these descriptions.
     #[test]
-    fn every_route_says_what_it_takes_and_gives() {
+    fn every_route_documents_its_summary_responses_and_captures() {
         for route in ROUTES {
             let name = format!("{} {}", route.method, route.pattern);
             assert!(
@@ -230,7 +230,7 @@ mod tests {
 
     #[test]
     fn generated_clients_get_a_function_for_each_operation() {
-        let document = make();
+        let document = generate();
         let paths = document["paths"].as_object().unwrap().values();
         let operations = paths.flat_map(|path| path.as_object().unwrap().values());
         let names: Vec<&str> = operations
@@ -241,13 +241,17 @@ mod tests {
         assert!(names.len() > 100 && different.contains("InvokeIn"));
         let pin = &document["components"]["schemas"]["UploadForm"]["properties"]["pin"];
         assert_eq!(pin["type"], json!(["string"]));
-        assert_eq!(pin.get("default"), None, "null is no text");
+        assert_eq!(
+            pin.get("default"),
+            None,
+            "a form field cannot default to null"
+        );
     }
 
     #[test]
-    fn every_type_that_is_named_is_there() {
-        let document = make().to_string();
-        let schemas = &make()["components"]["schemas"];
+    fn every_referenced_schema_is_defined() {
+        let document = generate().to_string();
+        let schemas = &generate()["components"]["schemas"];
         let names = document.split("#/components/schemas/").skip(1);
         let names: Vec<&str> = names.filter_map(|rest| rest.split('"').next()).collect();
         assert!(names.len() > 50);

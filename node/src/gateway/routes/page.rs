@@ -32,7 +32,7 @@ Request and response bodies are JSON unless stated otherwise. Every response has
 return an [ErrorEnvelope](#errorenvelope), and [errors.md](errors.md) explains the error codes.
 ";
 
-fn who(policy: Policy) -> String {
+fn access_text(policy: Policy) -> String {
     match policy {
         Policy::Public => "anyone".into(),
         Policy::AnyCredential => "anyone; a key or token is validated if present".into(),
@@ -101,18 +101,18 @@ fn write_route(page: &mut String, route: &Route, operation: &Value) {
         "\n### {method} {}\n\n{}\n\n",
         route.pattern, route.summary
     );
-    let _ = writeln!(page, "- Access: {}", who(route.policy));
+    let _ = writeln!(page, "- Access: {}", access_text(route.policy));
     if let Some(audit) = Audit::of(route.endpoint).description() {
         let _ = writeln!(page, "- Audit log: {audit}");
     }
     for parameter in operation["parameters"].as_array().into_iter().flatten() {
         if parameter["in"] != "path" {
-            let place = &parameter["in"];
-            let place = place.as_str().unwrap_or_default();
+            let location = &parameter["in"];
+            let location = location.as_str().unwrap_or_default();
             let name = sentence(&parameter["name"]);
             let _ = writeln!(
                 page,
-                "- `{name}` ({place}): {}",
+                "- `{name}` ({location}): {}",
                 sentence(&parameter["description"])
             );
         }
@@ -120,9 +120,9 @@ fn write_route(page: &mut String, route: &Route, operation: &Value) {
     if let Some(content) = operation.get("requestBody") {
         let _ = writeln!(page, "- Request body: {}", body(&content["content"]));
     }
-    for (status, answer) in operation["responses"].as_object().into_iter().flatten() {
+    for (status, response) in operation["responses"].as_object().into_iter().flatten() {
         if status != "default" {
-            let _ = writeln!(page, "- {status}: {}", body(&answer["content"]));
+            let _ = writeln!(page, "- {status}: {}", body(&response["content"]));
         }
     }
 }
@@ -141,10 +141,10 @@ fn write_type(page: &mut String, name: &str, schema: &Value) {
     for (field, schema) in fields.into_iter().flatten() {
         let needed = required.is_some_and(|all| all.iter().any(|one| one == field.as_str()));
         let optional = if needed { "" } else { ", optional" };
-        let meaning = sentence(&schema["description"]).replace('|', "\\|");
+        let description = sentence(&schema["description"]).replace('|', "\\|");
         let _ = writeln!(
             page,
-            "| `{field}` | {}{optional} | {meaning} |",
+            "| `{field}` | {}{optional} | {description} |",
             kind(schema)
         );
     }
@@ -163,7 +163,7 @@ fn write_type(page: &mut String, name: &str, schema: &Value) {
 }
 
 fn page() -> String {
-    let document = openapi::make();
+    let document = openapi::generate();
     let mut page = HEAD.to_owned();
     let mut tags: Vec<&str> = Vec::new();
     for route in ROUTES {
@@ -187,7 +187,7 @@ fn page() -> String {
 }
 
 #[test]
-fn the_page_is_what_the_table_says() {
+fn the_page_is_current_with_the_route_table() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/http-api.md");
     let page = page();
     let there = std::fs::read_to_string(&path).unwrap_or_default();

@@ -2,20 +2,21 @@
 
 use super::{Parameter, header, query};
 
-pub(super) const OF_INVOKE: &[Parameter] = &[
+pub(super) const INVOKE_PARAMS: &[Parameter] = &[
     query(
         "namespace",
         "The function's namespace, if the request has no credential.",
     ),
-    LATER,
+    ASYNC,
     DELAY,
     AT,
     INVOCATION_ID,
     KEY,
     REPEATABLE,
 ];
-pub(super) const OF_INVOKE_IN: &[Parameter] = &[LATER, DELAY, AT, INVOCATION_ID, KEY, REPEATABLE];
-const LATER: Parameter = query(
+pub(super) const INVOKE_IN_PARAMS: &[Parameter] =
+    &[ASYNC, DELAY, AT, INVOCATION_ID, KEY, REPEATABLE];
+const ASYNC: Parameter = query(
     "async",
     "`1` invokes asynchronously and returns 202. The result is kept for a day at `/v1/invocations/{id}`.",
 );
@@ -66,7 +67,7 @@ const TEXT: Parameter = query(
     "text",
     "Only invocations with this text in a log line or in the error.",
 );
-pub(super) const OF_LOGS: &[Parameter] = &[
+pub(super) const LOG_PARAMS: &[Parameter] = &[
     LIMIT,
     LOGS_AFTER,
     SINCE,
@@ -82,7 +83,7 @@ pub(super) const OF_LOGS: &[Parameter] = &[
     ),
 ];
 const FUNCTION: Parameter = query("function", "Only this function.");
-pub(super) const OF_SEARCH: &[Parameter] = &[
+pub(super) const LOG_SEARCH_PARAMS: &[Parameter] = &[
     FUNCTION, LIMIT, LOGS_AFTER, SINCE, BEFORE, REQUEST, TRACE, STATUS, VERSION, TEXT,
 ];
 pub(super) const CALLS: Parameter = query(
@@ -97,7 +98,7 @@ pub(super) const IF_VERSION: Parameter = query(
     "if_version",
     "Deploys only if this is the latest version (`0`: only if the function does not exist). Otherwise returns 409.",
 );
-pub(super) const OF_DELETION: &[Parameter] = &[
+pub(super) const LOG_DELETION_PARAMS: &[Parameter] = &[
     FUNCTION,
     SINCE,
     BEFORE,
@@ -106,7 +107,7 @@ pub(super) const OF_DELETION: &[Parameter] = &[
         "`1`, without other parameters, deletes all logs of the namespace.",
     ),
 ];
-pub(super) const OF_DEAD_LETTERS: &[Parameter] = &[
+pub(super) const DEAD_LETTER_PARAMS: &[Parameter] = &[
     query(
         "since",
         "Only dead letters that failed at this time or later, such as 2026-01-31T09:00:00Z.",
@@ -123,7 +124,7 @@ pub(super) const OF_DEAD_LETTERS: &[Parameter] = &[
         "Pagination cursor: `next` from the previous response.",
     ),
 ];
-pub(super) const OF_RUNS: &[Parameter] = &[
+pub(super) const RUN_PARAMS: &[Parameter] = &[
     FUNCTION,
     query(
         "status",
@@ -136,7 +137,7 @@ pub(super) const OF_RUNS: &[Parameter] = &[
     ),
 ];
 /// Read consistency. Fields in the body take precedence.
-pub(super) const OF_READS: &[Parameter] = &[
+pub(super) const CONSISTENCY_PARAMS: &[Parameter] = &[
     query(
         "level",
         "Read consistency: `linearizable`, `weak` or `none`.",
@@ -155,7 +156,7 @@ pub(super) const AFTER: Parameter = query(
     "after",
     "Pagination cursor: the last content id of the previous response.",
 );
-pub(super) const OF_PUBLIC_FILE: &[Parameter] = &[
+pub(super) const PUBLIC_FILE_PARAMS: &[Parameter] = &[
     query("type", "The media type of the response."),
     query("until", "When the URL expires, in Unix seconds."),
     query(
@@ -164,7 +165,7 @@ pub(super) const OF_PUBLIC_FILE: &[Parameter] = &[
     ),
 ];
 pub(super) const USED: Parameter = query("used", "`1` includes when each item was last used.");
-pub(super) const OF_FILES: &[Parameter] = &[
+pub(super) const FILE_LIST_PARAMS: &[Parameter] = &[
     query(
         "prefix",
         "Only files whose name starts with this text, which may be empty. Sorts the files by name.",
@@ -180,8 +181,8 @@ pub(super) const OF_FILES: &[Parameter] = &[
     USED,
 ];
 const MINUTES: Parameter = query("minutes", "The length of the period, 1 to 60. Default: 60.");
-pub(super) const OF_STATS: &[Parameter] = &[FUNCTION, MINUTES];
-pub(super) const OF_CLUSTER_STATS: &[Parameter] = &[
+pub(super) const STATS_PARAMS: &[Parameter] = &[FUNCTION, MINUTES];
+pub(super) const CLUSTER_STATS_PARAMS: &[Parameter] = &[
     query("namespace", "Only the traffic of this namespace."),
     MINUTES,
 ];
@@ -189,7 +190,7 @@ pub(super) const USAGE_PERIOD: Parameter = query(
     "by",
     "The time that one row covers: `month`, `day` or `hour`. Default: `month`.",
 );
-pub(super) const OF_USAGE: &[Parameter] = &[
+pub(super) const USAGE_PARAMS: &[Parameter] = &[
     USAGE_PERIOD,
     query("namespace", "Only namespaces with this name."),
     query(
@@ -205,7 +206,7 @@ pub(super) const BACKUP_KEY: Parameter = header(
 /// For WebSockets, where browsers cannot send headers.
 const API_KEY: Parameter = query("api_key", "An API key, instead of a header.");
 const TOKEN: Parameter = query("token", "A token, instead of a header; `jwt` is an alias.");
-pub(super) const OF_SUBSCRIBE: &[Parameter] = &[
+pub(super) const SUBSCRIBE_PARAMS: &[Parameter] = &[
     query("topic", "The topic."),
     query(
         "presence",
@@ -219,7 +220,7 @@ pub(super) const OF_SUBSCRIBE: &[Parameter] = &[
     API_KEY,
     TOKEN,
 ];
-pub(super) const OF_FUNCTION_SOCKET: &[Parameter] = &[
+pub(super) const FUNCTION_SOCKET_PARAMS: &[Parameter] = &[
     query(
         "namespace",
         "The namespace of a public function, if the request has no credential.",
@@ -231,7 +232,7 @@ pub(super) const OF_FUNCTION_SOCKET: &[Parameter] = &[
     API_KEY,
     TOKEN,
 ];
-pub(super) const OF_AUDIT: &[Parameter] = &[
+pub(super) const AUDIT_PARAMS: &[Parameter] = &[
     query("namespace", "Only this namespace."),
     query(
         "action",

@@ -54,11 +54,12 @@ use serde_json::Value;
 
 use super::Policy::{self, Admin, AnyCredential, Key, Optional, Owner, Public, Topic, User};
 use super::contents::{archive, content, database, form, input, json, module, output, socket};
-use super::parameters::OF_AUDIT;
+use super::parameters::AUDIT_PARAMS;
 use super::parameters::{
-    AFTER, BACKUP_KEY, CALLS, IF_VERSION, OF_CLUSTER_STATS, OF_DEAD_LETTERS, OF_DELETION, OF_FILES,
-    OF_FUNCTION_SOCKET, OF_INVOKE, OF_INVOKE_IN, OF_LOGS, OF_PUBLIC_FILE, OF_READS, OF_RUNS,
-    OF_SEARCH, OF_STATS, OF_SUBSCRIBE, OF_USAGE, SETTINGS, USAGE_PERIOD, USED,
+    AFTER, BACKUP_KEY, CALLS, CLUSTER_STATS_PARAMS, CONSISTENCY_PARAMS, DEAD_LETTER_PARAMS,
+    FILE_LIST_PARAMS, FUNCTION_SOCKET_PARAMS, IF_VERSION, INVOKE_IN_PARAMS, INVOKE_PARAMS,
+    LOG_DELETION_PARAMS, LOG_PARAMS, LOG_SEARCH_PARAMS, PUBLIC_FILE_PARAMS, RUN_PARAMS, SETTINGS,
+    STATS_PARAMS, SUBSCRIBE_PARAMS, USAGE_PARAMS, USAGE_PERIOD, USED,
 };
 use super::{DELETE, Endpoint, GET, PATCH, POST, PUT, Route, on, query};
 
@@ -157,7 +158,7 @@ pub(crate) const ROUTES: &[Route] = &[
         .with(&[SETTINGS])
         .returns("Lists all versions of a function.", &[(200, json::<VersionList>)]),
     on(GET, "/v1/functions/{function}/logs", READ, Endpoint::Logs)
-        .with(OF_LOGS)
+        .with(LOG_PARAMS)
         .returns("Lists the invocations of a function with their log lines.", &[(200, json::<LogsResponse>)]),
     on(POST, "/v1/modules", DEPLOY, Endpoint::StoreModule)
         .takes(module)
@@ -175,23 +176,23 @@ pub(crate) const ROUTES: &[Route] = &[
         .with(&[USAGE_PERIOD])
         .returns("Reports what the namespace used in a month.", &[(200, json::<UsageReport>)]),
     on(GET, "/v1/stats", READ, Endpoint::Stats)
-        .with(OF_STATS)
+        .with(STATS_PARAMS)
         .returns("Returns the namespace's requests, errors, latency and CPU time for each minute of the last hour.", &[(200, json::<Stats>)]),
     on(GET, "/v1/logs", READ, Endpoint::SearchLogs)
-        .with(OF_SEARCH)
+        .with(LOG_SEARCH_PARAMS)
         .returns("Searches the invocation logs of all functions in the namespace.", &[(200, json::<LogsPage>)]),
     on(DELETE, "/v1/logs", Owner, Endpoint::DeleteLogs)
-        .with(OF_DELETION)
+        .with(LOG_DELETION_PARAMS)
         .returns("Deletes invocation logs.", &[(200, json::<LogsDeleted>)]),
     on(POST, "/v1/functions/{function}/invoke", Optional, Endpoint::Invoke)
-        .with(OF_INVOKE)
+        .with(INVOKE_PARAMS)
         .takes(input)
         .returns(
             "Invokes a function with the request body as input. A public function needs no credential.",
             &[(200, output), (202, json::<InvocationAccepted>)],
         ),
     on(GET, "/v1/functions/{function}/ws", Optional, Endpoint::FunctionSocket)
-        .with(OF_FUNCTION_SOCKET)
+        .with(FUNCTION_SOCKET_PARAMS)
         .returns("Opens a WebSocket to a function.", &[(101, socket)]),
     on(POST, "/v1/functions/{function}/enable", DEPLOY, Endpoint::Enable)
         .returns("Enables a disabled function.", &[(200, json::<EnabledResponse>)]),
@@ -202,7 +203,7 @@ pub(crate) const ROUTES: &[Route] = &[
         .takes(json::<RollbackRequest>)
         .returns("Rolls back by publishing a copy of an earlier version as a new version. With `NAME@VERSION` in the path, the body may be empty.", &[(200, json::<RollbackResponse>)]),
     on(POST, "/v1/invoke/{namespace}/{function}", Optional, Endpoint::InvokeIn)
-        .with(OF_INVOKE_IN)
+        .with(INVOKE_IN_PARAMS)
         .takes(input)
         .returns(
             "Invokes a function of a namespace with the request body as input. The function can read the HTTP method.",
@@ -268,7 +269,7 @@ pub(crate) const ROUTES: &[Route] = &[
     on(GET, "/v1/queues", READ, Endpoint::Queues)
         .returns("Lists the functions that have queued events or dead letters.", &[(200, json::<QueueList>)]),
     on(GET, "/v1/functions/{function}/dead-letters", READ, Endpoint::DeadLetters)
-        .with(OF_DEAD_LETTERS)
+        .with(DEAD_LETTER_PARAMS)
         .returns("Lists a function's dead letters (events that it failed to handle), newest first.", &[(200, json::<DeadLetterList>)]),
     on(DELETE, "/v1/functions/{function}/dead-letters", Owner, Endpoint::DiscardDeadLetters)
         .returns("Discards all dead letters of a function.", &[(200, json::<DeadLettersMoved>)]),
@@ -295,7 +296,7 @@ pub(crate) const ROUTES: &[Route] = &[
             &[(202, json::<RunStarted>), (200, json::<RunStarted>)],
         ),
     on(GET, "/v1/runs", READ, Endpoint::ListRuns)
-        .with(OF_RUNS)
+        .with(RUN_PARAMS)
         .returns("Lists workflow runs, newest first.", &[(200, json::<RunList>)]),
     on(GET, "/v1/runs/{run}", READ, Endpoint::GetRun)
         .returns("Returns a run with its input, output, steps and pending signals.", &[(200, json::<RunDetails>)]),
@@ -349,7 +350,7 @@ pub(crate) const ROUTES: &[Route] = &[
     on(GET, "/v1/storage/status/{cid}", READ, Endpoint::FileStatus)
         .returns("Returns a file's metadata and the nodes that store it.", &[(200, json::<FileStatus>)]),
     on(GET, "/v1/storage/files", READ, Endpoint::ListFiles)
-        .with(OF_FILES)
+        .with(FILE_LIST_PARAMS)
         .returns("Lists the files of the namespace.", &[(200, json::<FileList>)]),
     on(POST, "/v1/storage/pin", Owner, Endpoint::Pin)
         .takes(json::<PinRequest>)
@@ -360,7 +361,7 @@ pub(crate) const ROUTES: &[Route] = &[
         .takes(json::<FileUrlRequest>)
         .returns("Creates a signed URL for a file, permanent or expiring, that works without a credential.", &[(200, json::<FileUrl>)]),
     on(GET, "/v1/files/{namespace}/{cid}", AnyCredential, Endpoint::PublicFile)
-        .with(OF_PUBLIC_FILE)
+        .with(PUBLIC_FILE_PARAMS)
         .returns("Downloads a file by its signed URL. Supports `Range` and `ETag`.", &[(200, content), (206, content)]),
 
     on(GET, "/v1/push/config", Owner, Endpoint::PushConfig)
@@ -385,7 +386,7 @@ pub(crate) const ROUTES: &[Route] = &[
         .returns("Sends a push notification to the devices of a user.", &[(200, json::<PushStatus>)]),
 
     on(GET, "/v1/audit", Policy::OwnerOrAdmin, Endpoint::AuditLog)
-        .with(OF_AUDIT)
+        .with(AUDIT_PARAMS)
         .returns("Lists audit records, newest first: those of the key's namespace, or all of them for the operator.", &[(200, json::<AuditPage>)]),
 
     on(GET, "/v1/namespace/limits", ANY_KEY, Endpoint::OwnLimits)
@@ -398,7 +399,7 @@ pub(crate) const ROUTES: &[Route] = &[
     on(GET, "/v1/admin/usage", Admin, Endpoint::Usage)
         .returns("Returns the disk usage of each namespace.", &[(200, json::<UsageList>)]),
     on(GET, "/v1/admin/usage/{month}", Admin, Endpoint::MonthlyUsage)
-        .with(OF_USAGE)
+        .with(USAGE_PARAMS)
         .returns("Reports what namespaces used in a month, including deleted namespaces.", &[(200, json::<UsageReport>)]),
     on(POST, "/v1/admin/namespaces", Admin, Endpoint::CreateNamespace)
         .takes(json::<CreateNamespaceRequest>)
@@ -494,7 +495,7 @@ pub(crate) const ROUTES: &[Route] = &[
     on(POST, "/v1/admin/console/link", Admin, Endpoint::ConsoleLink)
         .returns("Creates a sign-in link for the web console. Returns 404 except under `orama dev`.", &[(200, json::<ConsoleLink>)]),
     on(GET, "/v1/admin/stats", Admin, Endpoint::ClusterStats)
-        .with(OF_CLUSTER_STATS)
+        .with(CLUSTER_STATS_PARAMS)
         .returns("Returns the traffic and the nodes' load for each minute of the last hour, and the busiest namespaces.", &[(200, json::<ClusterStats>)]),
     on(GET, "/v1/admin/warnings", Admin, Endpoint::Warnings)
         .returns("Lists the cluster's problems, with advice and commands that fix them.", &[(200, json::<WarningList>)]),
@@ -524,22 +525,22 @@ pub(crate) const ROUTES: &[Route] = &[
         .returns("Lists the databases of a data group on every replica.", &[(200, json::<DatabaseList>)]),
 
     on(POST, "/v1/rqlite/query", DEPLOY_OR_READ, Endpoint::DbQuery)
-        .with(OF_READS)
+        .with(CONSISTENCY_PARAMS)
         .takes(json::<SqlQueryRequest>)
         .returns("Runs one read-only SQL statement.", &[(200, json::<Items>)]),
     on(POST, "/v1/rqlite/exec", Owner, Endpoint::DbExec)
         .takes(json::<SqlExecRequest>)
         .returns("Runs one SQL statement that writes.", &[(200, json::<Executed>)]),
     on(POST, "/v1/rqlite/find", READ, Endpoint::DbFind)
-        .with(OF_READS)
+        .with(CONSISTENCY_PARAMS)
         .takes(json::<FindRequest>)
         .returns("Returns the rows of a table that match the given column values.", &[(200, json::<Items>)]),
     on(POST, "/v1/rqlite/find-one", READ, Endpoint::DbFindOne)
-        .with(OF_READS)
+        .with(CONSISTENCY_PARAMS)
         .takes(json::<FindRequest>)
         .returns("Returns the first row that matches the given column values, as an object.", &[(200, json::<Value>)]),
     on(POST, "/v1/rqlite/select", READ, Endpoint::DbSelect)
-        .with(OF_READS)
+        .with(CONSISTENCY_PARAMS)
         .takes(json::<SelectRequest>)
         .returns("Runs a structured `SELECT`. With `one`, returns a single row as an object.", &[(200, json::<Value>)]),
     on(POST, "/v1/rqlite/transaction", DEPLOY, Endpoint::DbTransaction)
@@ -549,7 +550,7 @@ pub(crate) const ROUTES: &[Route] = &[
             &[(200, json::<Committed>), (409, json::<RolledBack>)],
         ),
     on(GET, "/v1/rqlite/schema", READ, Endpoint::DbSchema)
-        .with(OF_READS)
+        .with(CONSISTENCY_PARAMS)
         .returns("Lists the tables and views of the database.", &[(200, json::<Tables>)]),
     on(GET, "/v1/rqlite/statements", READ, Endpoint::DbStatements)
         .returns("Lists the SQL statements that have taken the most time since the nodes started.", &[(200, json::<StatementList>)]),
@@ -579,7 +580,7 @@ pub(crate) const ROUTES: &[Route] = &[
         .returns("Erases deleted rows from the database, its history, the Raft log and snapshots.", &[(200, json::<DatabaseScrubbed>)]),
 
     on(GET, "/v1/pubsub/ws", Topic(Scope::Read), Endpoint::Subscribe)
-        .with(OF_SUBSCRIBE)
+        .with(SUBSCRIBE_PARAMS)
         .returns("Opens a WebSocket that subscribes and publishes to a topic.", &[(101, socket)]),
     on(GET, "/v1/pubsub/topics", READ, Endpoint::Topics)
         .returns("Lists the topics that currently have subscribers.", &[(200, json::<TopicList>)]),

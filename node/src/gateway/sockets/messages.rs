@@ -1,6 +1,6 @@
-//! Reads the messages of a WebSocket client, and refuses one that is too long as soon as a header announces it.
-//! The stream of actix-ws checks the length only when the whole frame has arrived, and keeps every piece of an
-//! unfinished message in a buffer of its own.
+//! Reads the messages of a WebSocket client, and rejects an oversized message as soon as its frame header arrives. The
+//! stream of actix-ws checks the length only after the whole frame, and keeps every fragment of an unfinished message
+//! in a separate buffer.
 
 use actix_http::ws::{OpCode, Parser};
 use actix_web::dev::Payload;
@@ -17,7 +17,7 @@ pub(crate) type Received = (AggregatedMessage, Option<Share>);
 /// The messages of a client.
 pub(super) struct Messages {
     payload: Payload,
-    /// Most bytes of one message.
+    /// The maximum size of one message.
     limit: usize,
     /// Bytes that are not parsed yet: at most a frame, and the beginning of the next one.
     buffer: BytesMut,
@@ -54,13 +54,15 @@ impl Messages {
 
     async fn next(&mut self, bodies: &Bodies<'_>) -> Option<Result<Received, CloseReason>> {
         loop {
-            if let Err(reason) = self.make_room(bodies).await {
+            if let Err(reason) = self.reserve_memory(bodies).await {
                 return Some(Err(reason));
             }
             let message = match Parser::parse(&mut self.buffer, true, self.limit) {
-                Ok(Some((last, kind, data))) => self.take(last, kind, data.unwrap_or_default()),
+                Ok(Some((last, kind, data))) => {
+                    self.handle_frame(last, kind, data.unwrap_or_default())
+                }
                 Ok(None) => {
-                    // A connection that broke off has ended, too.
+                    // A connection error also ends the stream.
                     let more = self.payload.next().await?.ok()?;
                     match self.buffer.is_empty() {
                         true => self.buffer = more.into(),
@@ -68,7 +70,7 @@ impl Messages {
                     }
                     continue;
                 }
-                Err(_) => Err(not_the_protocol()),
+                Err(_) => Err(protocol_error()),
             };
             if let Some(message) = message.transpose() {
                 return Some(message);
@@ -78,8 +80,8 @@ impl Messages {
 
     /// Checks the frame that is being received by its header. Memory is taken only for bytes that have arrived,
     /// so announcing a large message reserves none.
-    async fn make_room(&mut self, bodies: &Bodies<'_>) -> Result<(), CloseReason> {
-        let Some(length) = announced(&self.buffer) else {
+    async fn reserve_memory(&mut self, bodies: &Bodies<'_>) -> Result<(), CloseReason> {
+        let Some(length) = payload_length(&self.buffer) else {
             return Ok(());
         };
         let before = match &self.unfinished {
@@ -89,16 +91,16 @@ impl Messages {
         if before.saturating_add(length) > self.limit {
             return Err(close_reason(CloseCode::Size, "the message is too long"));
         }
-        let came = before + length.min(self.buffer.len());
-        let taken = bodies.extend(&mut self.share, came).await;
-        taken.map_err(|_| {
+        let received = before + length.min(self.buffer.len());
+        let reserved = bodies.extend(&mut self.share, received).await;
+        reserved.map_err(|_| {
             let text = "the node has no memory for this message; try again";
             close_reason(CloseCode::Again, text)
         })
     }
 
     /// Parses a complete frame. Returns the message that ends with it.
-    fn take(
+    fn handle_frame(
         &mut self,
         last: bool,
         kind: OpCode,
@@ -109,14 +111,14 @@ impl Messages {
             OpCode::Pong if last => AggregatedMessage::Pong(data.freeze()),
             OpCode::Close if last => {
                 let reason = Parser::try_parse_close_payload(&data);
-                AggregatedMessage::Close(reason.map_err(|_| not_the_protocol())?)
+                AggregatedMessage::Close(reason.map_err(|_| protocol_error())?)
             }
-            _ => return self.take_data(last, kind, data),
+            _ => return self.handle_data_frame(last, kind, data),
         };
         Ok(Some((control, None)))
     }
 
-    fn take_data(
+    fn handle_data_frame(
         &mut self,
         last: bool,
         kind: OpCode,
@@ -124,11 +126,11 @@ impl Messages {
     ) -> Result<Option<Received>, CloseReason> {
         let (kind, data) = match (self.unfinished.take(), kind) {
             (None, OpCode::Text | OpCode::Binary) => (kind, data),
-            (Some((kind, mut begun)), OpCode::Continue) => {
-                begun.extend_from_slice(&data);
-                (kind, begun)
+            (Some((kind, mut partial)), OpCode::Continue) => {
+                partial.extend_from_slice(&data);
+                (kind, partial)
             }
-            _ => return Err(not_the_protocol()),
+            _ => return Err(protocol_error()),
         };
         if !last {
             self.unfinished = Some((kind, data));
@@ -146,12 +148,12 @@ impl Messages {
     }
 }
 
-fn not_the_protocol() -> CloseReason {
+fn protocol_error() -> CloseReason {
     close_reason(CloseCode::Protocol, "this is not the WebSocket protocol")
 }
 
 /// The length of a frame's data, as soon as its header has arrived (RFC 6455, section 5.2).
-fn announced(frame: &[u8]) -> Option<usize> {
+fn payload_length(frame: &[u8]) -> Option<usize> {
     let length = match frame.get(1)? & 0x7f {
         126 => u16::from_be_bytes(*frame.get(2..)?.first_chunk()?).into(),
         127 => u64::from_be_bytes(*frame.get(2..)?.first_chunk()?),

@@ -1,6 +1,5 @@
-//! The common part of all WebSockets. A handler provides a stream of frames for the client, and a function for
-//! the client's messages. The stream is polled only when the client has taken the frames before, so that a slow
-//! client slows the source of its frames.
+//! The common part of all WebSockets. A handler provides a stream of outgoing frames, and a callback for the client's
+//! messages. The stream is polled only when earlier frames have been sent, so a slow client causes backpressure.
 
 mod messages;
 mod socket_credential;
@@ -38,28 +37,28 @@ pub(crate) use socket_limit::SocketPermit;
 const FIRST_FRAME_DELAY: Duration = Duration::from_millis(10);
 /// How often a ping is sent.
 const PING_INTERVAL: Duration = Duration::from_secs(30);
-/// A client that sends nothing for this long, not even a pong, is gone.
+/// A client that sends nothing for this long, not even a pong, is disconnected.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(75);
-/// Frames that are sent before other tasks may run, and most messages of a client that are passed on together.
-const AT_ONCE: usize = 32;
+/// The maximum number of frames sent without yielding, and of client messages handled in one batch.
+const BATCH_MAX: usize = 32;
 /// The timeout of sending the last frame.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 const SOCKETS: LimitNames = LimitNames {
-    what: "WebSockets",
+    resource: "WebSockets",
     open: ("orama_websockets_open", "Open WebSocket connections."),
-    refused: (
+    rejected: (
         "orama_websockets_refused_total",
         "WebSockets rejected by the connection limit of their namespace or of the node.",
     ),
 };
 const INSTANCES: LimitNames = LimitNames {
-    what: "WebSockets with an instance of their own",
+    resource: "WebSockets with an instance of their own",
     open: (
         "orama_websocket_instances",
         "Function instances that are dedicated to one WebSocket.",
     ),
-    refused: (
+    rejected: (
         "orama_websocket_instances_refused_total",
         "WebSockets rejected by the limit on dedicated function instances.",
     ),
@@ -70,7 +69,7 @@ pub struct Sockets {
     stopping: watch::Sender<bool>,
     /// How long a stopping node waits for its connections.
     drain: Duration,
-    places: SocketLimit,
+    slots: SocketLimit,
     instances: SocketLimit,
 }
 
@@ -81,10 +80,10 @@ pub(crate) struct Socket {
     stopping: watch::Receiver<bool>,
     drain: Duration,
     /// How long frames are still sent when the node stops.
-    patience: Duration,
-    _place: SocketPermit,
+    flush_timeout: Duration,
+    _permit: SocketPermit,
     /// Marks the connection as being in use.
-    _under_way: ActiveRequest,
+    _active_request: ActiveRequest,
 }
 
 /// The reason in the last frame.
@@ -104,47 +103,47 @@ pub(crate) enum Frame {
 #[derive(Debug, Default)]
 pub(crate) struct MessageResult {
     /// Text frames for the client.
-    pub(crate) answers: Vec<Bytes>,
+    pub(crate) replies: Vec<Bytes>,
     /// Set when the connection is to be closed.
     pub(crate) close: Option<CloseReason>,
 }
 
-/// A socket that does not run any more and has to be closed.
+/// A socket that has stopped running and must still be closed.
 pub(crate) struct EndedSocket {
     session: Session,
     reason: Reason,
     /// Whether the client has sent its close frame.
     client_closed: bool,
     stopping: bool,
-    _place: SocketPermit,
-    under_way: ActiveRequest,
+    _permit: SocketPermit,
+    active_request: ActiveRequest,
 }
 
 impl EndedSocket {
-    /// Closes the connection, and runs `parting`, which does not need the client. A node that stops waits only
-    /// for its connections, so `parting` then runs first, unless it takes too long.
-    pub(crate) async fn close(self, parting: impl Future<Output = ()>) {
+    /// Closes the connection, and runs `cleanup`, which does not need the client. A stopping node waits only for its
+    /// connections, so during shutdown `cleanup` runs first, with a timeout.
+    pub(crate) async fn close(self, cleanup: impl Future<Output = ()>) {
         let Self {
             session,
             reason,
             client_closed,
             stopping,
-            _place,
-            under_way,
+            _permit,
+            active_request,
         } = self;
-        under_way.closing(client_closed);
-        // Without the connection there is nobody to tell.
-        let goodbye = timeout(CLOSE_TIMEOUT, session.close(reason));
+        active_request.closing(client_closed);
+        // Errors are ignored: they mean that the connection is already closed.
+        let send_close = timeout(CLOSE_TIMEOUT, session.close(reason));
         if stopping {
-            let _ = timeout(CLOSE_TIMEOUT, parting).await;
-            let _ = goodbye.await;
+            let _ = timeout(CLOSE_TIMEOUT, cleanup).await;
+            let _ = send_close.await;
             return;
         }
-        let goodbye = async {
-            let _ = goodbye.await;
-            drop((_place, under_way));
+        let send_close = async {
+            let _ = send_close.await;
+            drop((_permit, active_request));
         };
-        tokio::join!(goodbye, parting);
+        tokio::join!(send_close, cleanup);
     }
 }
 
@@ -162,7 +161,7 @@ impl Sockets {
         Ok(Self {
             stopping: watch::Sender::new(false),
             drain,
-            places: SocketLimit::register(&SOCKETS, sockets, registry)?,
+            slots: SocketLimit::register(&SOCKETS, sockets, registry)?,
             instances: SocketLimit::register(&INSTANCES, instances, registry)?,
         })
     }
@@ -180,7 +179,7 @@ impl Sockets {
     /// `protocols`: browsers close a connection whose subprotocols are all ignored.
     ///
     /// # Errors
-    /// 400 when the request does not ask for a socket, 429 and 503 when there are too many.
+    /// 400 when the request is not a WebSocket upgrade, 429 and 503 when there are too many sockets.
     pub(crate) async fn open(
         &self,
         namespace: &Namespace,
@@ -189,10 +188,10 @@ impl Sockets {
         limit: usize,
         protocols: &[&str],
     ) -> Result<(HttpResponse, Socket), ApiError> {
-        // What the client sends is for `Messages` alone.
-        let nothing = web::Payload::from_request(request, &mut Payload::None).await;
-        let opened = nothing
-            .and_then(|nothing| actix_ws::handle_with_protocols(request, nothing, protocols));
+        // actix-ws gets an empty payload, because `Messages` reads the real one.
+        let empty = web::Payload::from_request(request, &mut Payload::None).await;
+        let opened =
+            empty.and_then(|empty| actix_ws::handle_with_protocols(request, empty, protocols));
         let (response, session, _) = opened
             .map_err(|error| ApiError::validation(format!("this is a WebSocket: {error}")))?;
         let socket = Socket {
@@ -200,36 +199,35 @@ impl Sockets {
             messages: Messages::new(body, limit),
             stopping: self.stopping.subscribe(),
             drain: self.drain,
-            patience: Duration::ZERO,
-            _place: self.places.take(namespace)?,
-            _under_way: ActiveRequest::begin(request),
+            flush_timeout: Duration::ZERO,
+            _permit: self.slots.take(namespace)?,
+            _active_request: ActiveRequest::begin(request),
         };
         Ok((response, socket))
     }
 
-    /// Closes all sockets, and those that are opened later, because the node stops. Clients then connect to
-    /// another node.
+    /// Closes all current and future sockets for shutdown. Clients then connect to another node.
     pub fn close(&self) {
         self.stopping.send_replace(true);
     }
 }
 
 impl Socket {
-    /// When the node stops, sends frames until they end, as long as there is time, because they answer earlier
-    /// messages of the client.
+    /// Keeps sending frames during shutdown, within the drain timeout, because they are responses to the client's
+    /// earlier messages.
     pub(crate) fn flush_on_shutdown(mut self) -> Self {
-        self.patience = self.drain.saturating_sub(CLOSE_TIMEOUT);
+        self.flush_timeout = self.drain.saturating_sub(CLOSE_TIMEOUT);
         self
     }
 
-    /// Sends `frames` as they come, and passes the client's messages to `heard` in order, several at once if
+    /// Sends `frames` as they come, and passes the client's messages to `on_messages` in order, several at once if
     /// they arrived together. Large messages take their share of `bodies`. This ends with the connection, with
     /// `frames`, with `until`, or when the node stops.
     pub(crate) async fn run(
         self,
         bodies: Bodies<'_>,
         frames: impl Stream<Item = Frame>,
-        heard: impl AsyncFnMut(Vec<Received>) -> MessageResult,
+        on_messages: impl AsyncFnMut(Vec<Received>) -> MessageResult,
         until: impl Future<Output = CloseReason>,
     ) -> EndedSocket {
         let Self {
@@ -237,9 +235,9 @@ impl Socket {
             messages,
             mut stopping,
             drain: _,
-            patience,
-            _place,
-            _under_way,
+            flush_timeout,
+            _permit,
+            _active_request,
         } = self;
         let client_closed = Cell::new(false);
         let mut written = pin!(write(session.clone(), frames));
@@ -247,14 +245,14 @@ impl Socket {
             let mut read = pin!(read(
                 session.clone(),
                 messages.received(bodies),
-                heard,
+                on_messages,
                 &client_closed
             ));
-            // Side by side: a client that does not read may still send.
+            // Reading and writing run concurrently, because a client that does not read may still send.
             tokio::select! {
                 reason = &mut written => {
                     if reason.is_none() {
-                        // The client is gone. What it has sent before is heard all the same.
+                        // The client has disconnected. Messages that it sent earlier are still handled.
                         let _ = timeout(CLOSE_TIMEOUT, &mut read).await;
                     }
                     Some(reason)
@@ -267,8 +265,8 @@ impl Socket {
         let stopping = ended.is_none();
         let reason = match ended {
             Some(reason) => reason,
-            // `heard` is gone by now, so the handler knows that this was all.
-            None => match timeout(patience, written).await {
+            // `on_messages` has been dropped, so the handler knows that no more messages will come.
+            None => match timeout(flush_timeout, written).await {
                 Ok(reason) => reason,
                 Err(_) => Some(close_reason(
                     CloseCode::Restart,
@@ -281,19 +279,19 @@ impl Socket {
             reason,
             client_closed: client_closed.get(),
             stopping,
-            _place,
-            under_way: _under_way,
+            _permit,
+            active_request: _active_request,
         }
     }
 }
 
-/// Opens a socket only to close it with the code for an expired credential, because browsers do not show a page the
-/// status of a refusal. `None` when the request does not ask for a socket.
-pub(crate) async fn refuse_expired(
+/// Opens a socket only to close it with the code for an expired credential, because browsers hide the status of a
+/// rejected upgrade from scripts. `None` when the request is not a WebSocket upgrade.
+pub(crate) async fn reject_expired(
     request: &HttpRequest,
     mut frames: Payload,
 ) -> Option<HttpResponse> {
-    let nothing = web::Payload::from_request(request, &mut Payload::None).await;
+    let empty = web::Payload::from_request(request, &mut Payload::None).await;
     // A browser does not read the close frame of a server that has chosen none of its subprotocols.
     let offered = request.headers().get(SEC_WEBSOCKET_PROTOCOL);
     let offered = offered.and_then(|names| names.to_str().ok());
@@ -302,14 +300,14 @@ pub(crate) async fn refuse_expired(
         .split(',')
         .map(str::trim)
         .collect();
-    let opened = actix_ws::handle_with_protocols(request, nothing.ok()?, &protocols);
+    let opened = actix_ws::handle_with_protocols(request, empty.ok()?, &protocols);
     let (response, session, _) = opened.ok()?;
-    let under_way = ActiveRequest::begin(request);
+    let active_request = ActiveRequest::begin(request);
     actix_web::rt::spawn(async move {
         let ignored = async { while let Some(Ok(_)) = frames.next().await {} };
         let _ = timeout(FIRST_FRAME_DELAY, ignored).await;
-        under_way.closing(false);
-        // Without the connection there is nobody to tell.
+        active_request.closing(false);
+        // Errors are ignored: they mean that the connection is already closed.
         let _ = timeout(CLOSE_TIMEOUT, session.close(Some(expired()))).await;
     });
     Some(response)
@@ -323,7 +321,7 @@ pub(crate) fn close_reason(code: CloseCode, why: &str) -> CloseReason {
 
 /// Sends frames until they end. Returns the reason.
 async fn write(session: Session, frames: impl Stream<Item = Frame>) -> Reason {
-    // Without the connection there is no reason to tell.
+    // A closed connection needs no close reason.
     send_all(session, frames).await.unwrap_or(None)
 }
 
@@ -343,7 +341,7 @@ async fn send_all(
             }
             frame = frames.next() => frame,
         };
-        // Those that are there already follow without a look at the clock, but not for ever.
+        // Frames that are already ready are sent without checking the ping timer, up to one batch.
         let mut sent = 0;
         loop {
             match next {
@@ -353,11 +351,11 @@ async fn send_all(
                 None => return Ok(Some(close_reason(CloseCode::Normal, ""))),
             }
             sent += 1;
-            if sent == AT_ONCE {
+            if sent == BATCH_MAX {
                 break;
             }
             match frames.next().now_or_never() {
-                Some(there) => next = there,
+                Some(ready) => next = ready,
                 None => break,
             }
         }
@@ -376,44 +374,44 @@ async fn send(session: &mut Session, data: Bytes) -> Result<(), Closed> {
 async fn read(
     mut session: Session,
     messages: impl Stream<Item = Result<Received, CloseReason>>,
-    mut heard: impl AsyncFnMut(Vec<Received>) -> MessageResult,
+    mut on_messages: impl AsyncFnMut(Vec<Received>) -> MessageResult,
     client_closed: &Cell<bool>,
 ) -> Reason {
-    let mut messages = pin!(messages.ready_chunks(AT_ONCE));
+    let mut messages = pin!(messages.ready_chunks(BATCH_MAX));
     loop {
-        let Ok(came) = timeout(SILENCE_TIMEOUT, messages.next()).await else {
+        let Ok(batch) = timeout(SILENCE_TIMEOUT, messages.next()).await else {
             return Some(close_reason(
                 CloseCode::Away,
                 "the client did not respond to a ping",
             ));
         };
-        let (mut said, mut over) = (Vec::new(), None);
-        for message in came? {
+        let (mut data_messages, mut close_with) = (Vec::new(), None);
+        for message in batch? {
             match message {
                 Ok((AggregatedMessage::Ping(bytes), _)) => drop(session.pong(&bytes).await),
                 Ok((AggregatedMessage::Pong(_), _)) => {}
                 Ok((AggregatedMessage::Close(reason), _)) => {
                     client_closed.set(true);
-                    over = Some(reason);
+                    close_with = Some(reason);
                 }
-                Ok(message) => said.push(message),
-                Err(reason) => over = Some(Some(reason)),
+                Ok(message) => data_messages.push(message),
+                Err(reason) => close_with = Some(Some(reason)),
             }
-            if over.is_some() {
+            if close_with.is_some() {
                 break;
             }
         }
-        if !said.is_empty() {
-            let MessageResult { answers, close } = heard(said).await;
-            for text in answers {
-                // A client that is gone has no use for it, but what it has sent still counts.
+        if !data_messages.is_empty() {
+            let MessageResult { replies, close } = on_messages(data_messages).await;
+            for text in replies {
+                // Send errors are ignored, because a disconnected client's remaining messages must still be handled.
                 let _ = send(&mut session, text).await;
             }
             if close.is_some() {
                 return close;
             }
         }
-        if let Some(reason) = over {
+        if let Some(reason) = close_with {
             return reason;
         }
     }

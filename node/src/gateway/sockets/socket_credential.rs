@@ -45,7 +45,7 @@ struct Renewal<'a> {
 pub(crate) struct SocketCredential {
     platform: Platform,
     namespace: Namespace,
-    born: Option<Timestamp>,
+    namespace_created_at: Option<Timestamp>,
     current: RwLock<Current>,
     renewed: Notify,
 }
@@ -78,16 +78,16 @@ impl Current {
 
     /// Waits until the API key expires, or until the token has expired and was not renewed in time.
     async fn expires(&self) {
-        let of_key = self.principal.key_limits().and_then(KeyLimits::ends);
-        let of_token = self.expires_at.map(|at| {
+        let key_expiry = self.principal.key_limits().and_then(KeyLimits::ends);
+        let token_expiry = self.expires_at.map(|at| {
             let seconds = at.saturating_add(RENEWAL_TIMEOUT.as_secs());
             Timestamp(seconds.saturating_mul(1_000_000))
         });
-        let Some(end) = of_key.into_iter().chain(of_token).min() else {
+        let Some(end) = key_expiry.into_iter().chain(token_expiry).min() else {
             return std::future::pending().await;
         };
-        while let left @ 1.. = end.0.saturating_sub(Timestamp::now().0) {
-            sleep(Duration::from_micros(left)).await;
+        while let remaining @ 1.. = end.0.saturating_sub(Timestamp::now().0) {
+            sleep(Duration::from_micros(remaining)).await;
         }
     }
 }
@@ -96,15 +96,15 @@ pub(super) fn expired() -> CloseReason {
     close_reason(EXPIRED, "the credential has expired")
 }
 
-/// When a namespace was created, which tells it from another one of the same name.
-fn born(platform: &Platform, namespace: &Namespace) -> Option<Timestamp> {
+/// When a namespace was created, which distinguishes it from an earlier namespace with the same name.
+fn namespace_created_at(platform: &Platform, namespace: &Namespace) -> Option<Timestamp> {
     let entry = platform.meta().namespace(namespace);
     entry.map(|entry| entry.created_at)
 }
 
 impl SocketCredential {
     /// The credential of a request that has been authorized for a namespace.
-    pub(crate) fn of(platform: &Platform, namespace: &Namespace, call: &Call) -> Arc<Self> {
+    pub(crate) fn new(platform: &Platform, namespace: &Namespace, call: &Call) -> Arc<Self> {
         let in_query = credential::in_query(call.request.query_string());
         let credential = match in_query {
             Ok(Some(text)) => Some(text.into_owned()),
@@ -116,7 +116,7 @@ impl SocketCredential {
         Arc::new(Self {
             platform: platform.clone(),
             namespace: namespace.clone(),
-            born: born(platform, namespace),
+            namespace_created_at: namespace_created_at(platform, namespace),
             current: RwLock::new(Current::new(
                 platform,
                 Arc::clone(&call.principal),
@@ -131,9 +131,9 @@ impl SocketCredential {
     }
 
     /// The response to a frame by which a client renews its token; `None` for any other frame.
-    pub(crate) async fn renewed(&self, frame: &[u8]) -> Option<Bytes> {
+    pub(crate) async fn handle_renewal(&self, frame: &[u8]) -> Option<Bytes> {
         let text = std::str::from_utf8(frame).ok()?;
-        // Most frames are recognised as others without being parsed.
+        // This check rules out most frames without parsing them.
         if !text.trim_ascii_start().starts_with('{') || !text.contains(RENEW) {
             return None;
         }
@@ -146,20 +146,20 @@ impl SocketCredential {
             Some(token) => Box::pin(self.renew(&token)).await,
             None => Err("`jwt` is missing"),
         };
-        let answer = match done {
+        let response = match done {
             Ok(subject) => json!({ "__orama_ack": RENEW, "ok": true, "subject": subject }),
             Err(error) => json!({ "__orama_ack": RENEW, "ok": false, "error": error }),
         };
-        Some(answer.to_string().into())
+        Some(response.to_string().into())
     }
 
     /// Accepts another token of the same user, and returns the subject.
     async fn renew(&self, token: &str) -> Result<String, &'static str> {
-        let given = self
+        let new_principal = self
             .platform
             .auth()
             .authenticate_in(Some(&self.namespace), token);
-        let given = given.await.map_err(|error| match error.code {
+        let new_principal = new_principal.await.map_err(|error| match error.code {
             ErrorCode::ServiceUnavailable => "the token cannot be verified now; try again",
             _ => "the token is not valid",
         })?;
@@ -170,12 +170,16 @@ impl SocketCredential {
             } => Some((namespace.clone(), subject.clone())),
             _ => None,
         };
-        match (user(&current.principal), user(&given)) {
-            (Some(_), Some(_)) if current.principal.key_limits() != given.key_limits() => {
+        match (user(&current.principal), user(&new_principal)) {
+            (Some(_), Some(_)) if current.principal.key_limits() != new_principal.key_limits() => {
                 Err("the token is another user's, or of a key with other limits")
             }
             (Some(before), Some(after)) if before == after => {
-                *current = Current::new(&self.platform, Arc::new(given), Some(token.to_owned()));
+                *current = Current::new(
+                    &self.platform,
+                    Arc::new(new_principal),
+                    Some(token.to_owned()),
+                );
                 self.renewed.notify_one();
                 Ok(after.1)
             }
@@ -185,12 +189,13 @@ impl SocketCredential {
     }
 
     /// Waits until the credential is no longer valid or the namespace is deleted.
-    pub(crate) async fn ends(&self) -> CloseReason {
-        self.ends_unless(|_| Ok(())).await
+    pub(crate) async fn until_invalid(&self) -> CloseReason {
+        self.until_invalid_or_denied(|_| Ok(())).await
     }
 
-    /// The same, or until `allowed` refuses the caller. It is asked again when the metadata has changed.
-    pub(crate) async fn ends_unless(
+    /// Like [`Self::until_invalid`], but also ends when `allowed` rejects the caller. It is called after each metadata
+    /// change.
+    pub(crate) async fn until_invalid_or_denied(
         &self,
         allowed: impl Fn(&Principal) -> Result<(), &'static str>,
     ) -> CloseReason {
@@ -239,7 +244,10 @@ impl SocketCredential {
     ) -> CloseReason {
         let mut changes = self.platform.meta().changes();
         loop {
-            if self.born.is_none() || born(&self.platform, &self.namespace) != self.born {
+            if self.namespace_created_at.is_none()
+                || namespace_created_at(&self.platform, &self.namespace)
+                    != self.namespace_created_at
+            {
                 return close_reason(REVOKED, "the namespace was deleted");
             }
             let is_operator = *current.principal == Principal::Admin;
@@ -250,8 +258,8 @@ impl SocketCredential {
             if current.key_id.as_deref().is_some_and(|id| !has_key(id)) {
                 return close_reason(REVOKED, "the token's API key was revoked");
             }
-            if let Err(why) = allowed(&current.principal) {
-                return close_reason(REVOKED, why);
+            if let Err(reason) = allowed(&current.principal) {
+                return close_reason(REVOKED, reason);
             }
             // Verifying a token's signature after each change would cost too much.
             let key = current
@@ -259,11 +267,11 @@ impl SocketCredential {
                 .as_ref()
                 .filter(|_| current.expires_at.is_none());
             let checked = key.map(|key| self.platform.auth().authenticate(key));
-            let refused = checked.and_then(Result::err);
-            if refused.as_ref().is_some_and(is_expiry) {
+            let rejected = checked.and_then(Result::err);
+            if rejected.as_ref().is_some_and(is_expiry) {
                 return expired();
             }
-            if refused.is_some_and(|error| error.code == ErrorCode::Unauthorized) {
+            if rejected.is_some_and(|error| error.code == ErrorCode::Unauthorized) {
                 return close_reason(REVOKED, "the credential was revoked");
             }
             sleep(CHECK_INTERVAL).await;

@@ -8,55 +8,55 @@ use orama_proto::{ApiError, ErrorCode, Namespace};
 use parking_lot::Mutex;
 use prometheus::{IntCounter, IntGauge, Registry};
 
-/// Seconds after which a refused client may try again.
+/// Seconds after which a rejected client may retry.
 const RETRY_AFTER_SECS: f64 = 5.0;
 
 pub(super) struct SocketLimit(Arc<Shared>);
 
 /// The names of a limit in errors and metrics.
 pub(super) struct LimitNames {
-    pub(super) what: &'static str,
+    pub(super) resource: &'static str,
     /// Name and help of the gauge for open sockets.
     pub(super) open: (&'static str, &'static str),
-    /// Name and help of the counter for refused ones.
-    pub(super) refused: (&'static str, &'static str),
+    /// Name and help of the counter for rejected sockets.
+    pub(super) rejected: (&'static str, &'static str),
 }
 
 struct Shared {
-    what: &'static str,
+    resource: &'static str,
     /// The limit of the node.
     limit: usize,
     /// The limit of one namespace, which leaves room for others.
-    limit_of_namespace: usize,
-    taken: Mutex<HashMap<Namespace, usize>>,
+    namespace_limit: usize,
+    counts: Mutex<HashMap<Namespace, usize>>,
     open: IntGauge,
-    refused: [IntCounter; 2],
+    rejected: [IntCounter; 2],
 }
 
 /// Permission for one socket, until dropped.
 pub(crate) struct SocketPermit {
     namespace: Namespace,
-    places: Arc<Shared>,
+    slots: Arc<Shared>,
 }
 
 impl SocketLimit {
     pub(super) fn register(
-        named: &LimitNames,
+        names: &LimitNames,
         limit: usize,
         registry: &Registry,
     ) -> Result<Self, prometheus::Error> {
-        let open = IntGauge::new(named.open.0, named.open.1)?;
+        let open = IntGauge::new(names.open.0, names.open.1)?;
         registry.register(Box::new(open.clone()))?;
-        let (name, help) = named.refused;
+        let (name, help) = names.rejected;
         let limits: (&str, &[&str]) = ("limit", &["namespace", "node"]);
-        let refused = Counters::register(registry, name, help, &[limits])?;
+        let rejected = Counters::register(registry, name, help, &[limits])?;
         Ok(Self(Arc::new(Shared {
-            what: named.what,
+            resource: names.resource,
             limit,
-            limit_of_namespace: (limit / 2).max(1),
-            taken: Mutex::default(),
+            namespace_limit: (limit / 2).max(1),
+            counts: Mutex::default(),
             open,
-            refused: ["namespace", "node"].map(|limit| refused.with_label_values(&[limit])),
+            rejected: ["namespace", "node"].map(|limit| rejected.with_label_values(&[limit])),
         })))
     }
 
@@ -68,43 +68,43 @@ impl SocketLimit {
 
     pub(super) fn take(&self, namespace: &Namespace) -> Result<SocketPermit, ApiError> {
         let Shared {
-            what,
+            resource,
             limit,
-            limit_of_namespace,
+            namespace_limit,
             ..
         } = *self.0;
-        let [of_namespace, of_node] = &self.0.refused;
-        let mut taken = self.0.taken.lock();
-        if taken.values().sum::<usize>() >= limit {
-            of_node.inc();
-            let text = format!("this node has {limit} {what}, the limit");
+        let [namespace_rejections, node_rejections] = &self.0.rejected;
+        let mut counts = self.0.counts.lock();
+        if counts.values().sum::<usize>() >= limit {
+            node_rejections.inc();
+            let text = format!("this node has {limit} {resource}, the limit");
             return Err(ApiError::new(ErrorCode::ServiceUnavailable, text).after(RETRY_AFTER_SECS));
         }
-        let own = taken.entry(namespace.clone()).or_default();
-        if *own >= limit_of_namespace {
-            of_namespace.inc();
-            let text = format!("the namespace has {own} {what} on this node, the limit");
+        let own = counts.entry(namespace.clone()).or_default();
+        if *own >= namespace_limit {
+            namespace_rejections.inc();
+            let text = format!("the namespace has {own} {resource} on this node, the limit");
             return Err(ApiError::new(ErrorCode::RateLimited, text).after(RETRY_AFTER_SECS));
         }
         *own += 1;
         self.0.open.inc();
         Ok(SocketPermit {
             namespace: namespace.clone(),
-            places: Arc::clone(&self.0),
+            slots: Arc::clone(&self.0),
         })
     }
 }
 
 impl Drop for SocketPermit {
     fn drop(&mut self) {
-        let mut taken = self.places.taken.lock();
-        if let Some(own) = taken.get_mut(&self.namespace) {
+        let mut counts = self.slots.counts.lock();
+        if let Some(own) = counts.get_mut(&self.namespace) {
             *own -= 1;
             if *own == 0 {
-                taken.remove(&self.namespace);
+                counts.remove(&self.namespace);
             }
         }
-        self.places.open.dec();
+        self.slots.open.dec();
     }
 }
 
@@ -113,9 +113,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn namespaces_and_the_node_have_limits_and_places_come_back() {
-        let places = SocketLimit::register(&super::super::SOCKETS, 12, &Registry::new()).unwrap();
-        let take = |name: &str| places.take(&Namespace::parse(name).unwrap());
+    fn namespace_and_node_limits_apply_until_permits_are_dropped() {
+        let slots = SocketLimit::register(&super::super::SOCKETS, 12, &Registry::new()).unwrap();
+        let take = |name: &str| slots.take(&Namespace::parse(name).unwrap());
         let mut held = Vec::new();
         for name in ["n1", "n2"] {
             for _ in 0..6 {
@@ -131,10 +131,10 @@ mod tests {
         );
         held.pop();
         held.push(take("n3").map_err(|e| e.message).unwrap());
-        let refused = places.0.refused.each_ref().map(IntCounter::get);
-        assert_eq!((refused, places.0.open.get()), ([1, 1], 12));
+        let rejected = slots.0.rejected.each_ref().map(IntCounter::get);
+        assert_eq!((rejected, slots.0.open.get()), ([1, 1], 12));
         drop(held);
-        assert!(places.0.taken.lock().is_empty());
-        assert_eq!(places.0.open.get(), 0);
+        assert!(slots.0.counts.lock().is_empty());
+        assert_eq!(slots.0.open.get(), 0);
     }
 }

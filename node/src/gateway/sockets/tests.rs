@@ -14,7 +14,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_tungstenite::tungstenite::protocol::frame::Frame as Raw;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
-use tokio_tungstenite::tungstenite::{self, Message as Sent};
+use tokio_tungstenite::tungstenite::{self, Message as WsMessage};
 use tokio_tungstenite::{WebSocketStream, client_async};
 
 use super::*;
@@ -24,13 +24,13 @@ const LIMIT: usize = 1_000;
 type Client = WebSocketStream<TcpStream>;
 
 /// Messages that sockets at `/flood` have received.
-static HEARD: AtomicUsize = AtomicUsize::new(0);
+static FLOOD_RECEIVED: AtomicUsize = AtomicUsize::new(0);
 
 /// Messages that sockets at `/leave` have received.
-static LEFT: AtomicUsize = AtomicUsize::new(0);
+static LEAVE_RECEIVED: AtomicUsize = AtomicUsize::new(0);
 
-/// Each socket counts to 50 and then returns what it receives. One at `/end` only counts, one at `/flood` sends
-/// without end, and one at `/leave` answers slowly.
+/// Each socket sends 50 numbers and then echoes its messages. `/end` only sends the numbers, `/flood` never stops
+/// sending, and `/leave` responds slowly.
 async fn serve() -> (SocketAddr, Arc<Sockets>) {
     let sockets =
         Arc::new(Sockets::register(8, 1, Duration::from_secs(30), &Registry::new()).unwrap());
@@ -53,13 +53,13 @@ async fn serve() -> (SocketAddr, Arc<Sockets>) {
                 actix_web::rt::spawn(async move {
                     let bodies = memory.of(&namespace);
                     let echo = async |messages: Vec<Received>| {
-                        let answer = |(message, _)| match message {
+                        let reply = |(message, _)| match message {
                             AggregatedMessage::Text(text) => text.into_bytes(),
                             AggregatedMessage::Binary(bytes) => bytes.len().to_string().into(),
                             other => panic!("{other:?}"),
                         };
                         MessageResult {
-                            answers: messages.into_iter().map(answer).collect(),
+                            replies: messages.into_iter().map(reply).collect(),
                             close: None,
                         }
                     };
@@ -69,23 +69,23 @@ async fn serve() -> (SocketAddr, Arc<Sockets>) {
                         "/flood" => {
                             let frame = Bytes::from("x".repeat(LIMIT));
                             let flood = stream::repeat_with(move || Frame::Data(frame.clone()));
-                            let hear = async |messages: Vec<_>| {
-                                HEARD.fetch_add(messages.len(), Relaxed);
+                            let on_messages = async |messages: Vec<_>| {
+                                FLOOD_RECEIVED.fetch_add(messages.len(), Relaxed);
                                 MessageResult::default()
                             };
-                            socket.run(bodies, flood, hear, never).await
+                            socket.run(bodies, flood, on_messages, never).await
                         }
                         "/leave" => {
-                            let hear = async |messages: Vec<_>| {
+                            let on_messages = async |messages: Vec<_>| {
                                 sleep(Duration::from_millis(5)).await;
-                                LEFT.fetch_add(messages.len(), Relaxed);
+                                LEAVE_RECEIVED.fetch_add(messages.len(), Relaxed);
                                 MessageResult {
-                                    answers: vec![Bytes::from_static(b"heard"); messages.len()],
+                                    replies: vec![Bytes::from_static(b"heard"); messages.len()],
                                     close: None,
                                 }
                             };
                             let count = count.chain(stream::pending());
-                            socket.run(bodies, count, hear, never).await
+                            socket.run(bodies, count, on_messages, never).await
                         }
                         _ => {
                             let count = count.chain(stream::pending());
@@ -115,12 +115,12 @@ async fn connect(addr: SocketAddr, path: &str) -> Result<Client, tungstenite::Er
 async fn counted(addr: SocketAddr, path: &str) -> Client {
     let mut client = connect(addr, path).await.unwrap();
     for n in 0..50 {
-        assert_eq!(next(&mut client).await, Sent::text(n.to_string()));
+        assert_eq!(next(&mut client).await, WsMessage::text(n.to_string()));
     }
     client
 }
 
-async fn next(client: &mut Client) -> Sent {
+async fn next(client: &mut Client) -> WsMessage {
     let next = timeout(Duration::from_secs(20), client.next()).await;
     next.unwrap().unwrap().unwrap()
 }
@@ -128,7 +128,7 @@ async fn next(client: &mut Client) -> Sent {
 /// The gateway's close code. Also checks that the connection ends then.
 async fn closed(client: &mut Client) -> Option<u16> {
     let code = match next(client).await {
-        Sent::Close(frame) => frame.map(|frame| frame.code.into()),
+        WsMessage::Close(frame) => frame.map(|frame| frame.code.into()),
         other => panic!("{other:?}"),
     };
     let end = timeout(Duration::from_secs(20), client.next()).await;
@@ -137,80 +137,84 @@ async fn closed(client: &mut Client) -> Option<u16> {
 }
 
 #[actix_web::test]
-async fn a_socket_sends_in_order_hears_and_closes_like_its_client() {
+async fn socket_exchanges_messages_in_order_and_closes_cleanly() {
     let (addr, sockets) = serve().await;
     let mut client = counted(addr, "/").await;
-    client.send(Sent::text("grüße")).await.unwrap();
-    assert_eq!(next(&mut client).await, Sent::text("grüße"));
-    client.send(Sent::binary(vec![0; 7])).await.unwrap();
-    assert_eq!(next(&mut client).await, Sent::text("7"));
-    client.send(Sent::Ping("p".into())).await.unwrap();
-    assert_eq!(next(&mut client).await, Sent::Pong("p".into()));
-    // A message in pieces, with a ping between them.
-    let piece = |text: &'static str, code, last| {
+    client.send(WsMessage::text("grüße")).await.unwrap();
+    assert_eq!(next(&mut client).await, WsMessage::text("grüße"));
+    client.send(WsMessage::binary(vec![0; 7])).await.unwrap();
+    assert_eq!(next(&mut client).await, WsMessage::text("7"));
+    client.send(WsMessage::Ping("p".into())).await.unwrap();
+    assert_eq!(next(&mut client).await, WsMessage::Pong("p".into()));
+    // A fragmented message, with a ping between the fragments.
+    let fragment = |text: &'static str, code, last| {
         let code = OpCode::Data(code);
-        Sent::Frame(Raw::message(text, code, last))
+        WsMessage::Frame(Raw::message(text, code, last))
     };
     for part in [
-        piece("a", Data::Text, false),
-        Sent::Ping("q".into()),
-        piece("b", Data::Continue, true),
+        fragment("a", Data::Text, false),
+        WsMessage::Ping("q".into()),
+        fragment("b", Data::Continue, true),
     ] {
         client.send(part).await.unwrap();
     }
-    assert_eq!(next(&mut client).await, Sent::Pong("q".into()));
-    assert_eq!(next(&mut client).await, Sent::text("ab"));
+    assert_eq!(next(&mut client).await, WsMessage::Pong("q".into()));
+    assert_eq!(next(&mut client).await, WsMessage::text("ab"));
     client.close(None).await.unwrap();
     assert_eq!(closed(&mut client).await, None);
     // Its slot is free again.
-    while sockets.places.open() > 0 {
+    while sockets.slots.open() > 0 {
         sleep(Duration::from_millis(1)).await;
     }
 }
 
 #[actix_web::test]
-async fn what_comes_before_a_close_is_heard() {
+async fn messages_before_a_close_frame_are_handled() {
     let (addr, _sockets) = serve().await;
     let mut client = counted(addr, "/").await;
-    for sent in [Sent::text("a"), Sent::text("b"), Sent::Close(None)] {
+    for sent in [
+        WsMessage::text("a"),
+        WsMessage::text("b"),
+        WsMessage::Close(None),
+    ] {
         client.feed(sent).await.unwrap();
     }
     client.flush().await.unwrap();
-    assert_eq!(next(&mut client).await, Sent::text("a"));
-    assert_eq!(next(&mut client).await, Sent::text("b"));
+    assert_eq!(next(&mut client).await, WsMessage::text("a"));
+    assert_eq!(next(&mut client).await, WsMessage::text("b"));
     assert_eq!(closed(&mut client).await, None);
 }
 
 #[actix_web::test]
-async fn what_a_client_sent_before_it_broke_off_is_heard() {
+async fn messages_before_an_abrupt_disconnect_are_handled() {
     let (addr, _sockets) = serve().await;
     for sent in [1, 32, 500] {
-        let before = LEFT.load(Relaxed);
+        let before = LEAVE_RECEIVED.load(Relaxed);
         let mut client = connect(addr, "/leave").await.unwrap();
         for n in 0..sent {
-            client.feed(Sent::text(n.to_string())).await.unwrap();
+            client.feed(WsMessage::text(n.to_string())).await.unwrap();
         }
         client.flush().await.unwrap();
-        // Without the protocol's farewell.
+        // Disconnects without a close handshake.
         drop(client);
-        while LEFT.load(Relaxed) < before + sent {
+        while LEAVE_RECEIVED.load(Relaxed) < before + sent {
             sleep(Duration::from_millis(1)).await;
         }
     }
 }
 
 #[actix_web::test]
-async fn each_end_has_its_code() {
+async fn close_code_matches_the_cause() {
     let (addr, sockets) = serve().await;
     let mut ended = counted(addr, "/end").await;
     assert_eq!(closed(&mut ended).await, Some(1000));
     let long = "x".repeat(LIMIT + 1);
-    let halves = |code| Sent::Frame(Raw::message("x".repeat(600), OpCode::Data(code), false));
+    let halves = |code| WsMessage::Frame(Raw::message("x".repeat(600), OpCode::Data(code), false));
     let broken = Raw::message(vec![0xff], OpCode::Data(Data::Text), true);
     for (wrong, code) in [
-        (vec![Sent::text(long)], 1009),
+        (vec![WsMessage::text(long)], 1009),
         (vec![halves(Data::Text), halves(Data::Continue)], 1009),
-        (vec![Sent::Frame(broken)], 1007),
+        (vec![WsMessage::Frame(broken)], 1007),
         (vec![halves(Data::Continue)], 1002),
     ] {
         let mut client = counted(addr, "/").await;
@@ -222,7 +226,7 @@ async fn each_end_has_its_code() {
     let mut open = counted(addr, "/").await;
     sockets.close();
     assert_eq!(closed(&mut open).await, Some(1012));
-    // Whoever comes now is sent away too.
+    // Sockets that are opened during shutdown are closed too.
     let mut late = connect(addr, "/").await.unwrap();
     assert_eq!(closed(&mut late).await, Some(1012));
 }
@@ -233,22 +237,22 @@ fn header(first: u8, length: u64) -> Vec<u8> {
 }
 
 #[actix_web::test]
-async fn a_message_is_refused_by_the_header_that_makes_it_too_long() {
+async fn oversized_message_is_rejected_at_its_frame_header() {
     let (addr, _sockets) = serve().await;
     let (text, more, ping) = (0x01, 0x00, 0x89);
-    let begun = [header(text, 600), vec![b'x'; 600]].concat();
+    let first_fragment = [header(text, 600), vec![b'x'; 600]].concat();
     for frames in [
         header(text, 1 << 40),
         header(text, u64::MAX),
-        [begun.clone(), header(more, 401)].concat(),
-        // What comes between the frames of a message is no part of it.
-        [begun, header(ping, 1 << 40)].concat(),
+        [first_fragment.clone(), header(more, 401)].concat(),
+        // A control frame between the fragments of a message is checked separately.
+        [first_fragment, header(ping, 1 << 40)].concat(),
     ] {
         let mut client = counted(addr, "/").await;
         client.get_mut().write_all(&frames).await.unwrap();
         assert_eq!(closed(&mut client).await, Some(1009));
     }
-    // As long as it may be, with a ping before its last frame.
+    // A message of exactly the maximum size, with a ping before its last fragment.
     let mut client = counted(addr, "/").await;
     let parts = [
         [header(text, 600), vec![b'x'; 600]].concat(),
@@ -256,8 +260,8 @@ async fn a_message_is_refused_by_the_header_that_makes_it_too_long() {
         [header(more | 0x80, 400), vec![b'x'; 400]].concat(),
     ];
     client.get_mut().write_all(&parts.concat()).await.unwrap();
-    assert_eq!(next(&mut client).await, Sent::Pong("p".into()));
-    assert_eq!(next(&mut client).await, Sent::text("x".repeat(LIMIT)));
+    assert_eq!(next(&mut client).await, WsMessage::Pong("p".into()));
+    assert_eq!(next(&mut client).await, WsMessage::text("x".repeat(LIMIT)));
 }
 
 #[actix_web::test]
@@ -265,16 +269,16 @@ async fn an_unfinished_message_takes_a_share_of_the_memory_for_bodies() {
     let registry = Registry::new();
     let budget = MemoryBudget::register(64 * MIB, &registry).unwrap();
     let memory = BodyMemory::register("tests", 100 * KIB, &budget, &registry).unwrap();
-    let taken = || {
+    let reserved_kib = || {
         let families = registry.gather();
         let mut families = families.iter();
         let used = families.find(|family| family.name() == "orama_bodies_bytes");
         used.unwrap().get_metric()[0].get_gauge().get_value() as usize / KIB
     };
-    let (sender, came) = futures::channel::mpsc::unbounded();
-    let came = came.map(|bytes: Vec<u8>| Ok(Bytes::from(bytes)));
+    let (sender, chunks) = futures::channel::mpsc::unbounded();
+    let chunks = chunks.map(|bytes: Vec<u8>| Ok(Bytes::from(bytes)));
     let payload = Payload::Stream {
-        payload: came.boxed_local(),
+        payload: chunks.boxed_local(),
     };
     let namespace = Namespace::parse("shop").unwrap();
     let messages = Messages::new(payload, 90 * KIB);
@@ -284,52 +288,58 @@ async fn an_unfinished_message_takes_a_share_of_the_memory_for_bodies() {
     for (part, kib) in [
         (header(0x02), 0),
         (data(), 20),
-        // Each that is begun counts.
+        // Reservations are rounded up to whole KiB.
         (header(0x80), 21),
         (vec![7; 10 * KIB], 31),
     ] {
         sender.unbounded_send(part).unwrap();
         assert!(messages.next().now_or_never().is_none());
-        assert_eq!(taken(), kib);
+        assert_eq!(reserved_kib(), kib);
     }
     sender.unbounded_send(vec![7; 10 * KIB]).unwrap();
     let (message, share) = messages.next().await.unwrap().unwrap();
     assert!(matches!(message, AggregatedMessage::Binary(data) if data.len() == 40 * KIB));
-    assert_eq!(taken(), 40);
+    assert_eq!(reserved_kib(), 40);
     drop(share);
-    assert_eq!(taken(), 0);
+    assert_eq!(reserved_kib(), 0);
 }
 
 #[actix_web::test]
-async fn a_client_that_does_not_read_is_heard_all_the_same() {
+async fn messages_are_handled_while_the_client_does_not_read() {
     let (addr, _sockets) = serve().await;
-    let before = HEARD.load(Relaxed);
+    let before = FLOOD_RECEIVED.load(Relaxed);
     let mut client = connect(addr, "/flood").await.unwrap();
-    // Far more than the buffers on the way hold, in both directions.
+    // This is far more than the socket buffers hold, in both directions.
     for _ in 0..20_000 {
-        client.feed(Sent::text("x".repeat(LIMIT))).await.unwrap();
+        client
+            .feed(WsMessage::text("x".repeat(LIMIT)))
+            .await
+            .unwrap();
     }
     client.flush().await.unwrap();
-    while HEARD.load(Relaxed) < before + 20_000 {
+    while FLOOD_RECEIVED.load(Relaxed) < before + 20_000 {
         sleep(Duration::from_millis(1)).await;
     }
 }
 
 #[actix_web::test]
-async fn other_requests_are_refused() {
+async fn plain_requests_and_excess_sockets_are_rejected() {
     let (addr, _sockets) = serve().await;
     let mut plain = TcpStream::connect(addr).await.unwrap();
     let request = "GET / HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
     plain.write_all(request.as_bytes()).await.unwrap();
-    let mut answer = String::new();
-    plain.read_to_string(&mut answer).await.unwrap();
-    assert!(answer.starts_with("HTTP/1.1 400 "), "{answer}");
-    assert!(answer.contains("this is a WebSocket: "), "{answer}");
+    let mut reply = String::new();
+    plain.read_to_string(&mut reply).await.unwrap();
+    assert!(reply.starts_with("HTTP/1.1 400 "), "{reply}");
+    assert!(reply.contains("this is a WebSocket: "), "{reply}");
     // Three slots for one namespace.
     let mut held = Vec::new();
     for _ in 0..3 {
         held.push(counted(addr, "/").await);
     }
-    let refused = connect(addr, "/").await.unwrap_err();
-    assert!(matches!(refused, tungstenite::Error::Http(_)), "{refused}");
+    let rejected = connect(addr, "/").await.unwrap_err();
+    assert!(
+        matches!(rejected, tungstenite::Error::Http(_)),
+        "{rejected}"
+    );
 }

@@ -48,8 +48,8 @@ async fn upload_as(kind: &str, body: Vec<u8>) -> Response {
 }
 
 #[actix_web::test]
-async fn a_form_is_read() {
-    let answer = upload(form(
+async fn valid_deploy_form_is_parsed() {
+    let response = upload(form(
         &[
             Part::Text("name", "echo"),
             Part::Text("is_public", "false"),
@@ -60,8 +60,8 @@ async fn a_form_is_read() {
         true,
     ))
     .await;
-    assert_eq!(answer.status, 200, "{:?}", answer.body);
-    let body: serde_json::Value = serde_json::from_slice(&answer.body).unwrap();
+    assert_eq!(response.status, 200, "{:?}", response.body);
+    let body: serde_json::Value = serde_json::from_slice(&response.body).unwrap();
     assert_eq!(
         body,
         serde_json::json!({"name": "echo", "memory": 32, "wasm": 200_000})
@@ -69,7 +69,7 @@ async fn a_form_is_read() {
 }
 
 #[actix_web::test]
-async fn hostile_forms_are_refused_by_name() {
+async fn invalid_form_errors_name_the_problem() {
     let name = || Part::Text("name", "echo");
     let long = "x".repeat(300_000);
     for (parts, status, expected) in [
@@ -134,40 +134,40 @@ async fn hostile_forms_are_refused_by_name() {
             "32 MiB",
         ),
     ] {
-        let answer = upload(form(&parts, true)).await;
-        let message = answer.error().message;
-        assert_eq!(answer.status, status, "{message}");
+        let response = upload(form(&parts, true)).await;
+        let message = response.error().message;
+        assert_eq!(response.status, status, "{message}");
         assert!(message.contains(expected), "{message} / {expected}");
     }
-    let answer = upload(form(&[name(), Part::File("wasm", WASM_MAX_BYTES)], true)).await;
-    assert_eq!(answer.status, 200);
+    let response = upload(form(&[name(), Part::File("wasm", WASM_MAX_BYTES)], true)).await;
+    assert_eq!(response.status, 200);
 }
 
 #[actix_web::test]
-async fn a_form_cut_anywhere_is_refused() {
+async fn form_truncated_at_any_byte_is_rejected() {
     let whole = form(&[Part::Text("name", "echo"), Part::File("wasm", 50)], true);
     // The last line end may be missing.
     for length in 0..whole.len() - 2 {
-        let answer = upload(whole[..length].to_vec()).await;
-        assert_eq!(answer.status, 400, "{length}: {:?}", answer.body);
-        answer.error();
+        let response = upload(whole[..length].to_vec()).await;
+        assert_eq!(response.status, 400, "{length}: {:?}", response.body);
+        response.error();
     }
     assert_eq!(upload(whole[..whole.len() - 2].to_vec()).await.status, 200);
 }
 
 #[actix_web::test]
-async fn a_part_with_its_own_length_does_not_hide_a_cut() {
+async fn truncation_is_detected_when_parts_have_a_content_length() {
     let body = format!(
         "--{BOUNDARY}\r\nContent-Disposition: form-data; name=\"name\"\r\nContent-Length: 4\r\n\r\necho\r\n--{BOUNDARY}\r\nContent-Disposition: form-data; name=\"wasm\"; filename=\"f\"\r\nContent-Length: 3\r\n\r\nwww\r\n"
     );
-    let answer = upload(body.clone().into_bytes()).await;
-    assert!(answer.error().message.contains("ends early"));
-    let answer = upload(format!("{body}--{BOUNDARY}--").into_bytes()).await;
-    assert_eq!(answer.status, 200, "{:?}", answer.body);
+    let response = upload(body.clone().into_bytes()).await;
+    assert!(response.error().message.contains("ends early"));
+    let response = upload(format!("{body}--{BOUNDARY}--").into_bytes()).await;
+    assert_eq!(response.status, 200, "{:?}", response.body);
 }
 
 #[actix_web::test]
-async fn other_bodies_get_upstreams_words() {
+async fn non_multipart_bodies_get_upstream_error_messages() {
     let message = async |kind: &str, body: &str| upload_as(kind, body.into()).await.error().message;
     let json = "application/json";
     assert!(
@@ -201,7 +201,7 @@ async fn other_bodies_get_upstreams_words() {
 }
 
 #[actix_web::test]
-async fn compressed_forms_are_refused() {
+async fn compressed_forms_are_rejected() {
     let request = with_key(TestRequest::post().uri("/v1/functions"))
         .insert_header((
             "content-type",

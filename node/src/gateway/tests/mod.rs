@@ -25,10 +25,10 @@ use super::pipeline::{Backend, Call, Pipeline, PipelineOptions};
 use super::routes::Endpoint;
 use super::{deploy, respond};
 
-/// Knows a few credentials, reads deploy forms, and answers other requests with the caller.
+/// Accepts a few fixed credentials, parses deploy forms, and returns the caller for other requests.
 pub(super) struct Fake {
     uploads: BodyMemory,
-    /// `whoami?wait` answers once this is notified.
+    /// `whoami?wait` responds once this is notified.
     pub(super) gate: tokio::sync::Notify,
     is_busy: bool,
 }
@@ -90,7 +90,7 @@ impl Backend for Fake {
         _: Option<&Namespace>,
     ) -> Result<Principal, ApiError> {
         match credential {
-            // Made on another node a moment ago.
+            // This key was just created on another node.
             "new-shop" => self.authenticate("key-shop"),
             "no-leader" => Err(ApiError::new(ErrorCode::ServiceUnavailable, "no leader")),
             known => self.authenticate(known),
@@ -116,7 +116,7 @@ impl Backend for Fake {
             Endpoint::WhoAmI if call.request.query_string() == "wait" => {
                 tokio::time::timeout(std::time::Duration::from_secs(20), self.gate.notified())
                     .await
-                    .map_err(|_| ApiError::not_found("nobody opened the gate"))?;
+                    .map_err(|_| ApiError::not_found("the gate was never opened"))?;
                 respond::ok(&"waited")
             }
             Endpoint::WhoAmI if call.request.query_string() == "panic" => {
@@ -141,7 +141,7 @@ impl Response {
     fn header(&self, name: &str) -> &str {
         self.headers.get(name).map_or("", |v| v.to_str().unwrap())
     }
-    /// The error envelope, after checking what holds for every error.
+    /// Returns the error, after checking the invariants of the error envelope.
     fn error(&self) -> ApiError {
         let envelope: ErrorEnvelope =
             serde_json::from_slice(&self.body).unwrap_or_else(|e| panic!("{e}: {:?}", self.body));
@@ -161,7 +161,7 @@ async fn send(request: TestRequest) -> Response {
     send_with(request, Health::starting()).await
 }
 
-fn front(health: Health) -> Pipeline<Fake> {
+fn pipeline(health: Health) -> Pipeline<Fake> {
     let options = PipelineOptions {
         base_domain: Some("example.com".into()),
         isolate_cookies: false,
@@ -173,11 +173,11 @@ fn front(health: Health) -> Pipeline<Fake> {
 }
 
 async fn send_with(request: TestRequest, health: Health) -> Response {
-    let front = Rc::new(front(health));
+    let pipeline = Rc::new(pipeline(health));
     let app =
         App::new().default_service(web::to(move |request: HttpRequest, body: web::Payload| {
-            let front = front.clone();
-            async move { front.handle(request, body.into_inner()).await }
+            let pipeline = pipeline.clone();
+            async move { pipeline.handle(request, body.into_inner()).await }
         }));
     let app = init_service(app).await;
     let response = call_service(&app, request.to_request()).await;

@@ -9,9 +9,9 @@ use crate::gateway::routes::{Endpoint, Policy, ROUTES};
 /// Who sends a request to the host of the namespace `shop`.
 #[derive(Debug, Clone, Copy)]
 enum Caller {
-    Nobody,
+    Anonymous,
     WrongCredential,
-    Person(&'static str),
+    EndUser(&'static str),
     OtherNamespace,
     Key(Scope),
     TokenOfKey(Scope),
@@ -21,12 +21,12 @@ enum Caller {
 impl Caller {
     fn all() -> Vec<Self> {
         let mut all = vec![
-            Self::Nobody,
+            Self::Anonymous,
             Self::WrongCredential,
             Self::OtherNamespace,
             Self::Operator,
         ];
-        all.extend(["user", "bob"].map(Self::Person));
+        all.extend(["user", "bob"].map(Self::EndUser));
         all.extend(Scope::ALL.map(Self::Key));
         all.extend(Scope::ALL.map(Self::TokenOfKey));
         all
@@ -34,9 +34,9 @@ impl Caller {
 
     fn credential(self) -> Option<String> {
         Some(match self {
-            Self::Nobody => return None,
+            Self::Anonymous => return None,
             Self::WrongCredential => "wrong".into(),
-            Self::Person(name) => format!("{name}.jwt.shop"),
+            Self::EndUser(name) => format!("{name}.jwt.shop"),
             Self::OtherNamespace => "key-other".into(),
             Self::Key(Scope::Admin) => "key-shop".into(),
             Self::TokenOfKey(Scope::Admin) => "owner.jwt.shop".into(),
@@ -46,20 +46,20 @@ impl Caller {
         })
     }
 
-    /// The status with which a policy refuses this caller, if it does.
-    fn refusal(self, policy: Policy) -> Option<u16> {
+    /// The status with which a policy rejects this caller, if it does.
+    fn rejection(self, policy: Policy) -> Option<u16> {
         let open = matches!(policy, Policy::AnyCredential | Policy::Optional);
         let unless = |allowed: bool, status: u16| (!allowed).then_some(status);
         match (self, policy) {
             (_, Policy::Public) => None,
             (Self::WrongCredential, _) => Some(401),
-            (Self::Nobody, _) => unless(open, 401),
+            (Self::Anonymous, _) => unless(open, 401),
             (Self::Key(_) | Self::OtherNamespace | Self::Operator, Policy::User) => Some(401),
             (Self::OtherNamespace, _) => Some(403),
             (Self::Operator, Policy::OwnerOrAdmin) => None,
             (Self::Operator, _) => unless(open || policy == Policy::Admin, 403),
-            (Self::Person(_), Policy::User | Policy::Topic(_)) => None,
-            (Self::Person(_), _) => unless(open, 403),
+            (Self::EndUser(_), Policy::User | Policy::Topic(_)) => None,
+            (Self::EndUser(_), _) => unless(open, 403),
             (_, Policy::Admin) => Some(403),
             (_, Policy::AnyCredential) => None,
             (Self::Key(has) | Self::TokenOfKey(has), _) => {
@@ -76,7 +76,7 @@ impl Caller {
 }
 
 #[actix_web::test]
-async fn every_route_holds_its_policy() {
+async fn every_route_enforces_its_policy() {
     for route in ROUTES {
         let path = route.pattern.replace("{namespace}", "shop");
         let path = path.replace(['{', '}'], "");
@@ -89,16 +89,16 @@ async fn every_route_holds_its_policy() {
                 request = request.insert_header(("authorization", format!("Bearer {text}")));
             }
             let status = send(request).await.status;
-            let refusal = [401, 403, 404, 405].contains(&status).then_some(status);
-            let expected = caller.refusal(route.policy);
-            assert_eq!(refusal, expected, "{} {path} by {caller:?}", route.method);
+            let rejection = [401, 403, 404, 405].contains(&status).then_some(status);
+            let expected = caller.rejection(route.policy);
+            assert_eq!(rejection, expected, "{} {path} by {caller:?}", route.method);
         }
     }
 }
 
 /// The table in docs/guides/authentication.md. A route that lets end users do more must be added to both.
 #[test]
-fn a_persons_token_opens_these_endpoints_and_no_others() {
+fn end_user_tokens_access_only_the_listed_endpoints() {
     let opened = ROUTES.iter();
     let opened = opened.filter(|route| matches!(route.policy, Policy::User | Policy::Topic(_)));
     let opened: Vec<Endpoint> = opened.map(|route| route.endpoint).collect();
@@ -115,29 +115,29 @@ fn a_persons_token_opens_these_endpoints_and_no_others() {
 
 #[actix_web::test]
 async fn a_credential_from_another_node_is_looked_up_again() {
-    let ask = async |headers: &[(&'static str, &'static str)]| {
+    let get = async |headers: &[(&'static str, &'static str)]| {
         let request = TestRequest::get().uri("/v1/functions/f");
         let request = headers.iter().fold(request, |r, h| r.insert_header(*h));
-        let answer = send(request).await;
-        (answer.status, answer.body)
+        let response = send(request).await;
+        (response.status, response.body)
     };
-    let known = ask(&[("x-api-key", "key-shop")]).await;
+    let known = get(&[("x-api-key", "key-shop")]).await;
     assert_eq!(known.0, 200);
-    assert_eq!(ask(&[("x-api-key", "new-shop")]).await, known);
+    assert_eq!(get(&[("x-api-key", "new-shop")]).await, known);
     // Both are looked up, and they still have to agree.
     let both = [
         ("x-api-key", "new-shop"),
         ("authorization", "Bearer key-shop"),
     ];
-    assert_eq!(ask(&both).await, known);
+    assert_eq!(get(&both).await, known);
     let both = [
         ("x-api-key", "new-shop"),
         ("authorization", "Bearer key-other"),
     ];
-    assert_eq!(ask(&both).await.0, 403);
-    // Nobody is told that a credential is wrong while that is not known.
-    assert_eq!(ask(&[("x-api-key", "no-leader")]).await.0, 503);
-    assert_eq!(ask(&[("x-api-key", "wrong")]).await.0, 401);
+    assert_eq!(get(&both).await.0, 403);
+    // A credential that cannot be verified returns 503, not 401.
+    assert_eq!(get(&[("x-api-key", "no-leader")]).await.0, 503);
+    assert_eq!(get(&[("x-api-key", "wrong")]).await.0, 401);
 }
 
 #[actix_web::test]
@@ -145,36 +145,36 @@ async fn a_wrong_credential_is_401_with_a_challenge() {
     let request = TestRequest::post()
         .uri("/v1/functions/echo/invoke")
         .insert_header(("x-api-key", "ak_wrong:shop"));
-    let answer = send(request).await;
-    let error = answer.error();
+    let response = send(request).await;
+    let error = response.error();
     assert_eq!(error.code, ErrorCode::Unauthorized);
     assert!(!error.message.contains("ak_wrong"));
-    assert!(answer.header("www-authenticate").starts_with("Bearer"));
+    assert!(response.header("www-authenticate").starts_with("Bearer"));
 }
 
 #[actix_web::test]
 async fn the_host_must_agree_with_the_credential() {
     let request = || with_key(TestRequest::get().uri("/v1/functions"));
-    let answer = send(request().insert_header(("host", "ns-shop.example.com:6001"))).await;
-    assert_eq!(answer.status, 200);
-    let answer = send(request().insert_header(("host", "ns-other.example.com"))).await;
-    assert_eq!(answer.error().code, ErrorCode::Forbidden);
+    let response = send(request().insert_header(("host", "ns-shop.example.com:6001"))).await;
+    assert_eq!(response.status, 200);
+    let response = send(request().insert_header(("host", "ns-other.example.com"))).await;
+    assert_eq!(response.error().code, ErrorCode::Forbidden);
     let two = request().insert_header(("x-api-key", "key-other"));
     assert_eq!(send(two).await.error().code, ErrorCode::Forbidden);
 }
 
 #[actix_web::test]
-async fn a_namespaces_own_host_leads_to_its_site() {
-    let ask = async |host: &'static str, path: &str| {
+async fn namespace_host_routes_to_its_site() {
+    let get = async |host: &'static str, path: &str| {
         let request = TestRequest::get().uri(path).insert_header(("host", host));
-        let answer = send(request).await;
+        let response = send(request).await;
         (
-            answer.status,
-            String::from_utf8_lossy(&answer.body).into_owned(),
+            response.status,
+            String::from_utf8_lossy(&response.body).into_owned(),
         )
     };
-    let (status, body) = ask("ns-shop.example.com:80", "/items/7").await;
+    let (status, body) = get("ns-shop.example.com:80", "/items/7").await;
     assert!(status == 200 && body.contains("shop"), "{status} {body}");
-    assert_eq!(ask("example.com", "/items/7").await.0, 404);
-    assert_eq!(ask("ns-shop.example.com", "/health").await.0, 200);
+    assert_eq!(get("example.com", "/items/7").await.0, 404);
+    assert_eq!(get("ns-shop.example.com", "/health").await.0, 200);
 }

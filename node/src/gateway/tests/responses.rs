@@ -9,25 +9,27 @@ use futures::stream::pending;
 use orama_proto::ErrorCode;
 use orama_proto::limits::MIB;
 
-use super::{Fake, Metrics, Pipeline, PipelineOptions, Registry, front, send, send_with, with_key};
+use super::{
+    Fake, Metrics, Pipeline, PipelineOptions, Registry, pipeline, send, send_with, with_key,
+};
 use crate::gateway::health::Health;
 use crate::gateway::routes::ROUTES;
 
 #[actix_web::test]
 async fn unknown_paths_and_methods_get_the_envelope() {
-    let answer = send(TestRequest::get().uri("/nothing/here")).await;
-    assert_eq!(answer.error().code, ErrorCode::NotFound);
-    let answer = send(TestRequest::patch().uri("/v1/functions")).await;
-    assert_eq!(answer.error().code, ErrorCode::MethodNotAllowed);
-    assert_eq!(answer.header("allow"), "GET, POST, HEAD, OPTIONS");
-    let answer = send(TestRequest::get().uri("/v1/functions/echo/invoke")).await;
-    assert_eq!(answer.header("allow"), "POST, OPTIONS");
-    let answer = send(with_key(TestRequest::get().uri("/v1/functions/%zz"))).await;
-    assert_eq!(answer.error().code, ErrorCode::ValidationFailed);
+    let response = send(TestRequest::get().uri("/nothing/here")).await;
+    assert_eq!(response.error().code, ErrorCode::NotFound);
+    let response = send(TestRequest::patch().uri("/v1/functions")).await;
+    assert_eq!(response.error().code, ErrorCode::MethodNotAllowed);
+    assert_eq!(response.header("allow"), "GET, POST, HEAD, OPTIONS");
+    let response = send(TestRequest::get().uri("/v1/functions/echo/invoke")).await;
+    assert_eq!(response.header("allow"), "POST, OPTIONS");
+    let response = send(with_key(TestRequest::get().uri("/v1/functions/%zz"))).await;
+    assert_eq!(response.error().code, ErrorCode::ValidationFailed);
 }
 
 #[actix_web::test]
-async fn every_answer_carries_the_common_headers() {
+async fn every_response_has_the_common_headers() {
     for request in [
         TestRequest::get().uri("/v1/health"),
         TestRequest::get().uri("/v1/nothing"),
@@ -37,12 +39,12 @@ async fn every_answer_carries_the_common_headers() {
             .uri("/v1/functions"),
     ] {
         let request = request.insert_header(("x-request-id", "mine"));
-        let answer = send(request).await;
-        assert_eq!(answer.header("x-request-id").len(), 36);
-        assert_eq!(answer.header("x-content-type-options"), "nosniff");
-        assert_eq!(answer.header("x-frame-options"), "DENY");
-        assert_eq!(answer.header("cache-control"), "no-store");
-        assert_eq!(answer.header("access-control-allow-origin"), "*");
+        let response = send(request).await;
+        assert_eq!(response.header("x-request-id").len(), 36);
+        assert_eq!(response.header("x-content-type-options"), "nosniff");
+        assert_eq!(response.header("x-frame-options"), "DENY");
+        assert_eq!(response.header("cache-control"), "no-store");
+        assert_eq!(response.header("access-control-allow-origin"), "*");
     }
 }
 
@@ -55,9 +57,9 @@ async fn preflight_needs_no_credential() {
             "access-control-request-headers",
             "authorization, content-type, hx-request, idempotency-key, x-api-key",
         ));
-    let answer = send(request).await;
-    assert_eq!(answer.status, 204);
-    let allowed = answer.header("access-control-allow-headers");
+    let response = send(request).await;
+    assert_eq!(response.status, 204);
+    let allowed = response.header("access-control-allow-headers");
     for header in [
         "content-type",
         "authorization",
@@ -67,19 +69,19 @@ async fn preflight_needs_no_credential() {
     ] {
         assert!(allowed.split(", ").any(|h| h == header), "{allowed}");
     }
-    let methods = answer.header("access-control-allow-methods");
+    let methods = response.header("access-control-allow-methods");
     for route in ROUTES {
         let method = route.method.as_str();
         assert!(methods.split(", ").any(|m| m == method), "{method}");
     }
-    assert_eq!(answer.header("access-control-max-age"), "600");
-    assert!(answer.body.is_empty());
+    assert_eq!(response.header("access-control-max-age"), "600");
+    assert!(response.body.is_empty());
 }
 
 #[actix_web::test]
 async fn a_panic_gets_the_envelope() {
-    let answer = send(TestRequest::get().uri("/v1/auth/whoami?panic")).await;
-    assert_eq!(answer.error().code, ErrorCode::Internal);
+    let response = send(TestRequest::get().uri("/v1/auth/whoami?panic")).await;
+    assert_eq!(response.error().code, ErrorCode::Internal);
 }
 
 #[actix_web::test]
@@ -87,11 +89,11 @@ async fn retry_after_is_mirrored_in_whole_seconds() {
     let request = TestRequest::get()
         .uri("/v1/admin/actors")
         .insert_header(("authorization", "admin"));
-    let answer = send(request).await;
-    let error = answer.error();
+    let response = send(request).await;
+    let error = response.error();
     assert!(error.retryable);
     assert_eq!(error.retry_after, Some(1.5));
-    assert_eq!(answer.header("retry-after"), "2");
+    assert_eq!(response.header("retry-after"), "2");
 }
 
 #[actix_web::test]
@@ -108,8 +110,8 @@ async fn invocation_bodies_have_an_exact_limit() {
 }
 
 #[actix_web::test]
-async fn nobody_waits_for_the_end_of_a_stream() {
-    let front = front(Health::starting());
+async fn upgrade_requests_get_a_response_without_draining_the_stream() {
+    let pipeline = pipeline(Health::starting());
     let websocket = |method, path| {
         TestRequest::default()
             .method(method)
@@ -129,9 +131,9 @@ async fn nobody_waits_for_the_end_of_a_stream() {
         // The decoder sets this from `Connection: Upgrade`.
         let head = request.head_mut();
         head.set_connection_type(actix_web::http::ConnectionType::Upgrade);
-        let answer = front.handle(request.into_parts().0, endless);
-        let answer = answer.now_or_never().expect("an answer without waiting");
-        assert_eq!(answer.status(), status);
+        let response = pipeline.handle(request.into_parts().0, endless);
+        let response = response.now_or_never().expect("a response without waiting");
+        assert_eq!(response.status(), status);
     }
 }
 
@@ -149,9 +151,9 @@ async fn a_busy_node_closes_connections_unless_that_is_turned_off() {
             ..Fake::new()
         };
         let metrics = Metrics::register(&Registry::new()).unwrap();
-        let front = Pipeline::new(options, busy, Health::starting(), metrics);
+        let pipeline = Pipeline::new(options, busy, Health::starting(), metrics);
         let request = TestRequest::get().uri("/v1/health").to_http_request();
-        let response = front.handle(request, Payload::None).await;
+        let response = pipeline.handle(request, Payload::None).await;
         assert_eq!(response.status(), StatusCode::OK);
         assert_eq!(response.head().keep_alive(), !rebalance_connections);
     }
@@ -161,7 +163,7 @@ async fn a_busy_node_closes_connections_unless_that_is_turned_off() {
 async fn a_draining_node_closes_connections() {
     let health = Health::starting();
     health.set_draining();
-    // The header itself is written by the connection; here its intent is seen.
-    let answer = send_with(TestRequest::get().uri("/v1/health"), health).await;
-    assert_eq!(answer.status, StatusCode::OK.as_u16());
+    // The connection writes the `Connection` header, so it is not visible here.
+    let response = send_with(TestRequest::get().uri("/v1/health"), health).await;
+    assert_eq!(response.status, StatusCode::OK.as_u16());
 }

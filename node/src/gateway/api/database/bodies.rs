@@ -11,14 +11,14 @@ use orama_proto::{ApiError, Timestamp};
 use serde_json::value::RawValue;
 
 use super::freshness::{self, RequestedFreshness};
-use super::refused;
-use super::select::{Join, Options, Select, Where, given, quoted};
+use super::select::{Join, Options, Select, Where, checked_identifier, non_empty};
+use super::to_api_error;
 
-/// Most elements of each list in a structured request. SQLite itself accepts no more columns.
+/// The maximum length of each list in a structured request, which is also SQLite's column limit.
 const LIST_MAX: usize = 2_000;
-/// Most columns in `criteria`.
+/// The maximum number of columns in `criteria`.
 const CRITERIA_MAX: usize = 1_000;
-/// Most tables that one restore names.
+/// The maximum number of tables that one restore names.
 const RESTORED_TABLES_MAX: usize = 100;
 /// The fields of [`Options`].
 const OPTIONS: &[&str] = &[
@@ -28,12 +28,12 @@ const OPTIONS: &[&str] = &[
 /// `query`.
 ///
 /// # Errors
-/// 400 that names the field; so for all bodies.
+/// 400 that names the invalid field, as for all bodies in this file.
 pub(super) fn query(body: &[u8]) -> Result<(SqlQuery, RequestedFreshness), ApiError> {
     let fields = request(body, &[&["sql", "args"], freshness::FIELDS])?;
     let query = SqlQuery {
         sql: required(&fields, "sql")?,
-        args: fields.args("args").map_err(refused)?,
+        args: fields.args("args").map_err(to_api_error)?,
     };
     Ok((query, RequestedFreshness::read(&fields)?))
 }
@@ -44,12 +44,11 @@ pub(super) fn exec(body: &[u8]) -> Result<SqlOp, ApiError> {
     Ok(SqlOp {
         kind: OpKind::Exec,
         sql: required(&fields, "sql")?,
-        args: fields.args("args").map_err(refused)?,
+        args: fields.args("args").map_err(to_api_error)?,
     })
 }
 
-/// `find` and, with `one`, `find-one`. Options may also stand beside the table, but those within `options` have
-/// priority.
+/// `find` and, with `one`, `find-one`. Options may also be top-level fields, but `options` takes precedence.
 pub(super) fn find(body: &[u8], one: bool) -> Result<(SqlQuery, RequestedFreshness), ApiError> {
     let known = &[
         &["table", "criteria", "options"],
@@ -58,8 +57,8 @@ pub(super) fn find(body: &[u8], one: bool) -> Result<(SqlQuery, RequestedFreshne
     ];
     let fields = request(body, known)?;
     let read = || -> Result<Select<'_>, SqlError> {
-        let beside = options(&fields)?;
-        let within = match fields.raw("options") {
+        let top_level = options(&fields)?;
+        let nested = match fields.raw("options") {
             Some(raw) => options(&Fields::of(
                 raw,
                 "options".to_owned(),
@@ -72,12 +71,12 @@ pub(super) fn find(body: &[u8], one: bool) -> Result<(SqlQuery, RequestedFreshne
             table: fields.text("table")?.unwrap_or_default(),
             alias: None,
             criteria: fields.pairs("criteria", CRITERIA_MAX)?,
-            options: within.or(beside),
+            options: nested.or(top_level),
             one,
         })
     };
     Ok((
-        read().map_err(refused)?.build()?,
+        read().map_err(to_api_error)?.build()?,
         RequestedFreshness::read(&fields)?,
     ))
 }
@@ -95,7 +94,7 @@ pub(super) fn select(body: &[u8]) -> Result<(SqlQuery, RequestedFreshness, bool)
             one: fields.flag("one")?.unwrap_or_default(),
         })
     };
-    let select = read().map_err(refused)?;
+    let select = read().map_err(to_api_error)?;
     Ok((
         select.build()?,
         RequestedFreshness::read(&fields)?,
@@ -105,17 +104,17 @@ pub(super) fn select(body: &[u8]) -> Result<(SqlQuery, RequestedFreshness, bool)
 
 /// `transaction`: its ops, and whether the response has the result of each.
 pub(super) fn transaction(body: &[u8]) -> Result<(Vec<SqlOp>, bool), ApiError> {
-    // Clients of Orama send the last two; a transaction always stops at the first error, and nothing
-    // of a failed one stays.
+    // Orama clients send the last two flags, which have no effect: a transaction always stops at the first error and
+    // rolls back completely.
     let flags = &["return_results", "stop_on_error", "partial_results"];
     let fields = request(body, &[&["ops", "statements"], flags])?;
     for flag in flags {
-        fields.flag(flag).map_err(refused)?;
+        fields.flag(flag).map_err(to_api_error)?;
     }
-    let results = fields.flag("return_results").map_err(refused)?;
+    let results = fields.flag("return_results").map_err(to_api_error)?;
     let statements = fields
         .texts("statements", SQL_TRANSACTION_OPS_MAX)
-        .map_err(refused)?;
+        .map_err(to_api_error)?;
     let statements = statements.unwrap_or_default();
     let ops = fields.raw("ops").filter(|ops| !is_empty(ops));
     let ops = match (ops, statements.is_empty()) {
@@ -124,14 +123,14 @@ pub(super) fn transaction(body: &[u8]) -> Result<(Vec<SqlOp>, bool), ApiError> {
         )),
         (Some(ops), true) => TransactionRequest::of_client(ops)
             .map(|request| request.ops)
-            .map_err(refused),
+            .map_err(to_api_error),
         (None, true) => Err(ApiError::validation(format!(
             "ops: is required: 1 to {SQL_TRANSACTION_OPS_MAX} of {{\"kind\", \"sql\", \"args\"}}"
         ))),
         (None, false) => {
             let op = |(index, sql): (usize, Cow<'_, str>)| {
-                given(&sql, &format!("statements[{index}]"))?;
-                Ok(plain(sql.into_owned()))
+                non_empty(&sql, &format!("statements[{index}]"))?;
+                Ok(exec_op(sql.into_owned()))
             };
             statements.into_iter().enumerate().map(op).collect()
         }
@@ -147,14 +146,14 @@ pub(super) fn create_table(body: &[u8]) -> Result<SqlOp, ApiError> {
             "schema: must be a CREATE statement; use /v1/rqlite/exec for other statements",
         ));
     }
-    Ok(plain(schema))
+    Ok(exec_op(schema))
 }
 
 /// `drop-table`.
 pub(super) fn drop_table(body: &[u8]) -> Result<SqlOp, ApiError> {
     let table = required(&request(body, &[&["table"]])?, "table")?;
-    let name = quoted(table.trim(), "table")?;
-    Ok(plain(format!("DROP TABLE IF EXISTS {name}")))
+    let name = checked_identifier(table.trim(), "table")?;
+    Ok(exec_op(format!("DROP TABLE IF EXISTS {name}")))
 }
 
 /// `history/query`.
@@ -163,17 +162,17 @@ pub(super) fn past_query(body: &[u8]) -> Result<(Timestamp, SqlQuery), ApiError>
     let at = time(&required(&fields, "at")?)?;
     let query = SqlQuery {
         sql: required(&fields, "sql")?,
-        args: fields.args("args").map_err(refused)?,
+        args: fields.args("args").map_err(to_api_error)?,
     };
     Ok((at, query))
 }
 
-/// `history/restore`: the time and the tables. No tables stand for the whole database.
+/// `history/restore`: the time and the tables. An empty result list means the whole database.
 pub(super) fn restore(body: &[u8]) -> Result<(Timestamp, Vec<String>), ApiError> {
     let fields = request(body, &[&["at", "tables"]])?;
     let at = time(&required(&fields, "at")?)?;
     let tables = fields.texts("tables", RESTORED_TABLES_MAX);
-    let Some(tables) = tables.map_err(refused)? else {
+    let Some(tables) = tables.map_err(to_api_error)? else {
         return Ok((at, Vec::new()));
     };
     // A script whose list came out empty must not restore everything.
@@ -183,7 +182,7 @@ pub(super) fn restore(body: &[u8]) -> Result<(Timestamp, Vec<String>), ApiError>
         ));
     }
     for (index, table) in tables.iter().enumerate() {
-        given(table, &format!("tables[{index}]"))?;
+        non_empty(table, &format!("tables[{index}]"))?;
     }
     Ok((at, tables.into_iter().map(Cow::into_owned).collect()))
 }
@@ -198,16 +197,16 @@ pub(super) fn time(text: &str) -> Result<Timestamp, ApiError> {
 }
 
 fn request<'a>(body: &'a [u8], known: &[&[&'static str]]) -> Result<Fields<'a>, ApiError> {
-    Fields::of_request(body, known, Unknown::Refused).map_err(refused)
+    Fields::of_request(body, known, Unknown::Refused).map_err(to_api_error)
 }
 
 fn required(fields: &Fields<'_>, name: &str) -> Result<String, ApiError> {
-    let text = fields.text(name).map_err(refused)?.unwrap_or_default();
-    given(&text, name)?;
+    let text = fields.text(name).map_err(to_api_error)?.unwrap_or_default();
+    non_empty(&text, name)?;
     Ok(text.into_owned())
 }
 
-fn plain(sql: String) -> SqlOp {
+fn exec_op(sql: String) -> SqlOp {
     SqlOp {
         kind: OpKind::Exec,
         sql,
@@ -217,9 +216,9 @@ fn plain(sql: String) -> SqlOp {
 
 fn options<'a>(fields: &Fields<'a>) -> Result<Options<'a>, SqlError> {
     let texts = |name| fields.texts(name, LIST_MAX);
-    let within = |raw, path, known| Fields::of(raw, path, &[known], Unknown::Refused);
+    let nested = |raw, path, known| Fields::of(raw, path, &[known], Unknown::Refused);
     let joins = fields.list("joins", LIST_MAX, |raw, path| {
-        let fields = within(raw, path, &["kind", "table", "on"])?;
+        let fields = nested(raw, path, &["kind", "table", "on"])?;
         Ok(Join {
             kind: fields.text("kind")?.unwrap_or_default(),
             table: fields.text("table")?.unwrap_or_default(),
@@ -227,7 +226,7 @@ fn options<'a>(fields: &Fields<'a>) -> Result<Options<'a>, SqlError> {
         })
     });
     let wheres = fields.list("where", LIST_MAX, |raw, path| {
-        let fields = within(raw, path, &["conj", "expr", "args"])?;
+        let fields = nested(raw, path, &["conj", "expr", "args"])?;
         Ok(Where {
             conj: fields.text("conj")?.unwrap_or_default(),
             expr: fields.text("expr")?.unwrap_or_default(),

@@ -9,7 +9,7 @@ fn transaction(body: &str) -> Result<Vec<SqlOp>, ApiError> {
 }
 
 #[test]
-fn statements_take_the_place_of_ops() {
+fn statements_are_accepted_instead_of_ops() {
     let ops = transaction(r#"{"statements":["A","B"],"ops":[ ],"return_results":true}"#).unwrap();
     let texts: Vec<&str> = ops.iter().map(|op| op.sql.as_str()).collect();
     assert_eq!(texts, ["A", "B"]);
@@ -24,7 +24,7 @@ fn statements_take_the_place_of_ops() {
 }
 
 #[test]
-fn wrong_transactions_are_named() {
+fn invalid_transaction_errors_name_the_field() {
     for (body, text) in [
         ("{}", "ops: is required"),
         (r#"{"ops":null}"#, "ops: is required"),
@@ -67,7 +67,7 @@ fn wrong_transactions_are_named() {
 }
 
 #[test]
-fn statements_of_exec_are_exact() {
+fn exec_keeps_arguments_exact_and_rejects_invalid_bodies() {
     let op = |body: &str| exec(body.as_bytes());
     let one = op(r#"{"sql":"INSERT","args":[1, -9223372036854775808, 0.1, null, true, "t"]}"#);
     assert_eq!(
@@ -102,7 +102,7 @@ fn statements_of_exec_are_exact() {
 }
 
 #[test]
-fn tables_are_made_by_create_and_dropped_by_name() {
+fn create_table_requires_create_and_drop_table_quotes_the_name() {
     let body = |field: &str, text: &str| serde_json::json!({ field: text }).to_string();
     let create = |schema: &str| create_table(body("schema", schema).as_bytes());
     assert!(create(" -- one\n /* two */ create table t(a)").is_ok());
@@ -119,7 +119,7 @@ fn tables_are_made_by_create_and_dropped_by_name() {
 }
 
 #[test]
-fn messages_show_little_of_what_was_sent() {
+fn error_messages_truncate_long_input() {
     let long = "é".repeat(100_000);
     for body in [
         format!(r#"{{"{long}":1}}"#),
@@ -133,7 +133,7 @@ fn messages_show_little_of_what_was_sent() {
 }
 
 #[test]
-fn flags_are_flags() {
+fn transaction_flags_must_be_booleans() {
     let body = |flag: &str| format!(r#"{{"statements":["A"],"{flag}":"yes"}}"#);
     for flag in ["return_results", "stop_on_error", "partial_results"] {
         let error = transaction(&body(flag)).unwrap_err();
@@ -146,7 +146,7 @@ fn flags_are_flags() {
 
 /// These bodies are parsed by hand, and the types that describe them are only for the reference.
 #[test]
-fn the_reference_has_the_fields_that_are_read() {
+fn documented_fields_match_parsed_fields() {
     use orama_proto::api::database as described;
     use schemars::{JsonSchema, schema_for};
 

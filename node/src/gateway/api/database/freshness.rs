@@ -1,5 +1,5 @@
-//! How fresh a read must be: from fields of the body, or from parameters of the query like those of rqlite. The
-//! body has priority.
+//! Parses the consistency level of a read from body fields, or from rqlite's query parameters. The body takes
+//! precedence.
 
 use std::borrow::Cow;
 
@@ -7,10 +7,10 @@ use orama_actors::database::{Fields, read_options};
 use orama_proto::ApiError;
 use orama_proto::sql::ReadOptions;
 
-use super::refused;
+use super::to_api_error;
 use crate::gateway::path;
 
-/// The fields of a body for this.
+/// The body fields that set the consistency level.
 pub(super) const FIELDS: &[&str] = &["level", "consistency", "freshness", "freshness_strict"];
 
 /// The requested freshness.
@@ -30,7 +30,7 @@ impl RequestedFreshness {
     /// 400 that names the field.
     pub(super) fn read(fields: &Fields<'_>) -> Result<Self, ApiError> {
         let text = |name| {
-            let text = fields.text(name).map_err(refused)?;
+            let text = fields.text(name).map_err(to_api_error)?;
             Ok::<_, ApiError>(text.map(Cow::into_owned))
         };
         let level = match (text("level")?, text("consistency")?) {
@@ -45,7 +45,7 @@ impl RequestedFreshness {
         Ok(Self {
             level,
             freshness: text("freshness")?,
-            strict: fields.flag("freshness_strict").map_err(refused)?,
+            strict: fields.flag("freshness_strict").map_err(to_api_error)?,
         })
     }
 
@@ -54,20 +54,20 @@ impl RequestedFreshness {
     /// # Errors
     /// 400 that names the field.
     pub(super) fn options(self, query: &str) -> Result<ReadOptions, ApiError> {
-        let of_query = |name| -> Result<Option<String>, ApiError> {
+        let parameter = |name| -> Result<Option<String>, ApiError> {
             Ok(path::query(query, name)?.map(Cow::into_owned))
         };
         let mut level = self.level;
         for name in ["level", "consistency"] {
             if level.is_none() {
-                level = of_query(name)?.map(|level| (name, level));
+                level = parameter(name)?.map(|level| (name, level));
             }
         }
         let freshness = match self.freshness {
             Some(freshness) => Some(freshness),
-            None => of_query("freshness")?,
+            None => parameter("freshness")?,
         };
-        let strict = match (self.strict, of_query("freshness_strict")?.as_deref()) {
+        let strict = match (self.strict, parameter("freshness_strict")?.as_deref()) {
             (Some(strict), _) => strict,
             (None, None | Some("0" | "false")) => false,
             (None, Some("" | "1" | "true")) => true,
@@ -76,7 +76,7 @@ impl RequestedFreshness {
             }
         };
         let level = level.as_ref().map(|(name, level)| (*name, level.as_str()));
-        read_options(level, freshness.as_deref(), strict).map_err(refused)
+        read_options(level, freshness.as_deref(), strict).map_err(to_api_error)
     }
 }
 
@@ -97,25 +97,26 @@ mod tests {
     }
 
     #[test]
-    fn the_body_goes_before_the_query() {
-        let read = |wanted: RequestedFreshness, query| wanted.options(query).unwrap();
-        let nothing = RequestedFreshness::default;
-        assert_eq!(read(nothing(), ""), ReadOptions::default());
-        assert_eq!(read(nothing(), "level=NONE").level, ReadLevel::None);
-        assert_eq!(read(nothing(), "consistency=weak").level, ReadLevel::Weak);
+    fn body_takes_precedence_over_query() {
+        let read = |requested: RequestedFreshness, query| requested.options(query).unwrap();
+        let unset = RequestedFreshness::default;
+        assert_eq!(read(unset(), ""), ReadOptions::default());
+        assert_eq!(read(unset(), "level=NONE").level, ReadLevel::None);
+        assert_eq!(read(unset(), "consistency=weak").level, ReadLevel::Weak);
         assert_eq!(
             read(level("strong"), "level=none").level,
             ReadLevel::Linearizable
         );
-        let options = read(nothing(), "level=none&freshness=1m30s&freshness_strict");
+        let options = read(unset(), "level=none&freshness=1m30s&freshness_strict");
         assert_eq!(options.freshness, Some(Duration::from_secs(90)));
         assert!(options.strict);
     }
 
     #[test]
-    fn wrong_ones_are_named() {
-        let wrong = |wanted: RequestedFreshness, query| wanted.options(query).unwrap_err();
-        let error = wrong(level("fresh"), "");
+    fn invalid_options_name_the_field() {
+        let parse_error =
+            |requested: RequestedFreshness, query| requested.options(query).unwrap_err();
+        let error = parse_error(level("fresh"), "");
         assert_eq!(error.code.status(), 400);
         assert!(error.message.starts_with("level"), "{error}");
         let body = |json: &str| {
@@ -126,12 +127,12 @@ mod tests {
         assert!(both.message.starts_with("consistency"), "{both}");
         let same = body(r#"{"level":"Weak","consistency":"WEAK"}"#).unwrap();
         assert_eq!(same.options("").unwrap().level, ReadLevel::Weak);
-        let error = wrong(body(r#"{"consistency":"fresh"}"#).unwrap(), "");
+        let error = parse_error(body(r#"{"consistency":"fresh"}"#).unwrap(), "");
         assert!(
             error.message.starts_with("consistency is \"fresh\""),
             "{error}"
         );
-        let long = wrong(level(&"x".repeat(1000)), "");
+        let long = parse_error(level(&"x".repeat(1000)), "");
         assert!(long.message.len() < 250, "{long}");
         for (query, field) in [
             ("freshness=soon", "freshness"),

@@ -5,8 +5,8 @@ use orama_actors::reports::audit::AuditScope;
 use orama_proto::ApiError;
 use orama_proto::api::database::DatabaseRestored;
 
-use super::{Api, bodies, database_file, refused, responses};
-use crate::gateway::api::logs::only;
+use super::{Api, bodies, database_file, responses, to_api_error};
+use crate::gateway::api::logs::reject_unknown_parameters;
 use crate::gateway::pipeline::Call;
 use crate::gateway::{path, respond};
 
@@ -28,7 +28,7 @@ impl Api {
         AuditScope::describe(|record| record.detail("at", at));
         let (admin, namespace) = (self.platform.admin(), call.namespace()?);
         let rows = admin.query_at(&namespace, at, query).await?;
-        responses::items(rows.map_err(refused)?, "items")
+        responses::items(rows.map_err(to_api_error)?, "items")
     }
 
     pub(in crate::gateway::api) async fn db_export_past(
@@ -36,7 +36,7 @@ impl Api {
         call: &Call,
     ) -> Result<HttpResponse, ApiError> {
         let query = call.request.query_string();
-        only(query, &["at"])?;
+        reject_unknown_parameters(query, &["at"])?;
         let at = bodies::time(&path::query(query, "at")?.unwrap_or_default())?;
         AuditScope::describe(|record| record.detail("at", at));
         let namespace = call.namespace()?;

@@ -26,7 +26,7 @@ use orama_proto::sql::{OpDone, ReadOptions, Rows, SqlCode, SqlError, SqlHint, Sq
 use orama_proto::{ApiError, ErrorCode, Namespace, Timestamp};
 
 use super::Api;
-use super::cluster::group_of;
+use super::cluster::parse_group;
 use crate::gateway::pipeline::Call;
 use crate::gateway::{body, respond};
 use freshness::RequestedFreshness;
@@ -37,12 +37,12 @@ const SCHEMA: &str = "SELECT name, type, sql FROM sqlite_master \
     AND name NOT LIKE '\\_orama\\_%' ESCAPE '\\' ORDER BY name";
 
 /// Converts an SQL error for the gateway.
-fn refused(error: SqlError) -> ApiError {
-    database::api_error(&told_to_clients(error))
+fn to_api_error(error: SqlError) -> ApiError {
+    database::api_error(&with_client_hint(error))
 }
 
-/// Changes the advice in an error to what a client can do.
-fn told_to_clients(mut error: SqlError) -> SqlError {
+/// Rewrites an error's hint so that it names the HTTP endpoint and CLI command.
+fn with_client_hint(mut error: SqlError) -> SqlError {
     error.message = error.message_with_hint(|hint| match hint {
         SqlHint::Execute => "POST /v1/rqlite/exec (orama db exec)",
         SqlHint::Query => "POST /v1/rqlite/query (orama db query)",
@@ -55,12 +55,12 @@ fn told_to_clients(mut error: SqlError) -> SqlError {
 /// Returns a database as a file.
 pub(super) fn database_file(export: Export, namespace: &Namespace) -> HttpResponse {
     let bytes = export.bytes;
-    let pieces = stream::unfold(export, |mut export| async move {
-        let piece = export.next().await.transpose()?;
-        Some((piece, export))
+    let chunks = stream::unfold(export, |mut export| async move {
+        let chunk = export.next().await.transpose()?;
+        Some((chunk, export))
     });
     let mut response = HttpResponse::new(StatusCode::OK)
-        .set_body(SizedStream::new(bytes, pieces))
+        .set_body(SizedStream::new(bytes, chunks))
         .map_into_boxed_body();
     let headers = response.headers_mut();
     headers.insert(
@@ -75,15 +75,15 @@ pub(super) fn database_file(export: Export, namespace: &Namespace) -> HttpRespon
     response
 }
 
-fn within(seconds: u64) -> Instant {
+fn deadline_in(seconds: u64) -> Instant {
     Instant::now() + Duration::from_secs(seconds)
 }
 
 impl Api {
     pub(super) async fn db_query(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let (body, _share) = self.sql_body(&mut call).await?;
-        let (query, wanted) = bodies::query(&body)?;
-        responses::items(self.rows(&call, query, wanted).await?, "items")
+        let (query, requested) = bodies::query(&body)?;
+        responses::items(self.rows(&call, query, requested).await?, "items")
     }
 
     pub(super) async fn db_find(
@@ -92,8 +92,8 @@ impl Api {
         one: bool,
     ) -> Result<HttpResponse, ApiError> {
         let (body, _share) = self.sql_body(&mut call).await?;
-        let (query, wanted) = bodies::find(&body, one)?;
-        let rows = self.rows(&call, query, wanted).await?;
+        let (query, requested) = bodies::find(&body, one)?;
+        let rows = self.rows(&call, query, requested).await?;
         if one {
             responses::object(rows)
         } else {
@@ -103,8 +103,8 @@ impl Api {
 
     pub(super) async fn db_select(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
         let (body, _share) = self.sql_body(&mut call).await?;
-        let (query, wanted, one) = bodies::select(&body)?;
-        let rows = self.rows(&call, query, wanted).await?;
+        let (query, requested, one) = bodies::select(&body)?;
+        let rows = self.rows(&call, query, requested).await?;
         if one {
             responses::object_and_items(rows)
         } else {
@@ -159,10 +159,10 @@ impl Api {
             SqlOutcome::Committed(done) => responses::committed(done, results),
             // The statements are not at fault: the namespace was just deleted.
             SqlOutcome::RolledBack { error, .. } if error.code == SqlCode::Unavailable => {
-                Err(refused(error))
+                Err(to_api_error(error))
             }
             SqlOutcome::RolledBack { failed, error, .. } => {
-                responses::rolled_back(failed, &told_to_clients(error), &call.request_id)
+                responses::rolled_back(failed, &with_client_hint(error), &call.request_id)
             }
         }
     }
@@ -170,7 +170,12 @@ impl Api {
     pub(super) async fn db_export(&self, call: &Call) -> Result<HttpResponse, ApiError> {
         let namespace = call.namespace()?;
         let caller = SqlCaller::new(&namespace, &call.request_id);
-        let export = self.platform.sql().export(caller).await.map_err(refused)?;
+        let export = self
+            .platform
+            .sql()
+            .export(caller)
+            .await
+            .map_err(to_api_error)?;
         Ok(database_file(export, &namespace))
     }
 
@@ -184,7 +189,7 @@ impl Api {
     }
 
     pub(super) async fn group_databases(&self, call: &Call) -> Result<HttpResponse, ApiError> {
-        let group = group_of(call.capture(0))?;
+        let group = parse_group(call.capture(0))?;
         let found = self.platform.admin().databases(group).await?;
         let databases: Vec<DatabaseInfo> = found
             .into_iter()
@@ -216,19 +221,19 @@ impl Api {
         &self,
         call: &Call,
         query: SqlQuery,
-        wanted: RequestedFreshness,
+        requested: RequestedFreshness,
     ) -> Result<Rows, ApiError> {
-        let read: ReadOptions = wanted.options(call.request.query_string())?;
+        let read: ReadOptions = requested.options(call.request.query_string())?;
         let namespace = call.namespace()?;
         let caller = SqlCaller::new(&namespace, &call.request_id);
-        let deadline = within(SQL_READ_MAX_SECS);
-        let answer = self
+        let deadline = deadline_in(SQL_READ_MAX_SECS);
+        let response = self
             .platform
             .sql()
             .query(caller, vec![query], read, deadline);
-        let mut results = answer.await.map_err(refused)?.results;
+        let mut results = response.await.map_err(to_api_error)?.results;
         match results.pop() {
-            Some(result) => result.map_err(refused),
+            Some(result) => result.map_err(to_api_error),
             None => Err(ApiError::new(ErrorCode::Internal, "no result came back")),
         }
     }
@@ -237,10 +242,10 @@ impl Api {
         let namespace = call.namespace()?;
         let caller = SqlCaller::new(&namespace, &call.request_id);
         schema_audit::describe(&ops);
-        // Most transactions have less.
-        let deadline = within(SQL_INDEX_MAX_SECS);
+        // This is the limit for building an index. Most transactions get a shorter one.
+        let deadline = deadline_in(SQL_INDEX_MAX_SECS);
         let written = self.platform.sql().execute(caller, ops, deadline).await;
-        Ok(written.map_err(refused)?.outcome)
+        Ok(written.map_err(to_api_error)?.outcome)
     }
 
     /// Runs one statement. If it fails, so does the request.
@@ -249,7 +254,7 @@ impl Api {
             SqlOutcome::Committed(mut done) => done
                 .pop()
                 .ok_or_else(|| ApiError::new(ErrorCode::Internal, "no result came back")),
-            SqlOutcome::RolledBack { error, .. } => Err(refused(error)),
+            SqlOutcome::RolledBack { error, .. } => Err(to_api_error(error)),
         }
     }
 }
@@ -259,9 +264,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clients_are_shown_the_endpoint() {
+    fn error_hints_name_the_http_endpoint() {
         let error = SqlError::invalid("this changes the database").with_hint(SqlHint::Execute);
-        let error = refused(error);
+        let error = to_api_error(error);
         assert_eq!(error.code.status(), 400);
         assert_eq!(
             error.message,

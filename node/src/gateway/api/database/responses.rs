@@ -11,8 +11,8 @@ use serde::Serialize;
 
 use crate::gateway::respond;
 
-/// Refuses a result that was cut, because clients would take it for complete.
-fn whole(rows: Rows) -> Result<Rows, ApiError> {
+/// Rejects a truncated result, because clients would assume that it is complete.
+fn require_complete(rows: Rows) -> Result<Rows, ApiError> {
     if !rows.cut {
         return Ok(rows);
     }
@@ -27,9 +27,9 @@ fn whole(rows: Rows) -> Result<Rows, ApiError> {
 /// `{"items":[…],"count":N,"columns":[…]}`.
 ///
 /// # Errors
-/// 413 for a result that was cut.
+/// 413 for a truncated result.
 pub(super) fn items(rows: Rows, name: &str) -> Result<HttpResponse, ApiError> {
-    let rows = whole(rows)?;
+    let rows = require_complete(rows)?;
     let tail = format!(
         ",\"count\":{},\"columns\":{}}}",
         rows.count,
@@ -45,14 +45,14 @@ pub(super) fn items(rows: Rows, name: &str) -> Result<HttpResponse, ApiError> {
 
 /// The only row as an object; 404 without one.
 pub(super) fn object(rows: Rows) -> Result<HttpResponse, ApiError> {
-    let (row, _) = only(rows)?;
+    let (row, _) = single_row(rows)?;
     Ok(respond::json_bytes(StatusCode::OK, row))
 }
 
 /// The only row as an object, and once more in `items`: other Orama servers return the object, and their SDK
 /// reads `items`. A column with that name has priority.
 pub(super) fn object_and_items(rows: Rows) -> Result<HttpResponse, ApiError> {
-    let (row, columns) = only(rows)?;
+    let (row, columns) = single_row(rows)?;
     if columns.iter().any(|column| column == "items") {
         return Ok(respond::json_bytes(StatusCode::OK, row));
     }
@@ -68,8 +68,8 @@ pub(super) fn object_and_items(rows: Rows) -> Result<HttpResponse, ApiError> {
     Ok(respond::json_parts(StatusCode::OK, parts))
 }
 
-fn only(rows: Rows) -> Result<(Bytes, Vec<String>), ApiError> {
-    let rows = whole(rows)?;
+fn single_row(rows: Rows) -> Result<(Bytes, Vec<String>), ApiError> {
+    let rows = require_complete(rows)?;
     let json = Bytes::from(rows.json);
     let inner = json.strip_prefix(b"[").and_then(|j| j.strip_suffix(b"]"));
     match inner.map(<[u8]>::trim_ascii) {
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[actix_web::test]
-    async fn rows_go_out_as_they_came() {
+    async fn rows_are_returned_unchanged() {
         let exact = rows(r#"[{"n":9223372036854775807}]"#, &["n"], 1);
         assert_eq!(
             text(items(exact, "items")).await,
@@ -205,7 +205,7 @@ mod tests {
             text(items(none, "tables")).await,
             r#"{"tables":[],"count":0,"columns":["a\"b"]}"#
         );
-        // Too long to be copied together: the pieces are the same text.
+        // A large result is sent in chunks, which must add up to the same text.
         let long = format!("[{{\"t\":\"{}\"}}]", "x".repeat(100_000));
         let body = text(items(rows(&long, &["t"], 1), "items")).await;
         assert_eq!(
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_result_is_refused_with_the_limits() {
+    fn truncated_result_is_rejected_with_the_limits() {
         let mut cut = rows("[]", &[], 0);
         cut.cut = true;
         let error = items(cut, "items").unwrap_err();
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[actix_web::test]
-    async fn effects_have_upstreams_shape() {
+    async fn write_results_match_the_upstream_format() {
         let done = |rows| OpDone {
             kind: OpKind::Exec,
             rows_affected: 2,
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[actix_web::test]
-    async fn a_rollback_says_which_and_why() {
+    async fn rollback_names_the_failed_statement_and_error() {
         let error = SqlError::new(SqlCode::ConstraintViolation, "UNIQUE: t.id");
         let response = rolled_back(3, &error, &RequestId::from("r1")).unwrap();
         assert_eq!(response.status(), 409);

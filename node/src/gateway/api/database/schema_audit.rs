@@ -13,7 +13,7 @@ const MIGRATIONS_TABLE: &str = "orama_migrations";
 const MODIFIERS: [&str; 4] = ["UNIQUE", "VIRTUAL", "TEMP", "TEMPORARY"];
 const CONDITIONS: [&str; 3] = ["IF", "NOT", "EXISTS"];
 
-/// Makes the current request a recorded one if a statement changes the schema.
+/// Gives the current request an audit record if a statement changes the schema.
 pub(super) fn describe(ops: &[SqlOp]) {
     let mut changes: Vec<_> = ops.iter().filter_map(|op| change(&op.sql)).collect();
     let all = changes.len();
@@ -55,7 +55,7 @@ fn change(sql: &str) -> Option<(String, &str)> {
     };
     let (kind, name) = (next(&MODIFIERS), next(&CONDITIONS));
     let name = match name {
-        "" => quoted(rest.trim_start()).unwrap_or_default(),
+        "" => unquote(rest.trim_start()).unwrap_or_default(),
         name => name,
     };
     Some((format!("{verb} {kind}").to_ascii_uppercase(), name))
@@ -71,7 +71,7 @@ fn take_word<'a>(rest: &mut &'a str) -> &'a str {
     word
 }
 
-fn quoted(text: &str) -> Option<&str> {
+fn unquote(text: &str) -> Option<&str> {
     let (open, rest) = text.split_at_checked(1)?;
     let close = match open {
         "[" => "]",
@@ -113,7 +113,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn the_audited_name_is_part_of_any_statement(
+        fn audited_name_is_always_a_substring_of_the_statement(
             sql in "(CREATE|;DROP|alter)( |IF|TABLE|é|\"|\\[|/\\*|\\*/|--|\n|;|\u{feff}|x){0,12}",
         ) {
             if let Some((_, name)) = change(&sql) {

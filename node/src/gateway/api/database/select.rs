@@ -1,9 +1,9 @@
 //! Builds SQL from structured requests (`find`, `find-one`, `select`).
 //!
-//! Names of tables and columns in criteria are quoted, and values are bound. Fields that other Orama servers
-//! accept as SQL (`select`, `on`, `expr`, `group_by`, `order_by`) are the tenant's own and are copied
-//! unchanged. This is safe because the database checks every statement. Each piece ends with a line end, so
-//! that a comment in one does not hide the next.
+//! Names of tables and columns in criteria are quoted, and values are bound. Fields that other Orama servers accept as
+//! SQL (`select`, `on`, `expr`, `group_by`, `order_by`) are the tenant's own and are copied unchanged. This is safe
+//! because the database checks every statement. Each fragment ends with a newline, so that a comment in it cannot hide
+//! the next fragment.
 
 use std::borrow::Cow;
 use std::fmt::Write;
@@ -15,7 +15,7 @@ use orama_proto::limits::SQL_PARAMETERS_MAX;
 use orama_proto::sql::SqlValue;
 use serde_json::value::RawValue;
 
-use super::refused;
+use super::to_api_error;
 
 /// A structured query.
 #[derive(Debug)]
@@ -40,14 +40,14 @@ pub(super) struct Options<'a> {
     pub(super) wheres: Option<Vec<Where<'a>>>,
     pub(super) group_by: Option<Vec<Cow<'a, str>>>,
     pub(super) order_by: Option<Vec<Cow<'a, str>>>,
-    /// Most rows; no limit if it is negative.
+    /// The maximum number of rows; no limit if it is negative.
     pub(super) limit: Option<i64>,
     /// Rows to skip.
     pub(super) offset: Option<i64>,
 }
 
 impl Options<'_> {
-    /// These options, with those of `other` where they are missing.
+    /// Fills missing options from `other`.
     pub(super) fn or(self, other: Self) -> Self {
         Self {
             columns: self.columns.or(other.columns),
@@ -72,7 +72,7 @@ pub(super) struct Join<'a> {
 
 #[derive(Debug)]
 pub(super) struct Where<'a> {
-    /// The operator between it and the condition before: `AND` if it is empty.
+    /// The operator that joins this condition to the previous one: `AND` if it is empty.
     pub(super) conj: Cow<'a, str>,
     pub(super) expr: Cow<'a, str>,
     pub(super) args: Vec<SqlValue>,
@@ -128,7 +128,7 @@ impl Select<'_> {
         for (key, value) in &self.criteria {
             let column = table.column(key)?;
             let path = || format!("criteria.{}", brief(key));
-            match argument(value, path).map_err(refused)? {
+            match argument(value, path).map_err(to_api_error)? {
                 SqlValue::Null => all.push(format!("{column} IS NULL")),
                 value => {
                     all.push(format!("{column} = ?"));
@@ -153,7 +153,7 @@ impl Select<'_> {
             if index > 0 {
                 push(&mut wheres, format_args!(" {and} "));
             }
-            let expr = given(&one.expr, &format!("{path}.expr"))?;
+            let expr = non_empty(&one.expr, &format!("{path}.expr"))?;
             push(&mut wheres, format_args!("({expr}\n)"));
             args.extend_from_slice(&one.args);
         }
@@ -201,7 +201,7 @@ fn push_join(sql: &mut String, join: &Join<'_>, path: &str) -> Result<(), ApiErr
     match join.on.trim() {
         "" if kind == "CROSS JOIN" => {}
         on => {
-            let on = given(on, &format!("{path}.on"))?;
+            let on = non_empty(on, &format!("{path}.on"))?;
             push(sql, format_args!(" ON ({on}\n)"));
         }
     }
@@ -219,12 +219,16 @@ struct Table<'a> {
 impl<'a> Table<'a> {
     fn parse(text: &'a str, alias: Option<&'a str>, field: &str) -> Result<Self, ApiError> {
         let alias = alias.map(str::trim).filter(|alias| !alias.is_empty());
-        let text = given(text, field)?;
+        let text = non_empty(text, field)?;
         let words: Vec<&str> = text.split_whitespace().collect();
         let (name, alias) = match (words.as_slice(), alias) {
-            ([name, other], None) if plain(name) && plain(other) => (*name, Some(*other)),
+            ([name, other], None) if is_bare_identifier(name) && is_bare_identifier(other) => {
+                (*name, Some(*other))
+            }
             ([name, word, other], None)
-                if plain(name) && word.eq_ignore_ascii_case("AS") && plain(other) =>
+                if is_bare_identifier(name)
+                    && word.eq_ignore_ascii_case("AS")
+                    && is_bare_identifier(other) =>
             {
                 (*name, Some(*other))
             }
@@ -238,15 +242,15 @@ impl<'a> Table<'a> {
     }
 
     fn sql(&self) -> Result<String, ApiError> {
-        let name = quoted(self.name, &self.field)?;
+        let name = checked_identifier(self.name, &self.field)?;
         match self.alias {
             None => Ok(name),
-            Some(alias) => Ok(format!("{name} AS {}", quoted(alias, "alias")?)),
+            Some(alias) => Ok(format!("{name} AS {}", checked_identifier(alias, "alias")?)),
         }
     }
 
-    /// A column of this table, or of another one that the key names: `t.c`. The table's name is always added,
-    /// because SQLite takes a quoted name alone for a text if there is no such column.
+    /// A column of this table, or of another table if the key has the form `t.c`. The column is always qualified,
+    /// because SQLite treats an unqualified quoted name as a string if there is no such column.
     fn column(&self, key: &str) -> Result<String, ApiError> {
         let (table, column) = match key.split_once('.') {
             Some((table, column)) => (table.trim(), column.trim()),
@@ -258,13 +262,16 @@ impl<'a> Table<'a> {
                 shown(key)
             )));
         }
-        let table = quoted(table, "criteria")?;
-        Ok(format!("{table}.{}", quoted(column, "criteria")?))
+        let table = checked_identifier(table, "criteria")?;
+        Ok(format!(
+            "{table}.{}",
+            checked_identifier(column, "criteria")?
+        ))
     }
 }
 
 /// Whether SQL accepts the name without quotes.
-fn plain(name: &str) -> bool {
+fn is_bare_identifier(name: &str) -> bool {
     let mut bytes = name.bytes();
     let first = bytes.next();
     first.is_some_and(|b| b.is_ascii_alphabetic() || b == b'_')
@@ -274,8 +281,8 @@ fn plain(name: &str) -> bool {
 /// Quotes any name as an SQL identifier.
 ///
 /// # Errors
-/// 400 for a NUL, at which SQLite would take the statement to end.
-pub(super) fn quoted(name: &str, field: &str) -> Result<String, ApiError> {
+/// 400 for a NUL, which SQLite would treat as the end of the statement.
+pub(super) fn checked_identifier(name: &str, field: &str) -> Result<String, ApiError> {
     if name.contains('\0') {
         return Err(ApiError::validation(format!(
             "{field}: a name cannot hold a NUL character"
@@ -284,8 +291,8 @@ pub(super) fn quoted(name: &str, field: &str) -> Result<String, ApiError> {
     Ok(format!("\"{}\"", name.replace('"', "\"\"")))
 }
 
-/// Refuses an empty text.
-pub(super) fn given<'a>(text: &'a str, field: &str) -> Result<&'a str, ApiError> {
+/// Trims the text, and rejects it if it is empty or contains a NUL.
+pub(super) fn non_empty<'a>(text: &'a str, field: &str) -> Result<&'a str, ApiError> {
     match text.trim() {
         "" => Err(ApiError::validation(format!("{field}: is required"))),
         text if text.contains('\0') => Err(ApiError::validation(format!(
@@ -295,14 +302,14 @@ pub(super) fn given<'a>(text: &'a str, field: &str) -> Result<&'a str, ApiError>
     }
 }
 
-/// Joins pieces of SQL with commas; `None` when there are none.
+/// Joins SQL fragments with commas; `None` when there are none.
 fn list(items: Option<&[Cow<'_, str>]>, field: &str) -> Result<Option<String>, ApiError> {
     let mut all = String::new();
     for (index, item) in items.into_iter().flatten().enumerate() {
         if index > 0 {
             all.push_str(", ");
         }
-        all.push_str(given(item, &format!("{field}[{index}]"))?);
+        all.push_str(non_empty(item, &format!("{field}[{index}]"))?);
         all.push('\n');
     }
     Ok(Some(all).filter(|all| !all.is_empty()))

@@ -11,7 +11,7 @@ fn find(body: &str, one: bool) -> Result<SqlQuery, ApiError> {
     bodies::find(body.as_bytes(), one).map(|(query, _)| query)
 }
 
-fn refusal(result: Result<SqlQuery, ApiError>) -> ApiError {
+fn rejection(result: Result<SqlQuery, ApiError>) -> ApiError {
     match result {
         Ok(query) => panic!("{}", query.sql),
         Err(error) => error,
@@ -24,7 +24,7 @@ fn flat(query: &SqlQuery) -> String {
 }
 
 #[test]
-fn a_select_with_everything() {
+fn select_supports_every_clause() {
     let query = select(
         r#"{"table":"users","alias":"u","select":["u.id","COUNT(*) AS n"],
             "joins":[{"kind":"LEFT","table":"posts p","on":"p.user = u.id"},
@@ -68,7 +68,7 @@ fn criteria_are_quoted_qualified_and_bound() {
         query.args,
         [SqlValue::Text("a".into()), SqlValue::Integer(1)]
     );
-    // What looks like SQL is a name.
+    // Text that looks like SQL is quoted as a name.
     let hostile = find(
         r#"{"table":"t; DROP TABLE t","criteria":{"a = 1 OR 1":true}}"#,
         false,
@@ -81,19 +81,19 @@ fn criteria_are_quoted_qualified_and_bound() {
 }
 
 #[test]
-fn options_stand_within_or_beside() {
-    let within = find(
+fn options_may_be_nested_or_top_level() {
+    let nested = find(
         r#"{"table":"t","options":{"order_by":["a"],"limit":3,"where":[{"expr":"b"},{"conj":"OR","expr":"c"}]},
             "criteria":{"d":1}}"#,
         false,
     )
     .unwrap();
     assert_eq!(
-        flat(&within),
+        flat(&nested),
         "SELECT * FROM \"t\" WHERE (\"t\".\"d\" = ?) AND ((b ) OR (c )) ORDER BY a  LIMIT 3"
     );
-    let beside = find(r#"{"table":"t","select":["a"],"offset":3}"#, false).unwrap();
-    assert_eq!(flat(&beside), "SELECT a  FROM \"t\" LIMIT -1 OFFSET 3");
+    let top_level = find(r#"{"table":"t","select":["a"],"offset":3}"#, false).unwrap();
+    assert_eq!(flat(&top_level), "SELECT a  FROM \"t\" LIMIT -1 OFFSET 3");
     let one = find(r#"{"table":"t","limit":20}"#, true).unwrap();
     assert_eq!(flat(&one), "SELECT * FROM \"t\" LIMIT 1");
     let none = find(r#"{"table":"t","limit":0}"#, true).unwrap();
@@ -101,8 +101,8 @@ fn options_stand_within_or_beside() {
 }
 
 #[test]
-fn what_is_wrong_is_named() {
-    let wrong = |body: &str| refusal(select(body)).message;
+fn invalid_select_errors_name_the_field() {
+    let error_message = |body: &str| rejection(select(body)).message;
     for (body, field) in [
         (r#"{"select":["a"]}"#, "table: is required"),
         (r#"{"table":"t","select":[" "]}"#, "select[0]: is required"),
@@ -142,10 +142,10 @@ fn what_is_wrong_is_named() {
         ),
         (r#"["t"]"#, "an array where an object"),
     ] {
-        let message = wrong(body);
+        let message = error_message(body);
         assert!(message.contains(field), "{body}: {message}");
     }
-    let twice = refusal(find(r#"{"table":"t","criteria":{"a":1,"a":2}}"#, false));
+    let twice = rejection(find(r#"{"table":"t","criteria":{"a":1,"a":2}}"#, false));
     assert!(twice.message.contains("comes twice"), "{twice}");
     for (options, text) in [
         ("[[\"a\"]]", "options: an array where an object"),
@@ -163,7 +163,7 @@ fn what_is_wrong_is_named() {
             "options.joins[0].table: a number",
         ),
     ] {
-        let error = refusal(find(
+        let error = rejection(find(
             &format!(r#"{{"table":"t","options":{options}}}"#),
             false,
         ));
@@ -173,21 +173,21 @@ fn what_is_wrong_is_named() {
         r#"{{"table":"t","criteria":{{"{}":[1]}}}}"#,
         "é".repeat(5000)
     );
-    let long = refusal(find(&long, false)).message;
+    let long = rejection(find(&long, false)).message;
     assert_eq!(long.chars().filter(|c| *c == 'é').count(), 100, "{long}");
     let lists = format!(
         r#"{{"table":"t","select":[{}]}}"#,
         vec!["\"a\""; 2001].join(",")
     );
-    assert!(wrong(&lists).contains("select: 2001 elements, the limit is 2000"));
-    let nested = refusal(find(r#"{"table":"t","criteria":{"a":[1]}}"#, false));
+    assert!(error_message(&lists).contains("select: 2001 elements, the limit is 2000"));
+    let nested = rejection(find(r#"{"table":"t","criteria":{"a":[1]}}"#, false));
     assert!(nested.message.contains("criteria.a"), "{nested}");
-    let huge = refusal(find(
+    let huge = rejection(find(
         r#"{"table":"t","criteria":{"a":9223372036854775808}}"#,
         false,
     ));
     assert!(huge.message.contains("criteria.a"), "{huge}");
     let columns: Vec<String> = (0..1001).map(|n| format!("\"c{n}\":1")).collect();
     let many = format!(r#"{{"table":"t","criteria":{{{}}}}}"#, columns.join(","));
-    assert!(refusal(find(&many, false)).message.contains("1000"));
+    assert!(rejection(find(&many, false)).message.contains("1000"));
 }
