@@ -29,7 +29,7 @@ use super::headers::{ALLOW, TRACEPARENT, X_REQUEST_ID};
 use super::health::Health;
 use super::metrics::Metrics;
 use super::path::FunctionRef;
-use super::routes::{Endpoint, ROUTES, Route, RouteMatch, Table, UNMATCHED};
+use super::routes::{ROUTES, Route, RouteMatch, Table, UNMATCHED};
 use super::{body, cookies, respond, sockets, traffic};
 
 /// How much of a client's own request id is logged.
@@ -40,7 +40,7 @@ pub(crate) struct NoSites;
 
 /// An authorized request with its route and caller.
 pub(crate) struct Call {
-    pub(crate) endpoint: Endpoint,
+    pub(crate) route: &'static Route,
     /// The decoded captures of the route, in order.
     pub(crate) captures: Vec<String>,
     /// The request. Only the credential in its headers has been checked.
@@ -298,7 +298,7 @@ impl<B: Backend> Pipeline<B> {
         }
         let ((principal, host_namespace), captures) = match admitted {
             Ok(found) => found,
-            Err(error) if route.endpoint.is_socket() && is_expiry(&error) => {
+            Err(error) if route.kind.is_socket() && is_expiry(&error) => {
                 return sockets::reject_expired(&request, frames).await.ok_or(error);
             }
             Err(error) => {
@@ -310,11 +310,11 @@ impl<B: Backend> Pipeline<B> {
             let text = "there is no WebSocket here: send the request without Upgrade";
             return Err(ApiError::validation(text));
         }
-        if route.endpoint.is_socket() {
+        if route.kind.is_socket() {
             body = frames;
         }
         let call = Call {
-            endpoint: route.endpoint,
+            route,
             captures,
             request,
             body,

@@ -10,7 +10,7 @@ use serde::ser::{Serialize, SerializeMap, Serializer};
 use super::client_address::ClientAddress;
 use super::headers::{AUTHORIZATION, X_API_KEY};
 use super::pipeline::host;
-use super::routes::Endpoint;
+use super::routes::RouteKind;
 
 /// The number of slashes in `/v1/invoke/{namespace}/{function}`. The function's own path starts at the next slash.
 const PREFIX_SLASHES: usize = 4;
@@ -21,15 +21,15 @@ const INITIAL_BYTES: usize = 1024;
 /// caller from another namespace gives its key to the platform and not to the function.
 pub(super) fn to_json(
     request: &HttpRequest,
-    endpoint: Endpoint,
+    kind: RouteKind,
     client: ClientAddress,
     is_shown: &dyn Fn(&str) -> bool,
 ) -> Option<Arc<str>> {
     let head = RequestHead {
         method: request.method().as_str(),
         host: host(request),
-        path: own_path(request.uri().path(), endpoint),
-        prefix: prefix(request.uri().path(), endpoint),
+        path: own_path(request.uri().path(), kind),
+        prefix: prefix(request.uri().path(), kind),
         query: request.query_string(),
         headers: Headers {
             all: request.headers(),
@@ -86,10 +86,10 @@ impl Serialize for Values<'_> {
 }
 
 /// The part of a path that belongs to the function.
-pub(super) fn own_path(path: &str, endpoint: Endpoint) -> &str {
-    match endpoint {
-        Endpoint::Site => path,
-        Endpoint::InvokeIn => {
+pub(super) fn own_path(path: &str, kind: RouteKind) -> &str {
+    match kind {
+        RouteKind::Site => path,
+        RouteKind::InvokeIn => {
             let mut slashes = path.match_indices('/').map(|(at, _)| at);
             let own = slashes.nth(PREFIX_SLASHES);
             own.and_then(|at| path.get(at..)).unwrap_or("/")
@@ -99,9 +99,9 @@ pub(super) fn own_path(path: &str, endpoint: Endpoint) -> &str {
 }
 
 /// The part of a path that comes before the function's own, if the function has paths below it.
-pub(super) fn prefix(path: &str, endpoint: Endpoint) -> &str {
-    match endpoint {
-        Endpoint::InvokeIn => path.strip_suffix(own_path(path, endpoint)).unwrap_or(path),
+pub(super) fn prefix(path: &str, kind: RouteKind) -> &str {
+    match kind {
+        RouteKind::InvokeIn => path.strip_suffix(own_path(path, kind)).unwrap_or(path),
         _ => "",
     }
 }
@@ -139,7 +139,7 @@ mod tests {
             .peer_addr("203.0.113.7:1234".parse().unwrap())
             .to_http_request();
         let client = ClientAddress::resolve(&request, &Default::default());
-        let head = to_json(&request, Endpoint::InvokeIn, client, &|_| false).unwrap();
+        let head = to_json(&request, RouteKind::InvokeIn, client, &|_| false).unwrap();
         let head: Value = serde_json::from_str(&head).unwrap();
         let expected = json!({
             "method": "PATCH",
@@ -156,10 +156,10 @@ mod tests {
             ("/v1/invoke/shop/page/", "/"),
             ("/v1/invoke/shop/page//a", "//a"),
         ] {
-            assert_eq!(own_path(path, Endpoint::InvokeIn), own);
-            assert_eq!(prefix(path, Endpoint::InvokeIn), "/v1/invoke/shop/page");
+            assert_eq!(own_path(path, RouteKind::InvokeIn), own);
+            assert_eq!(prefix(path, RouteKind::InvokeIn), "/v1/invoke/shop/page");
         }
-        assert_eq!(own_path("/v1/x", Endpoint::Site), "/v1/x");
-        assert_eq!(own_path("/v1/functions/a/invoke", Endpoint::Invoke), "/");
+        assert_eq!(own_path("/v1/x", RouteKind::Site), "/v1/x");
+        assert_eq!(own_path("/v1/functions/a/invoke", RouteKind::Invoke), "/");
     }
 }

@@ -1,36 +1,47 @@
-//! The table of all routes with their policies. A path that is not in it is a 404, a method that is not in it a
-//! 405, and no endpoint can be reached without a policy.
+//! Defines what a route is, and finds the route of a request. The rows themselves are in `api/table/`. An unknown path
+//! is a 404, and an unknown method a 405.
 //!
-//! Each line also describes parameters and bodies. The HTTP reference is generated from that: the document at
+//! Each route also describes its parameters and bodies. The HTTP reference is generated from that: the document at
 //! `/v1/openapi.json` and the page `docs/reference/http-api.md`.
 
-mod contents;
+pub(super) mod contents;
 mod find;
 #[cfg(test)]
 mod find_tests;
 pub(super) mod openapi;
 #[cfg(test)]
 mod page;
-mod parameters;
-mod table;
 
+use actix_web::HttpResponse;
 use actix_web::http::Method;
+use futures::future::LocalBoxFuture;
+use orama_proto::ApiError;
 
-pub(crate) use super::api::Endpoint;
+use super::api::Api;
+pub(crate) use super::api::ROUTES;
+use super::audit::Audit;
+use super::pipeline::Call;
 pub(crate) use super::policy::Policy;
 use contents::Content;
 pub(crate) use find::{RouteMatch, Table};
-pub(crate) use table::ROUTES;
 
-/// A line of the table.
-#[derive(Debug)]
+/// Responds to an authorized request.
+pub(crate) type Handler = fn(&Api, Call) -> LocalBoxFuture<'_, Result<HttpResponse, ApiError>>;
+
+/// A row of the route table.
+#[derive(Debug, Clone)]
 pub(crate) struct Route {
     /// GET also serves HEAD.
     pub(crate) method: &'static Method,
     /// The path; segments in braces are captured. It is also the label in metrics and logs.
     pub(crate) pattern: &'static str,
     pub(crate) policy: Policy,
-    pub(crate) endpoint: Endpoint,
+    pub(crate) audit: Audit,
+    pub(crate) limit_class: LimitClass,
+    pub(crate) kind: RouteKind,
+    /// The base of the OpenAPI operation id. Aliases share it.
+    pub(crate) operation: &'static str,
+    pub(crate) handler: Handler,
     /// A sentence for the reference.
     summary: &'static str,
     /// Parameters besides those in the path.
@@ -40,7 +51,41 @@ pub(crate) struct Route {
     responses: &'static [(u16, Content)],
 }
 
-impl Endpoint {
+/// Which limits of a namespace apply to a route.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LimitClass {
+    /// None, because the route is about the node, even on a namespace's host.
+    Exempt,
+    /// Like `Management`, but also open to a suspended namespace. For routes that show limits, usage or logs.
+    Report,
+    /// API keys get a separate allowance, because a tenant needs the route to find and fix the cause of a flood.
+    Management,
+    /// Like `Standard`, plus the limit on SQL time. For routes that use the tenant's database, except routes that cancel
+    /// or delete work, which must stay available.
+    Sql,
+    /// Suspension and the request limit.
+    Standard,
+}
+
+/// Marks the few routes that the pipeline treats specially.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RouteKind {
+    Ordinary,
+    /// Invokes a function in the namespace of the credential, the host or the query.
+    Invoke,
+    /// Invokes a function in the namespace that the path names.
+    InvokeIn,
+    /// Invokes the site of the host's namespace.
+    Site,
+    /// Opens a WebSocket to a function.
+    FunctionSocket,
+    /// Opens a WebSocket to a topic.
+    Subscribe,
+    /// Serves a file of the namespace that the path names.
+    PublicFile,
+}
+
+impl RouteKind {
     /// Whether it opens a WebSocket.
     pub(crate) fn is_socket(self) -> bool {
         matches!(self, Self::Subscribe | Self::FunctionSocket)
@@ -49,7 +94,7 @@ impl Endpoint {
 
 /// A parameter of the query, or a header.
 #[derive(Debug)]
-struct Parameter {
+pub(crate) struct Parameter {
     /// `query` or `header`.
     location: &'static str,
     name: &'static str,
@@ -59,63 +104,86 @@ struct Parameter {
 /// The label of requests without a route.
 pub(crate) const UNMATCHED: &str = "unmatched";
 
-const GET: &Method = &Method::GET;
-const POST: &Method = &Method::POST;
-const PUT: &Method = &Method::PUT;
-const PATCH: &Method = &Method::PATCH;
-const DELETE: &Method = &Method::DELETE;
+pub(crate) const GET: &Method = &Method::GET;
+pub(crate) const POST: &Method = &Method::POST;
+pub(crate) const PUT: &Method = &Method::PUT;
+pub(crate) const PATCH: &Method = &Method::PATCH;
+pub(crate) const DELETE: &Method = &Method::DELETE;
 
-/// Begins a line of the table, which [`Undescribed::returns`] ends.
-const fn on(
+/// Starts a row of the table. It only becomes a [`Route`] through `calls` and `returns`, so nothing can be left out.
+pub(crate) const fn on(
     method: &'static Method,
     pattern: &'static str,
     policy: Policy,
-    endpoint: Endpoint,
-) -> Undescribed {
-    Undescribed {
+    audit: Audit,
+    limit_class: LimitClass,
+) -> RouteRules {
+    RouteRules {
         method,
         pattern,
         policy,
-        endpoint,
-        parameters: &[],
-        body: None,
+        audit,
+        limit_class,
     }
 }
 
-/// A line of the table whose responses are not described yet.
-struct Undescribed {
+/// A row that has no handler yet.
+pub(crate) struct RouteRules {
     method: &'static Method,
     pattern: &'static str,
     policy: Policy,
-    endpoint: Endpoint,
-    parameters: &'static [Parameter],
-    body: Option<Content>,
+    audit: Audit,
+    limit_class: LimitClass,
 }
 
-impl Undescribed {
-    const fn with(mut self, parameters: &'static [Parameter]) -> Self {
-        self.parameters = parameters;
-        self
-    }
-    const fn takes(mut self, body: Content) -> Self {
-        self.body = Some(body);
-        self
-    }
-    const fn returns(self, summary: &'static str, responses: &'static [(u16, Content)]) -> Route {
-        Route {
+impl RouteRules {
+    pub(crate) const fn calls(self, operation: &'static str, handler: Handler) -> RouteBuilder {
+        RouteBuilder(Route {
             method: self.method,
             pattern: self.pattern,
             policy: self.policy,
-            endpoint: self.endpoint,
+            audit: self.audit,
+            limit_class: self.limit_class,
+            kind: RouteKind::Ordinary,
+            operation,
+            handler,
+            summary: "",
+            parameters: &[],
+            body: None,
+            responses: &[],
+        })
+    }
+}
+
+/// A row whose responses are not described yet.
+pub(crate) struct RouteBuilder(Route);
+
+impl RouteBuilder {
+    pub(crate) const fn kind(self, kind: RouteKind) -> Self {
+        Self(Route { kind, ..self.0 })
+    }
+    pub(crate) const fn with(mut self, parameters: &'static [Parameter]) -> Self {
+        self.0.parameters = parameters;
+        self
+    }
+    pub(crate) const fn takes(mut self, body: Content) -> Self {
+        self.0.body = Some(body);
+        self
+    }
+    pub(crate) const fn returns(
+        self,
+        summary: &'static str,
+        responses: &'static [(u16, Content)],
+    ) -> Route {
+        Route {
             summary,
-            parameters: self.parameters,
-            body: self.body,
             responses,
+            ..self.0
         }
     }
 }
 
-const fn query(name: &'static str, description: &'static str) -> Parameter {
+pub(crate) const fn query(name: &'static str, description: &'static str) -> Parameter {
     Parameter {
         location: "query",
         name,
@@ -123,7 +191,7 @@ const fn query(name: &'static str, description: &'static str) -> Parameter {
     }
 }
 
-const fn header(name: &'static str, description: &'static str) -> Parameter {
+pub(crate) const fn header(name: &'static str, description: &'static str) -> Parameter {
     Parameter {
         location: "header",
         name,

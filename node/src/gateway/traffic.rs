@@ -10,7 +10,7 @@ use orama_actors::instrumentation::metering::{Account, Metering, Quantity};
 use orama_proto::invocation::Principal;
 
 use super::pipeline::Call;
-use super::routes::Endpoint;
+use super::routes::RouteKind;
 use super::{connection, path};
 
 /// The traffic of one connection.
@@ -74,7 +74,7 @@ pub(super) fn count(metering: &Metering, request: &HttpRequest, namespace: &str)
 /// Counts an authorized request for the namespace of its path, credential, host name or query.
 pub(super) fn count_call(metering: &Metering, call: &Call) {
     let request = &call.request;
-    if matches!(call.endpoint, Endpoint::InvokeIn | Endpoint::PublicFile) {
+    if matches!(call.route.kind, RouteKind::InvokeIn | RouteKind::PublicFile) {
         return count(metering, request, call.capture(0));
     }
     // Backups and other work of the operator are not the tenant's traffic.

@@ -7,12 +7,12 @@ use orama_proto::audit::{AuditRecord, OPERATOR};
 use orama_proto::invocation::Principal;
 use orama_proto::{ApiError, ErrorCode, Namespace, RequestId};
 
-use super::{Api, handle};
+use super::Api;
 use crate::gateway::audit::{Audit, REJECTED};
 use crate::gateway::client_address::ClientAddress;
 use crate::gateway::credential::Credentials;
 use crate::gateway::pipeline::Call;
-use crate::gateway::routes::{ROUTES, Route};
+use crate::gateway::routes::Route;
 
 /// The error code of a request whose client disconnected. The request may still have taken effect.
 const INTERRUPTED: &str = "INTERRUPTED";
@@ -24,11 +24,10 @@ pub(super) fn name_resource(resource: &str) {
 
 impl Api {
     pub(super) async fn handle_audited(&self, call: Call) -> Result<HttpResponse, ApiError> {
-        let audit = Audit::of(call.endpoint);
+        let audit = call.route.audit;
         let is_recorded = audit.action().is_some() || audit == Audit::Schema;
         let draft = is_recorded.then(|| self.draft(&call, audit));
-        // Boxed, since its future is as large as that of the largest handler.
-        let handler = Box::pin(handle(self, call));
+        let handler = (call.route.handler)(self, call);
         let Some(draft) = draft else {
             return handler.await;
         };
@@ -82,8 +81,7 @@ impl Api {
             call.client,
             &call.request_id,
         );
-        let route = ROUTES.iter().find(|route| route.endpoint == call.endpoint);
-        let names_namespace = route.is_some_and(|route| route.pattern.contains("{namespace}"));
+        let names_namespace = call.route.pattern.contains("{namespace}");
         let (namespace, resource) = match call.captures.split_first() {
             Some((name, rest)) if names_namespace => (Namespace::parse(name).ok(), rest),
             _ => (caller.namespace.clone(), &call.captures[..]),

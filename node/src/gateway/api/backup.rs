@@ -24,7 +24,7 @@ use super::database::database_file;
 use crate::gateway::credential::forbidden;
 use crate::gateway::headers::ORAMA_BACKUP_KEY;
 use crate::gateway::pipeline::Call;
-use crate::gateway::routes::Endpoint;
+use crate::gateway::routes::RouteKind;
 use crate::gateway::{body, path, respond};
 
 /// The key id and namespace name that represent the operator where a tenant is expected.
@@ -220,9 +220,9 @@ impl Api {
 
 /// The namespace that a request names in its path or query, where it may differ from its credential's.
 pub(super) fn named_namespace(call: &Call) -> Option<Cow<'_, str>> {
-    match call.endpoint {
-        Endpoint::InvokeIn | Endpoint::PublicFile => Some(call.capture(0).into()),
-        Endpoint::Invoke | Endpoint::FunctionSocket => {
+    match call.route.kind {
+        RouteKind::InvokeIn | RouteKind::PublicFile => Some(call.capture(0).into()),
+        RouteKind::Invoke | RouteKind::FunctionSocket => {
             path::query(call.request.query_string(), "namespace").ok()?
         }
         _ => None,

@@ -32,7 +32,7 @@ use crate::gateway::headers::{
 };
 use crate::gateway::path::{self, FunctionRef};
 use crate::gateway::pipeline::Call;
-use crate::gateway::routes::Endpoint;
+use crate::gateway::routes::RouteKind;
 use crate::gateway::{body, request_head, respond};
 
 /// Response headers that the platform sets and functions cannot override.
@@ -49,7 +49,7 @@ fn is_repeatable(headers: &HeaderMap) -> bool {
 /// The options of an asynchronous invocation; `None` for a synchronous one.
 fn async_options(call: &Call) -> Result<Option<Box<InvokeOptions>>, ApiError> {
     // The query and the headers of a site are the function's own.
-    if call.endpoint == Endpoint::Site {
+    if call.route.kind == RouteKind::Site {
         return Ok(None);
     }
     let headers = call.request.headers();
@@ -239,11 +239,11 @@ impl Api {
         let own_auth = function
             .is_some_and(|function| function.spec.options.own_auth && function.spec.is_public);
         let is_shown = |value: &str| own_auth && !self.platform.auth().is_in_header(value);
-        request_head::to_json(&call.request, call.endpoint, call.client, &is_shown)
+        request_head::to_json(&call.request, call.route.kind, call.client, &is_shown)
     }
 
     fn resolve_target(&self, call: &Call) -> Result<(Namespace, FunctionRef), ApiError> {
-        if call.endpoint != Endpoint::Site {
+        if call.route.kind != RouteKind::Site {
             return target(call);
         }
         let namespace = call.host_namespace.clone();
@@ -262,7 +262,7 @@ impl Api {
 /// The namespace and the function. The namespace is that of the path, else of the credential, the host or the
 /// query, which must not contradict each other.
 pub(super) fn target(call: &Call) -> Result<(Namespace, FunctionRef), ApiError> {
-    if call.endpoint == Endpoint::InvokeIn {
+    if call.route.kind == RouteKind::InvokeIn {
         let namespace = Namespace::parse(call.capture(0))?;
         let function = FunctionRef::parse(call.capture(1))?;
         if call

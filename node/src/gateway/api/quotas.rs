@@ -7,91 +7,20 @@ use orama_proto::limits::KIB;
 use orama_proto::quotas::Limit;
 use orama_proto::{ApiError, Namespace};
 
+use super::Api;
 use super::admin::{message, read_json};
-use super::{Api, Endpoint};
 use crate::gateway::pipeline::Call;
+use crate::gateway::routes::LimitClass;
 use crate::gateway::{body, respond};
 
 /// The largest body that is read before a rejection by a limit.
 const DRAINED_MAX_BYTES: usize = 64 * KIB;
 
-/// How the limits treat a route.
-#[derive(PartialEq, Eq)]
-enum Kind {
-    /// It is about the node, also on a namespace's host.
-    Exempt,
-    /// It shows limits, usage or logs, also to a suspended namespace.
-    Report,
-    /// A tenant needs it to find and fix the cause of a flood.
-    Management,
-    /// It uses the tenant's database. Routes that cancel or delete work are not among them, so that they stay open.
-    Sql,
-    Other,
-}
-
-fn kind(endpoint: Endpoint) -> Kind {
-    use Endpoint as E;
-    match endpoint {
-        E::Health | E::CacheHealth | E::Version | E::Status | E::OpenApi | E::Jwks => Kind::Exempt,
-        E::OwnLimits | E::RequestRateLimit | E::OwnUsage | E::Logs | E::SearchLogs | E::Stats => {
-            Kind::Report
-        }
-        E::WhoAmI
-        | E::ListFunctions
-        | E::GetFunction
-        | E::Versions
-        | E::Deploy
-        | E::StoreModule
-        | E::StorePages
-        | E::PublishTogether
-        | E::Rollback
-        | E::Enable
-        | E::Disable
-        | E::DeleteFunction
-        | E::ListTriggers
-        | E::AddTrigger
-        | E::DeleteTrigger
-        | E::ListSecrets
-        | E::SetSecret
-        | E::DeleteSecret
-        | E::OwnKeys
-        | E::AuditLog => Kind::Management,
-        E::DbQuery
-        | E::DbExec
-        | E::DbFind
-        | E::DbFindOne
-        | E::DbSelect
-        | E::DbTransaction
-        | E::DbCreateTable
-        | E::DbDropTable
-        | E::DbExport
-        | E::DbQueryPast
-        | E::DbExportPast
-        | E::DbRestorePreview
-        | E::DbRestore
-        | E::DbHistory
-        | E::DbSchema
-        | E::ListRuns
-        | E::GetRun
-        | E::SignalRun
-        | E::RetryRun
-        | E::DeadLetters
-        | E::DeadLetter
-        | E::RetryDeadLetters
-        | E::RetryChosenDeadLetters
-        | E::ListFiles
-        | E::PushDevices
-        | E::DbScrub
-        | E::HostCall => Kind::Sql,
-        _ => Kind::Other,
-    }
-}
-
 /// Drops a small body of a rejected request, which keeps its connection usable. For a large one, the response goes out
 /// at once, and the server closes the connection.
 pub(super) async fn drain_small_body(call: &mut Call) {
     let is_small = body::expected(call.request.headers(), usize::MAX) <= DRAINED_MAX_BYTES;
-    if is_small && !call.endpoint.is_socket() {
+    if is_small && !call.route.kind.is_socket() {
         body::drain(&mut call.body).await;
     }
 }
@@ -101,24 +30,24 @@ impl Api {
     /// read yet.
     pub(super) fn check_limits(&self, call: &Call) -> Result<(), ApiError> {
         let (quotas, principal) = (self.platform.quotas(), &*call.principal);
-        let kind = kind(call.endpoint);
-        if quotas.is_empty() || *principal == Principal::Admin || kind == Kind::Exempt {
+        let class = call.route.limit_class;
+        if quotas.is_empty() || *principal == Principal::Admin || class == LimitClass::Exempt {
             return Ok(());
         }
         let named = super::backup::named_namespace(call);
         let own = principal.namespace().or(call.host_namespace.as_ref());
         let own = own.map(Namespace::as_str);
-        if kind != Kind::Report {
+        if class != LimitClass::Report {
             let mut names = [named.as_deref(), own].into_iter().flatten();
             names.try_for_each(|name| quotas.check_suspended(name))?;
         }
         let Some(namespace) = named.as_deref().or(own) else {
             return Ok(());
         };
-        if kind == Kind::Sql {
+        if class == LimitClass::Sql {
             quotas.check_sql(namespace)?;
         }
-        let manages = matches!(kind, Kind::Report | Kind::Management);
+        let manages = matches!(class, LimitClass::Report | LimitClass::Management);
         quotas.admit_request(namespace, manages && principal.key_limits().is_some())
     }
 

@@ -67,7 +67,7 @@ impl Site {
     pub(super) async fn serve(&self, call: &Call) -> Option<HttpResponse> {
         let (full_path, query) = (call.request.uri().path(), call.request.query_string());
         let site_path =
-            path::decode(request_head::own_path(full_path, call.endpoint), false).ok()?;
+            path::decode(request_head::own_path(full_path, call.route.kind), false).ok()?;
         let (asset, folder) = (self.file(&site_path), self.file(&format!("{site_path}/")));
         let has_file = asset.or(folder).is_some();
         match self
@@ -76,7 +76,7 @@ impl Site {
         {
             Some(Action::Redirect { status, location }) => {
                 let prefix = match location.starts_with('/') {
-                    true => request_head::prefix(full_path, call.endpoint),
+                    true => request_head::prefix(full_path, call.route.kind),
                     false => "",
                 };
                 let status = StatusCode::from_u16(status).ok()?;
@@ -199,7 +199,7 @@ impl Site {
     fn add_headers(&self, call: &Call, response: &mut HttpResponse) {
         set(response, X_FRAME_OPTIONS, "SAMEORIGIN");
         let Some(rules) = self.rules() else { return };
-        let site_path = request_head::own_path(call.request.uri().path(), call.endpoint);
+        let site_path = request_head::own_path(call.request.uri().path(), call.route.kind);
         let site_path = path::decode(site_path, false).unwrap_or(site_path.into());
         // Caches need the platform's `Vary`, so a rule only adds to it.
         let mut replaced = vec![VARY];

@@ -10,7 +10,7 @@ use orama_proto::{ApiError, ErrorCode, Namespace};
 use super::{Backend, Pipeline};
 use crate::gateway::credential::{self, Credentials, forbidden, unauthorized};
 use crate::gateway::path::{self, FunctionRef};
-use crate::gateway::routes::{Endpoint, Policy, ROUTES, Route, RouteMatch};
+use crate::gateway::routes::{Policy, ROUTES, Route, RouteKind, RouteMatch};
 
 impl<B: Backend> Pipeline<B> {
     /// Checks a request against the policy of its route.
@@ -24,7 +24,7 @@ impl<B: Backend> Pipeline<B> {
             let selected = self.host_namespace(request).unwrap_or_default();
             return Ok((self.anonymous.clone(), selected));
         }
-        let in_query = match route.endpoint.is_socket() {
+        let in_query = match route.kind.is_socket() {
             true => credential::in_query(request.query_string())?,
             false => None,
         };
@@ -93,9 +93,9 @@ impl<B: Backend> Pipeline<B> {
             return None;
         };
         let route = &ROUTES[index];
-        let function = match (route.endpoint, captures.as_slice()) {
-            (Endpoint::Site, _) => None,
-            (Endpoint::InvokeIn, [_, function]) | (Endpoint::Invoke, [function]) => {
+        let function = match (route.kind, captures.as_slice()) {
+            (RouteKind::Site, _) => None,
+            (RouteKind::InvokeIn, [_, function]) | (RouteKind::Invoke, [function]) => {
                 Some(FunctionRef::parse(function).ok()?)
             }
             _ => return None,
@@ -110,7 +110,7 @@ impl<B: Backend> Pipeline<B> {
         request: &HttpRequest,
         route: &Route,
     ) -> Option<Namespace> {
-        if route.endpoint == Endpoint::InvokeIn {
+        if route.kind == RouteKind::InvokeIn {
             return Namespace::parse(request.path().split('/').nth(3)?).ok();
         }
         self.host_namespace(request).ok()?.or_else(|| {

@@ -5,15 +5,15 @@ use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::{Value, json};
 
 /// Describes a body. The schemas of types that it names go to the generator.
-pub(super) type Content = fn(&mut SchemaGenerator) -> Value;
+pub(crate) type Content = fn(&mut SchemaGenerator) -> Value;
 
 /// A JSON body of this type.
-pub(super) fn json<T: JsonSchema>(schemas: &mut SchemaGenerator) -> Value {
+pub(crate) fn json<T: JsonSchema>(schemas: &mut SchemaGenerator) -> Value {
     json!({"application/json": {"schema": schemas.subschema_for::<T>()}})
 }
 
 /// A form with the fields of this type. An empty field is left out, because forms have no null.
-pub(super) fn form<T: JsonSchema>(schemas: &mut SchemaGenerator) -> Value {
+pub(crate) fn form<T: JsonSchema>(schemas: &mut SchemaGenerator) -> Value {
     let schema = schemas.subschema_for::<T>();
     let definition = schemas.definitions_mut().get_mut(&*T::schema_name());
     let fields = definition.and_then(|of_type| of_type.get_mut("properties")?.as_object_mut());
@@ -31,38 +31,38 @@ pub(super) fn form<T: JsonSchema>(schemas: &mut SchemaGenerator) -> Value {
 }
 
 /// The input of a function, which can be anything.
-pub(super) fn input(_: &mut SchemaGenerator) -> Value {
+pub(crate) fn input(_: &mut SchemaGenerator) -> Value {
     json!({"application/json": {}, "application/octet-stream": {}})
 }
 
 /// The output of a function: JSON unchanged, anything else in an envelope.
-pub(super) fn output(schemas: &mut SchemaGenerator) -> Value {
+pub(crate) fn output(schemas: &mut SchemaGenerator) -> Value {
     let text = schemas.subschema_for::<InvokeText>();
     let either = json!([{"description": "The output, when it is JSON."}, text]);
     json!({"application/json": {"schema": {"anyOf": either}}})
 }
 
 /// An SQLite file.
-pub(super) fn database(_: &mut SchemaGenerator) -> Value {
+pub(crate) fn database(_: &mut SchemaGenerator) -> Value {
     json!({"application/vnd.sqlite3": {}})
 }
 
 /// The frames of a WebSocket, which OpenAPI cannot describe.
-pub(super) fn socket(_: &mut SchemaGenerator) -> Value {
+pub(crate) fn socket(_: &mut SchemaGenerator) -> Value {
     json!({})
 }
 
 /// A file as it was stored.
-pub(super) fn content(_: &mut SchemaGenerator) -> Value {
+pub(crate) fn content(_: &mut SchemaGenerator) -> Value {
     json!({"application/octet-stream": {}})
 }
 
 /// A WebAssembly module.
-pub(super) fn module(_: &mut SchemaGenerator) -> Value {
+pub(crate) fn module(_: &mut SchemaGenerator) -> Value {
     json!({"application/wasm": {}})
 }
 
 /// An archive of static assets.
-pub(super) fn archive(_: &mut SchemaGenerator) -> Value {
+pub(crate) fn archive(_: &mut SchemaGenerator) -> Value {
     json!({"application/x-tar": {}})
 }

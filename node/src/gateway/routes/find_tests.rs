@@ -3,9 +3,9 @@
 use super::find::SEGMENTS_MAX;
 use super::*;
 
-fn endpoint(method: &Method, path: &str) -> Option<(Endpoint, Vec<String>)> {
+fn operation(method: &Method, path: &str) -> Option<(&'static str, Vec<String>)> {
     match Table::new().find(method, path) {
-        RouteMatch::Route(index, captures) => Some((ROUTES[index].endpoint, captures.unwrap())),
+        RouteMatch::Route(index, captures) => Some((ROUTES[index].operation, captures.unwrap())),
         _ => None,
     }
 }
@@ -20,7 +20,7 @@ fn allow(method: &Method, path: &str) -> Option<String> {
 #[test]
 fn every_route_is_reached_by_its_own_pattern() {
     // Site routes are selected by host name.
-    for route in ROUTES.iter().filter(|r| r.endpoint != Endpoint::Site) {
+    for route in ROUTES.iter().filter(|r| r.operation != "Site") {
         let path = route
             .pattern
             .replace("{function}", "echo")
@@ -31,8 +31,8 @@ fn every_route_is_reached_by_its_own_pattern() {
             .replace("{group}", "data-1")
             .replace("{key}", "r1");
         assert!(path.split('/').skip(1).count() <= SEGMENTS_MAX, "{path}");
-        let found = endpoint(route.method, &path).map(|f| f.0);
-        assert_eq!(found, Some(route.endpoint), "{path}");
+        let found = operation(route.method, &path).map(|f| f.0);
+        assert_eq!(found, Some(route.operation), "{path}");
     }
 }
 
@@ -40,8 +40,8 @@ fn every_route_is_reached_by_its_own_pattern() {
 fn secret_named_invoke_matches_the_secret_route() {
     let path = "/v1/functions/secrets/invoke";
     assert_eq!(
-        endpoint(DELETE, path),
-        Some((Endpoint::DeleteSecret, vec!["invoke".into()]))
+        operation(DELETE, path),
+        Some(("DeleteSecret", vec!["invoke".into()]))
     );
     assert_eq!(allow(POST, path).as_deref(), Some("DELETE, OPTIONS"));
     assert_eq!(
@@ -79,15 +79,15 @@ fn only_whole_paths_match() {
         );
     }
     assert_eq!(
-        endpoint(&Method::HEAD, "/health").map(|f| f.0),
-        Some(Endpoint::Health)
+        operation(&Method::HEAD, "/health").map(|f| f.0),
+        Some("Health")
     );
 }
 
 #[test]
 fn captures_are_decoded_once() {
-    let found = endpoint(POST, "/v1/functions/a%252Fb%40/invoke");
-    assert_eq!(found, Some((Endpoint::Invoke, vec!["a%2Fb@".into()])));
+    let found = operation(POST, "/v1/functions/a%252Fb%40/invoke");
+    assert_eq!(found, Some(("Invoke", vec!["a%2Fb@".into()])));
     for bad in [
         "/v1/functions/a%2/invoke",
         "/v1/functions/a%zz/invoke",
@@ -110,8 +110,8 @@ fn paths_below_a_function_invoke_it() {
         "/v1/invoke/shop/page/a//b/c/d/e/f/g/%2e%2e/%zz",
     ] {
         for method in [GET, POST, PUT, DELETE, &Method::PATCH, &Method::HEAD] {
-            let found = endpoint(method, path);
-            assert_eq!(found, Some((Endpoint::InvokeIn, captures())), "{path}");
+            let found = operation(method, path);
+            assert_eq!(found, Some(("InvokeIn", captures())), "{path}");
         }
     }
     assert!(matches!(
@@ -121,5 +121,14 @@ fn paths_below_a_function_invoke_it() {
     let RouteMatch::Route(index, _) = Table::new().site(&Method::PATCH) else {
         panic!("a site takes every method");
     };
-    assert_eq!(ROUTES[index].endpoint, Endpoint::Site);
+    assert_eq!(ROUTES[index].operation, "Site");
+}
+
+#[test]
+fn aliases_share_their_audit_action_and_limit_class() {
+    let rules = |route: &Route| (route.audit, route.limit_class, route.kind);
+    for route in ROUTES.iter() {
+        let first = ROUTES.iter().find(|r| r.operation == route.operation);
+        assert_eq!(rules(route), rules(first.unwrap()), "{}", route.pattern);
+    }
 }

@@ -55,7 +55,7 @@ pub(super) fn generate() -> Value {
     let failure = json!({"description": "The error envelope.", "content": content(super::contents::json::<ErrorEnvelope>)});
     let mut paths = Map::new();
     let mut names = BTreeSet::new();
-    for route in ROUTES {
+    for route in ROUTES.iter() {
         let described = route.responses.iter().map(|(status, response)| {
             let name = if *status < 300 {
                 "Success."
@@ -122,10 +122,10 @@ pub(super) fn generate() -> Value {
     })
 }
 
-/// A unique operation id. If several routes share an endpoint, the first gets its name, and the others append their
+/// A unique operation id. If several routes share an operation, the first gets its name, and the others append their
 /// method or last path segment.
 fn operation_id(route: &Route, names: &mut BTreeSet<String>) -> String {
-    let name = format!("{:?}", route.endpoint);
+    let name = route.operation.to_owned();
     let capitalised = |word: &str| {
         let (first, rest) = word.split_at(word.len().min(1));
         first.to_uppercase() + &rest.to_lowercase()
@@ -213,7 +213,7 @@ mod tests {
     /// The compiler cannot check these descriptions.
     #[test]
     fn every_route_documents_its_summary_responses_and_captures() {
-        for route in ROUTES {
+        for route in ROUTES.iter() {
             let name = format!("{} {}", route.method, route.pattern);
             assert!(
                 route.summary.ends_with('.') && !route.responses.is_empty(),

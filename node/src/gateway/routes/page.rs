@@ -7,7 +7,6 @@ use orama_proto::Scope;
 use serde_json::Value;
 
 use super::{Policy, ROUTES, Route, openapi};
-use crate::gateway::audit::Audit;
 
 const HEAD: &str = "\
 # HTTP API
@@ -102,7 +101,7 @@ fn write_route(page: &mut String, route: &Route, operation: &Value) {
         route.pattern, route.summary
     );
     let _ = writeln!(page, "- Access: {}", access_text(route.policy));
-    if let Some(audit) = Audit::of(route.endpoint).description() {
+    if let Some(audit) = route.audit.description() {
         let _ = writeln!(page, "- Audit log: {audit}");
     }
     for parameter in operation["parameters"].as_array().into_iter().flatten() {
@@ -166,7 +165,7 @@ fn page() -> String {
     let document = openapi::generate();
     let mut page = HEAD.to_owned();
     let mut tags: Vec<&str> = Vec::new();
-    for route in ROUTES {
+    for route in ROUTES.iter() {
         if !tags.contains(&route.tag()) {
             tags.push(route.tag());
         }

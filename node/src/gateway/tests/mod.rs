@@ -22,7 +22,6 @@ use super::credential::unauthorized;
 use super::health::Health;
 use super::metrics::Metrics;
 use super::pipeline::{Backend, Call, Pipeline, PipelineOptions};
-use super::routes::Endpoint;
 use super::{deploy, respond};
 
 /// Accepts a few fixed credentials, parses deploy forms, and returns the caller for other requests.
@@ -98,8 +97,8 @@ impl Backend for Fake {
     }
 
     async fn call(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
-        match call.endpoint {
-            Endpoint::Deploy => {
+        match call.route.operation {
+            "Deploy" => {
                 let namespace = call.namespace()?;
                 let form =
                     deploy::read(&call.request, call.body, &namespace, &self.uploads).await?;
@@ -109,23 +108,23 @@ impl Backend for Fake {
                     "wasm": form.wasm.len(),
                 }))
             }
-            Endpoint::Invoke => {
+            "Invoke" => {
                 let body = call.read(MIB, "the request body").await?;
                 respond::ok(&body.len())
             }
-            Endpoint::WhoAmI if call.request.query_string() == "wait" => {
+            "WhoAmI" if call.request.query_string() == "wait" => {
                 tokio::time::timeout(std::time::Duration::from_secs(20), self.gate.notified())
                     .await
                     .map_err(|_| ApiError::not_found("the gate was never opened"))?;
                 respond::ok(&"waited")
             }
-            Endpoint::WhoAmI if call.request.query_string() == "panic" => {
+            "WhoAmI" if call.request.query_string() == "panic" => {
                 panic!("a test makes the handler panic")
             }
-            Endpoint::WhoAmI if call.request.query_string() == "peer" => {
+            "WhoAmI" if call.request.query_string() == "peer" => {
                 respond::ok(&call.request.peer_addr().map(|peer| peer.ip()))
             }
-            Endpoint::Actors => Err(ApiError::new(ErrorCode::RateLimited, "slow down").after(1.5)),
+            "Actors" => Err(ApiError::new(ErrorCode::RateLimited, "slow down").after(1.5)),
             _ => respond::ok(&format!("{:?} {:?}", call.principal, call.host_namespace)),
         }
     }

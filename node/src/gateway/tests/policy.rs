@@ -4,7 +4,7 @@ use actix_web::test::TestRequest;
 use orama_proto::{ErrorCode, Scope};
 
 use super::{send, with_key};
-use crate::gateway::routes::{Endpoint, Policy, ROUTES};
+use crate::gateway::routes::{Policy, ROUTES};
 
 /// Who sends a request to the host of the namespace `shop`.
 #[derive(Debug, Clone, Copy)]
@@ -77,7 +77,7 @@ impl Caller {
 
 #[actix_web::test]
 async fn every_route_enforces_its_policy() {
-    for route in ROUTES {
+    for route in ROUTES.iter() {
         let path = route.pattern.replace("{namespace}", "shop");
         let path = path.replace(['{', '}'], "");
         for caller in Caller::all() {
@@ -101,14 +101,14 @@ async fn every_route_enforces_its_policy() {
 fn end_user_tokens_access_only_the_listed_endpoints() {
     let opened = ROUTES.iter();
     let opened = opened.filter(|route| matches!(route.policy, Policy::User | Policy::Topic(_)));
-    let opened: Vec<Endpoint> = opened.map(|route| route.endpoint).collect();
+    let opened: Vec<&str> = opened.map(|route| route.operation).collect();
     let expected = [
-        Endpoint::Publish,
-        Endpoint::PushDevices,
-        Endpoint::RegisterDevice,
-        Endpoint::DeleteDevice,
-        Endpoint::Subscribe,
-        Endpoint::Presence,
+        "Publish",
+        "Subscribe",
+        "Presence",
+        "PushDevices",
+        "RegisterDevice",
+        "DeleteDevice",
     ];
     assert_eq!(opened, expected);
 }

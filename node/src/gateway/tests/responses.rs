@@ -70,7 +70,7 @@ async fn preflight_needs_no_credential() {
         assert!(allowed.split(", ").any(|h| h == header), "{allowed}");
     }
     let methods = response.header("access-control-allow-methods");
-    for route in ROUTES {
+    for route in ROUTES.iter() {
         let method = route.method.as_str();
         assert!(methods.split(", ").any(|m| m == method), "{method}");
     }

@@ -1,6 +1,6 @@
 //! Query parameters and headers that the route table refers to.
 
-use super::{Parameter, header, query};
+use crate::gateway::routes::{Parameter, header, query};
 
 pub(super) const INVOKE_PARAMS: &[Parameter] = &[
     query(

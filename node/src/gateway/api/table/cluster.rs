@@ -1,0 +1,65 @@
+//! Routes for operating the cluster.
+
+use orama_proto::api::database::DatabaseList;
+use orama_proto::api::node::ConsoleLink;
+use orama_proto::api::warnings::WarningList;
+use orama_proto::api::{
+    ActorList, ClusterStatus, DataGroupsRequest, DrainRequest, LeaveResponse, MasterKeyStatus,
+    Message, RegisterValue, TransferRequest,
+};
+
+use super::*;
+
+#[rustfmt::skip]
+pub(super) const ROUTES: &[Route] = &[
+    on(GET, "/v1/admin/master-key", Admin, Audit::Read, LimitClass::Standard)
+        .calls("MasterKeyStatus", handler!(|api, call| api.master_key_status(&call).await))
+        .returns("Reports which master keys are in use.", &[(200, json::<MasterKeyStatus>)]),
+    on(POST, "/v1/admin/master-key/rotate", Admin, Audit::Change("master_key.rotate"), LimitClass::Standard)
+        .calls("RotateMasterKey", handler!(|api, call| api.rotate_master_key(&call).await))
+        .returns("Rewraps all stored keys with the newest master key.", &[(200, json::<MasterKeyStatus>)]),
+
+    on(GET, "/v1/admin/actors", Admin, Audit::Read, LimitClass::Standard)
+        .calls("Actors", handler!(|api, _| api.actors().await))
+        .returns("Lists the long-lived actors of the node that handles the request.", &[(200, json::<ActorList>)]),
+
+    on(POST, "/v1/admin/console/link", Admin, Audit::Request("console.link"), LimitClass::Standard)
+        .calls("ConsoleLink", handler!(|api, _| api.console_link()))
+        .returns("Creates a sign-in link for the web console. Returns 404 except under `orama dev`.", &[(200, json::<ConsoleLink>)]),
+    on(GET, "/v1/admin/warnings", Admin, Audit::Read, LimitClass::Standard)
+        .calls("Warnings", handler!(|api, _| api.warnings().await))
+        .returns("Lists the cluster's problems, with advice and commands that fix them.", &[(200, json::<WarningList>)]),
+    on(GET, "/v1/admin/cluster", Admin, Audit::Read, LimitClass::Standard)
+        .calls("ClusterStatus", handler!(|api, _| api.cluster_status().await))
+        .returns("Returns the cluster's members and Raft groups.", &[(200, json::<ClusterStatus>)]),
+    on(POST, "/v1/admin/cluster/nodes/{node}/drain", Admin, Audit::Change("node.drain"), LimitClass::Standard)
+        .calls("DrainNode", handler!(|api, call| api.drain_node(call).await))
+        .with(&[query("undo", "`1` cancels the drain and makes the node active again.")])
+        .takes(json::<DrainRequest>)
+        .returns("Drains a node: moves work and Raft leadership to other nodes.", &[(200, json::<Message>)]),
+    on(POST, "/v1/admin/cluster/nodes/{node}/leave", Admin, Audit::Change("node.leave"), LimitClass::Standard)
+        .calls("RemoveNode", handler!(|api, call| api.remove_node(&call).await))
+        .returns(
+            "Removes a node from the cluster. Returns 202 while its data is still being moved.",
+            &[(200, json::<LeaveResponse>), (202, json::<LeaveResponse>)],
+        ),
+    on(PUT, "/v1/admin/cluster/data-groups", Admin, Audit::Change("group.add"), LimitClass::Standard)
+        .calls("SetDataGroups", handler!(|api, call| api.set_data_groups(call).await))
+        .takes(json::<DataGroupsRequest>)
+        .returns("Raises the number of data groups. New namespaces then go to the group with the fewest.", &[(200, json::<Message>)]),
+    on(POST, "/v1/admin/cluster/groups/{group}/transfer", Admin, Audit::Request("group.transfer"), LimitClass::Standard)
+        .calls("TransferGroup", handler!(|api, call| api.transfer_group(call).await))
+        .takes(json::<TransferRequest>)
+        .returns("Transfers the leadership of a Raft group to a node.", &[(200, json::<Message>)]),
+    on(GET, "/v1/admin/cluster/groups/{group}/registers/{key}", Admin, Audit::Read, LimitClass::Standard)
+        .calls("GetRegister", handler!(|api, call| api.get_register(&call).await))
+        .returns("Reads a register, a replicated value for testing a cluster's consistency.", &[(200, json::<RegisterValue>)]),
+    on(PUT, "/v1/admin/cluster/groups/{group}/registers/{key}", Admin, Audit::Exempt("registers only hold values for consistency tests"), LimitClass::Standard)
+        .calls("SetRegister", handler!(|api, call| api.set_register(call).await))
+        .takes(json::<RegisterValue>)
+        .returns("Writes a register.", &[(200, json::<Message>)]),
+    on(GET, "/v1/admin/cluster/groups/{group}/databases", Admin, Audit::Read, LimitClass::Standard)
+        .calls("GroupDatabases", handler!(|api, call| api.group_databases(&call).await))
+        .returns("Lists the databases of a data group on every replica.", &[(200, json::<DatabaseList>)]),
+
+];

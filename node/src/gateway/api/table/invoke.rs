@@ -1,0 +1,85 @@
+//! Routes for invoking functions and serving sites.
+
+use actix_web::http::Method;
+use orama_proto::api::events::InvocationAccepted;
+
+use super::*;
+use crate::gateway::routes::RouteBuilder;
+
+/// The part that all `InvokeIn` routes share.
+const fn invoke_in(method: &'static Method, pattern: &'static str) -> RouteBuilder {
+    on(method, pattern, Optional, INVOCATION, LimitClass::Standard)
+        .calls("InvokeIn", handler!(|api, call| api.invoke(call).await))
+        .kind(RouteKind::InvokeIn)
+}
+
+/// The part that all `Site` routes share.
+const fn site(method: &'static Method, pattern: &'static str) -> RouteBuilder {
+    on(method, pattern, Optional, INVOCATION, LimitClass::Standard)
+        .calls("Site", handler!(|api, call| api.invoke(call).await))
+        .kind(RouteKind::Site)
+}
+
+#[rustfmt::skip]
+pub(super) const ROUTES: &[Route] = &[
+    on(POST, "/v1/functions/{function}/invoke", Optional, INVOCATION, LimitClass::Standard)
+        .calls("Invoke", handler!(|api, call| api.invoke(call).await))
+        .kind(RouteKind::Invoke)
+        .with(INVOKE_PARAMS)
+        .takes(input)
+        .returns(
+            "Invokes a function with the request body as input. A public function needs no credential.",
+            &[(200, output), (202, json::<InvocationAccepted>)],
+        ),
+    on(GET, "/v1/functions/{function}/ws", Optional, INVOCATION, LimitClass::Standard)
+        .calls("FunctionSocket", handler!(|api, call| api.function_socket(call).await))
+        .kind(RouteKind::FunctionSocket)
+        .with(FUNCTION_SOCKET_PARAMS)
+        .returns("Opens a WebSocket to a function.", &[(101, socket)]),
+    invoke_in(POST, "/v1/invoke/{namespace}/{function}")
+        .with(INVOKE_IN_PARAMS)
+        .takes(input)
+        .returns(
+            "Invokes a function of a namespace with the request body as input. The function can read the HTTP method.",
+            &[(200, output), (202, json::<InvocationAccepted>)],
+        ),
+    invoke_in(GET, "/v1/invoke/{namespace}/{function}")
+        .returns("Invokes a function of a namespace with empty input, for example from a browser.", &[(200, output)]),
+    invoke_in(PUT, "/v1/invoke/{namespace}/{function}")
+        .takes(input)
+        .returns("Invokes a function of a namespace with the request body as input. The function can read the HTTP method.", &[(200, output)]),
+    invoke_in(PATCH, "/v1/invoke/{namespace}/{function}")
+        .takes(input)
+        .returns("Invokes a function of a namespace with the request body as input. The function can read the HTTP method.", &[(200, output)]),
+    invoke_in(DELETE, "/v1/invoke/{namespace}/{function}")
+        .takes(input)
+        .returns("Invokes a function of a namespace with the request body as input. The function can read the HTTP method.", &[(200, output)]),
+    invoke_in(GET, "/v1/invoke/{namespace}/{function}/{path}")
+        .returns("Invokes a function, which can route on the HTTP method and on the path after its name.", &[(200, output)]),
+    invoke_in(POST, "/v1/invoke/{namespace}/{function}/{path}")
+        .takes(input)
+        .returns("Invokes a function, which can route on the HTTP method and on the path after its name.", &[(200, output)]),
+    invoke_in(PUT, "/v1/invoke/{namespace}/{function}/{path}")
+        .takes(input)
+        .returns("Invokes a function, which can route on the HTTP method and on the path after its name.", &[(200, output)]),
+    invoke_in(PATCH, "/v1/invoke/{namespace}/{function}/{path}")
+        .takes(input)
+        .returns("Invokes a function, which can route on the HTTP method and on the path after its name.", &[(200, output)]),
+    invoke_in(DELETE, "/v1/invoke/{namespace}/{function}/{path}")
+        .takes(input)
+        .returns("Invokes a function, which can route on the HTTP method and on the path after its name.", &[(200, output)]),
+    site(GET, "/{path}")
+        .returns("Serves the namespace's site on `ns-NAMESPACE.DOMAIN` and on its custom domains. For any path that is not an API endpoint, returns a static asset of the function with `site: true`, or else invokes that function.", &[(200, output)]),
+    site(POST, "/{path}")
+        .takes(input)
+        .returns("Invokes the function with `site: true`, on the same hosts and paths as `GET /{path}`.", &[(200, output)]),
+    site(PUT, "/{path}")
+        .takes(input)
+        .returns("Invokes the function with `site: true`, on the same hosts and paths as `GET /{path}`.", &[(200, output)]),
+    site(PATCH, "/{path}")
+        .takes(input)
+        .returns("Invokes the function with `site: true`, on the same hosts and paths as `GET /{path}`.", &[(200, output)]),
+    site(DELETE, "/{path}")
+        .takes(input)
+        .returns("Invokes the function with `site: true`, on the same hosts and paths as `GET /{path}`.", &[(200, output)]),
+];

@@ -1,0 +1,43 @@
+//! Routes for file storage.
+
+use orama_proto::api::storage::{
+    FileList, FileStatus, FileUrl, FileUrlRequest, PinRequest, Pinned, Unpinned, UploadForm,
+    Uploaded,
+};
+
+use super::*;
+
+#[rustfmt::skip]
+pub(super) const ROUTES: &[Route] = &[
+    on(POST, "/v1/storage/upload", Owner, APPLICATION, LimitClass::Standard)
+        .calls("Upload", handler!(|api, call| api.upload(call).await))
+        .takes(form::<UploadForm>)
+        .returns("Uploads a file. After the response, the file is readable through any node.", &[(200, json::<Uploaded>)]),
+    on(GET, "/v1/storage/get/{cid}", READ, Audit::Read, LimitClass::Standard)
+        .calls("Download", handler!(|api, call| api.download(&call, true).await))
+        .returns("Downloads a file, or the part given by a `Range` header. Returns 304 if `If-None-Match` matches its `ETag`.", &[(200, content), (206, content)]),
+    on(GET, "/v1/storage/status/{cid}", READ, Audit::Read, LimitClass::Standard)
+        .calls("FileStatus", handler!(|api, call| api.file_status(&call).await))
+        .returns("Returns a file's metadata and the nodes that store it.", &[(200, json::<FileStatus>)]),
+    on(GET, "/v1/storage/files", READ, Audit::Read, LimitClass::Sql)
+        .calls("ListFiles", handler!(|api, call| api.list_files(&call).await))
+        .with(FILE_LIST_PARAMS)
+        .returns("Lists the files of the namespace.", &[(200, json::<FileList>)]),
+    on(POST, "/v1/storage/pin", Owner, APPLICATION, LimitClass::Standard)
+        .calls("Pin", handler!(|api, call| api.pin(call).await))
+        .takes(json::<PinRequest>)
+        .returns("Pins a file, which keeps it until it is unpinned.", &[(200, json::<Pinned>)]),
+    on(DELETE, "/v1/storage/unpin/{cid}", Owner, Audit::Sampled("file.delete"), LimitClass::Standard)
+        .calls("Unpin", handler!(|api, call| api.unpin(&call).await))
+        .returns("Removes a file from the namespace.", &[(200, json::<Unpinned>)]),
+    on(POST, "/v1/storage/url", Owner, Audit::Sampled("file.share"), LimitClass::Standard)
+        .calls("FileUrl", handler!(|api, call| api.file_url(call).await))
+        .takes(json::<FileUrlRequest>)
+        .returns("Creates a signed URL for a file, permanent or expiring, that works without a credential.", &[(200, json::<FileUrl>)]),
+    on(GET, "/v1/files/{namespace}/{cid}", AnyCredential, Audit::Read, LimitClass::Standard)
+        .calls("PublicFile", handler!(|api, call| api.public_file(&call).await))
+        .kind(RouteKind::PublicFile)
+        .with(PUBLIC_FILE_PARAMS)
+        .returns("Downloads a file by its signed URL. Supports `Range` and `ETag`.", &[(200, content), (206, content)]),
+
+];
