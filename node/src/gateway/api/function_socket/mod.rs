@@ -1,6 +1,8 @@
 //! `/v1/functions/{function}/ws`: a function behind a WebSocket. Each frame is an invocation whose output is
 //! sent back as a frame. With `ws_persistent`, the client gets an instance of its own instead.
 
+mod frames;
+
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,21 +10,16 @@ use std::time::Duration;
 use actix_web::HttpResponse;
 use actix_web::http::header::SEC_WEBSOCKET_PROTOCOL;
 use actix_ws::{AggregatedMessage, CloseCode, CloseReason};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use futures::future::FusedFuture;
 use futures::{FutureExt, StreamExt, stream};
 use orama_actors::Platform;
 use orama_actors::admission::rate_limit::ClientRequest;
-use orama_actors::invoke::{Completed, Invoke, Share, SocketSession};
-use orama_actors::sockets::{Connected, Outgoing};
-use orama_cluster::pubsub::{Delivery, MessageKind};
+use orama_actors::invoke::{Invoke, Share, SocketSession};
+use orama_actors::sockets::Connected;
 use orama_proto::function::FunctionVersion;
 use orama_proto::invocation::{Lineage, Principal, Trigger};
 use orama_proto::{ApiError, ErrorCode, Namespace, RequestId};
-use serde::de::IgnoredAny;
-use serde_json::json;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
@@ -31,7 +28,8 @@ use super::invoke::target;
 use crate::gateway::client_address::ClientAddress;
 use crate::gateway::path::{self, FunctionRef};
 use crate::gateway::pipeline::Call;
-use crate::gateway::sockets::{Frame, MessageResult, Received, SocketCredential, close_reason};
+use crate::gateway::sockets::{MessageResult, Received, SocketCredential, close_reason};
+use frames::{response_frame, to_frame};
 
 /// A client is disconnected when its frame queue stays full for this long.
 const QUEUE_FULL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -142,7 +140,7 @@ impl Api {
                 let mut result = MessageResult::default();
                 for frame in messages.into_iter().filter_map(data_frame) {
                     match credential.handle_renewal(&frame.data).await {
-                        Some(response) => result.replies.push(response),
+                        Some(reply) => result.replies.push(reply),
                         None => result.close = enqueue(&queue, frame).await.err(),
                     }
                     if result.close.is_some() {
@@ -213,35 +211,6 @@ async fn enqueue(queue: &mpsc::Sender<ClientFrame>, frame: ClientFrame) -> Resul
         Ok(_) => Ok(()),
         Err(_) => Err(close_reason(CloseCode::Size, "queue full")),
     }
-}
-
-/// Converts an outgoing message to a frame.
-fn to_frame(outgoing: Outgoing, stamped: bool) -> Frame {
-    match outgoing {
-        Outgoing::Frame {
-            frame,
-            binary: true,
-        } => Frame::Binary(frame),
-        Outgoing::Frame { frame, .. } => Frame::Data(frame),
-        Outgoing::Message(message) => Frame::Data(bridged(&message, stamped)),
-        Outgoing::Dropped(count) => {
-            let notice = json!({ "_orama": "pubsub.dropped", "count": count });
-            Frame::Data(notice.to_string().into())
-        }
-        Outgoing::Close(code, reason) => Frame::Close(close_reason(code.into(), reason)),
-    }
-}
-
-fn bridged(message: &Delivery, stamped: bool) -> Bytes {
-    if !stamped || message.kind != MessageKind::Plain {
-        return message.data.clone();
-    }
-    let frame = json!({
-        "_orama": "pubsub.message",
-        "topic": message.topic,
-        "data_base64": STANDARD.encode(&message.data),
-    });
-    frame.to_string().into()
 }
 
 impl Session {
@@ -470,113 +439,3 @@ const POLICY_VIOLATION: u16 = 1008;
 const FAILED: u16 = 1011;
 const RESTART: u16 = 1012;
 const TRY_AGAIN_LATER: u16 = 1013;
-
-/// Builds the frame that carries an invocation's result.
-fn response_frame(
-    request_id: &RequestId,
-    completed: Result<Completed, ApiError>,
-    elapsed: Duration,
-) -> Bytes {
-    let completed = match completed {
-        Ok(completed) => completed,
-        Err(error) => {
-            let status = match error.code {
-                ErrorCode::Timeout => "timeout",
-                _ => "error",
-            };
-            let mut response = json!({
-                "request_id": request_id,
-                "status": status,
-                "duration_ms": u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX),
-                "error": error.message,
-                "code": error.code,
-                "retryable": error.retryable,
-            });
-            if let Some(seconds) = error.retry_after {
-                response["retry_after"] = seconds.into();
-            }
-            return response.to_string().into();
-        }
-    };
-    let Completed {
-        output,
-        duration_ms,
-        ..
-    } = completed;
-    let mut frame =
-        format!(r#"{{"request_id":"{request_id}","status":"success","duration_ms":{duration_ms}"#);
-    match std::str::from_utf8(&output) {
-        Ok("") => {}
-        Ok(text) => {
-            frame.push_str(r#","output":"#);
-            // JSON output is embedded unchanged.
-            match serde_json::from_str::<IgnoredAny>(text) {
-                Ok(_) => frame.push_str(text),
-                Err(_) => frame.push_str(&json!(text).to_string()),
-            }
-        }
-        Err(_) => {
-            let text = String::from_utf8_lossy(&output);
-            let parts = format!(
-                r#","output":{},"output_base64":"{}""#,
-                json!(text),
-                STANDARD.encode(&output)
-            );
-            frame.push_str(&parts);
-        }
-    }
-    frame.push('}');
-    frame.into()
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::Value;
-
-    use super::*;
-
-    fn frame_for(output: &'static [u8]) -> Value {
-        let completed = Completed {
-            output: Bytes::from_static(output),
-            http: None,
-            duration_ms: 3,
-            node: "n".into(),
-        };
-        let frame = response_frame(&RequestId::from("r"), Ok(completed), Duration::ZERO);
-        serde_json::from_slice(&frame).unwrap()
-    }
-
-    #[test]
-    fn response_frame_embeds_output_as_json_or_text() {
-        let success = |rest: Value| {
-            let mut all = json!({ "request_id": "r", "status": "success", "duration_ms": 3 });
-            all.as_object_mut()
-                .unwrap()
-                .extend(rest.as_object().unwrap().clone());
-            all
-        };
-        assert_eq!(frame_for(b""), success(json!({})));
-        assert_eq!(
-            frame_for(b"{\"a\": 1}"),
-            success(json!({ "output": { "a": 1 } }))
-        );
-        assert_eq!(
-            frame_for(b"he\"llo"),
-            success(json!({ "output": "he\"llo" }))
-        );
-        let binary = json!({ "output": "\u{fffd}", "output_base64": "/w==" });
-        assert_eq!(frame_for(b"\xff"), success(binary));
-    }
-
-    #[test]
-    fn error_frame_includes_code_and_retryable_flag() {
-        let error = ApiError::new(ErrorCode::Timeout, "too slow");
-        let frame = response_frame(&RequestId::from("r"), Err(error), Duration::from_millis(7));
-        let frame: Value = serde_json::from_slice(&frame).unwrap();
-        let expected = json!({
-            "request_id": "r", "status": "timeout", "duration_ms": 7,
-            "error": "too slow", "code": "TIMEOUT", "retryable": frame["retryable"],
-        });
-        assert_eq!(frame, expected);
-    }
-}
