@@ -4,7 +4,7 @@
 mod process;
 
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use actix_web::dev::ServerHandle;
@@ -51,6 +51,7 @@ struct State {
     health: Health,
     registry: Registry,
     process: ProcessMetrics,
+    data_dir: PathBuf,
     probed: Arc<Notify>,
 }
 
@@ -66,7 +67,8 @@ pub fn start(
         probed: Arc::clone(&probed),
         health,
         registry: registry.clone(),
-        process: ProcessMetrics::register(registry, data_dir)?,
+        process: ProcessMetrics::register(registry)?,
+        data_dir: data_dir.to_owned(),
     });
     let server = HttpServer::new(move || {
         let state = state.clone();
@@ -134,7 +136,7 @@ impl State {
     }
 
     fn scrape(&self) -> HttpResponse {
-        self.process.refresh();
+        self.process.refresh(&self.data_dir);
         match TextEncoder::new().encode_to_string(&self.registry.gather()) {
             Ok(text) => HttpResponse::Ok()
                 .content_type("text/plain; version=0.0.4; charset=utf-8")
@@ -169,7 +171,8 @@ mod tests {
         State {
             health: Health::starting(),
             probed: Arc::default(),
-            process: ProcessMetrics::register(&registry, Path::new("/")).unwrap(),
+            process: ProcessMetrics::register(&registry).unwrap(),
+            data_dir: "/".into(),
             registry,
         }
     }

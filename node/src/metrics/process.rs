@@ -1,55 +1,34 @@
 //! Metrics of this process from the kernel, with the names that Prometheus client libraries agree on. They are
 //! read for each scrape, and are zero where /proc is missing.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use prometheus::{Counter, Gauge, Opts, Registry};
+use prometheus::{Counter, Gauge};
 
-pub(super) struct ProcessMetrics {
-    resident: Gauge,
-    open_fds: Gauge,
-    max_fds: Gauge,
-    threads: Gauge,
-    cpu: Counter,
-    data_dir: PathBuf,
-    free: Gauge,
+orama_proto::metrics! {
+    pub(super) struct ProcessMetrics {
+        /// Resident memory
+        resident: Gauge("process_resident_memory_bytes"),
+        /// Open file descriptors
+        open_fds: Gauge("process_open_fds"),
+        /// Limit of open file descriptors
+        max_fds: Gauge("process_max_fds"),
+        /// Threads
+        threads: Gauge("process_threads"),
+        /// CPU time, user and system
+        cpu: Counter("process_cpu_seconds_total"),
+        /// Free bytes on the disk of the data directory
+        free: Gauge("orama_disk_free_bytes"),
+    }
 }
 
 /// Ticks per second in /proc/self/stat, which the kernel's user interface fixes at 100.
 const TICKS_PER_SECOND: f64 = 100.0;
 
 impl ProcessMetrics {
-    pub(super) fn register(
-        registry: &Registry,
-        data_dir: &Path,
-    ) -> Result<Self, prometheus::Error> {
-        let gauge = |name: &str, help: &str| -> Result<Gauge, prometheus::Error> {
-            let gauge = Gauge::new(name, help)?;
-            registry.register(Box::new(gauge.clone()))?;
-            Ok(gauge)
-        };
-        let cpu = Counter::with_opts(Opts::new(
-            "process_cpu_seconds_total",
-            "CPU time, user and system",
-        ))?;
-        registry.register(Box::new(cpu.clone()))?;
-        Ok(Self {
-            resident: gauge("process_resident_memory_bytes", "Resident memory")?,
-            open_fds: gauge("process_open_fds", "Open file descriptors")?,
-            max_fds: gauge("process_max_fds", "Limit of open file descriptors")?,
-            threads: gauge("process_threads", "Threads")?,
-            cpu,
-            data_dir: data_dir.to_owned(),
-            free: gauge(
-                "orama_disk_free_bytes",
-                "Free bytes on the disk of the data directory",
-            )?,
-        })
-    }
-
     /// Reads the current values.
-    pub(super) fn refresh(&self) {
-        let free = orama_cluster::free_bytes(&self.data_dir);
+    pub(super) fn refresh(&self, data_dir: &Path) {
+        let free = orama_cluster::free_bytes(data_dir);
         self.free
             .set(free.map_or(f64::INFINITY, |bytes| bytes as f64));
         if let Ok(entries) = std::fs::read_dir("/proc/self/fd") {

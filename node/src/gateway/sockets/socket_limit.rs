@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use orama_proto::metrics::Counters;
+use orama_proto::metrics::{Counters, Metric};
 use orama_proto::{ApiError, ErrorCode, Namespace};
 use parking_lot::Mutex;
 use prometheus::{IntCounter, IntGauge, Registry};
@@ -45,8 +45,7 @@ impl SocketLimit {
         limit: usize,
         registry: &Registry,
     ) -> Result<Self, prometheus::Error> {
-        let open = IntGauge::new(names.open.0, names.open.1)?;
-        registry.register(Box::new(open.clone()))?;
+        let open = IntGauge::register(registry, names.open.0, names.open.1, ())?;
         let (name, help) = names.rejected;
         let limits: (&str, &[&str]) = ("limit", &["namespace", "node"]);
         let rejected = Counters::register(registry, name, help, &[limits])?;

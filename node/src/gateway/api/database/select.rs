@@ -12,7 +12,7 @@ use orama_actors::database::{argument, brief, shown};
 use orama_cluster::SqlQuery;
 use orama_proto::ApiError;
 use orama_proto::limits::SQL_PARAMETERS_MAX;
-use orama_proto::sql::SqlValue;
+use orama_proto::sql::{SqlValue, quote_identifier};
 use serde_json::value::RawValue;
 
 use super::to_api_error;
@@ -288,7 +288,7 @@ pub(super) fn checked_identifier(name: &str, field: &str) -> Result<String, ApiE
             "{field}: a name cannot hold a NUL character"
         )));
     }
-    Ok(format!("\"{}\"", name.replace('"', "\"\"")))
+    Ok(quote_identifier(name))
 }
 
 /// Trims the text, and rejects it if it is empty or contains a NUL.
