@@ -1,72 +1,14 @@
-//! Decodes text files. Editors, shells and spreadsheets write UTF-8 with or without a byte-order mark, and
-//! UTF-16. Older ones use a code page, which the file does not name.
+//! Text input of the CLI: decoding of files, and of lines from a pipe.
 
-use std::borrow::Cow;
 use std::io::{BufRead, Cursor, Read};
 
-use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
+use encoding_rs::UTF_8;
+pub use orama_proto::text::{NotText, decode, into_text};
 
 /// A hint for files in a code page.
+// RENAME CODE_PAGE ENCODING_HINT
 pub const CODE_PAGE: &str =
     "if it uses a legacy encoding, name it (--encoding windows-1252), or save it as UTF-8";
-
-/// Why bytes cannot be decoded as text.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum NotText {
-    /// The bytes are not UTF-8, and no byte-order mark names another encoding.
-    #[error("it is not UTF-8 in line {line}, at byte {at}")]
-    NotUtf8 {
-        /// Counted from 1.
-        line: usize,
-        /// Counted from 0.
-        at: usize,
-    },
-    /// The bytes are invalid in the detected or requested encoding.
-    #[error("it is not valid {0}")]
-    Damaged(&'static str),
-}
-
-/// Decodes a whole file, and removes its byte-order mark.
-pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
-    decode_as(bytes, UTF_8)
-}
-
-/// Decodes a file in this code page, unless a byte-order mark names another encoding.
-pub fn decode_as<'a>(
-    bytes: &'a [u8],
-    fallback: &'static Encoding,
-) -> Result<Cow<'a, str>, NotText> {
-    let (encoding, mark) = match (Encoding::for_bom(bytes), bytes) {
-        (Some(marked), _) => marked,
-        // A NUL in the first two bytes only occurs in UTF-16 without a byte-order mark.
-        (None, [0, 1..=255, ..]) => (UTF_16BE, 0),
-        (None, [1..=255, 0, ..]) => (UTF_16LE, 0),
-        (None, _) => (fallback, 0),
-    };
-    let rest = bytes.get(mark..).unwrap_or_default();
-    if let Some(text) = encoding.decode_without_bom_handling_and_without_replacement(rest) {
-        return Ok(text);
-    }
-    if encoding != UTF_8 {
-        return Err(NotText::Damaged(encoding.name()));
-    }
-    let at = mark + Encoding::utf8_valid_up_to(rest);
-    let before = bytes.get(..at).unwrap_or_default();
-    let line = 1 + before.iter().filter(|byte| **byte == b'\n').count();
-    Err(NotText::NotUtf8 { line, at })
-}
-
-/// Decodes bytes without copying them if they are UTF-8 without a mark.
-pub fn into_text(bytes: Vec<u8>, fallback: &'static Encoding) -> Result<String, NotText> {
-    let changed = match decode_as(&bytes, fallback)? {
-        Cow::Borrowed(text) if text.len() == bytes.len() => None,
-        text => Some(text.into_owned()),
-    };
-    match changed {
-        Some(text) => Ok(text),
-        None => String::from_utf8(bytes).map_err(|_| NotText::Damaged(UTF_8.name())),
-    }
-}
 
 /// Reads piped text line by line as it arrives. UTF-16 is read to its end first, at most `limit` bytes, because
 /// its lines cannot be found otherwise.
@@ -83,48 +25,7 @@ pub fn lines(mut from: impl BufRead + 'static, limit: u64) -> std::io::Result<Bo
 
 #[cfg(test)]
 mod tests {
-    use encoding_rs::WINDOWS_1252;
-
     use super::*;
-
-    const TEXT: &str = "é\r\n日本 🦀;";
-
-    fn utf16(order: fn(u16) -> [u8; 2], text: &str) -> Vec<u8> {
-        text.encode_utf16().flat_map(order).collect()
-    }
-
-    #[test]
-    fn byte_order_mark_selects_the_encoding_and_is_removed() {
-        let marked = format!("\u{feff}{TEXT}");
-        for bytes in [
-            TEXT.as_bytes().to_vec(),
-            marked.as_bytes().to_vec(),
-            utf16(u16::to_le_bytes, &marked),
-            utf16(u16::to_be_bytes, &marked),
-        ] {
-            assert_eq!(decode(&bytes).unwrap(), TEXT);
-            assert!(decode_as(&bytes, WINDOWS_1252).is_ok());
-            assert_eq!(into_text(bytes, UTF_8).unwrap(), TEXT);
-        }
-        // UTF-16 that starts with an ASCII character is detected without a byte-order mark.
-        let bytes = utf16(u16::to_le_bytes, "SELECT 'é'");
-        assert_eq!(decode(&bytes).unwrap(), "SELECT 'é'");
-        assert_eq!(decode(b"").unwrap(), "");
-    }
-
-    #[test]
-    fn invalid_utf8_error_names_the_offset() {
-        let error = decode(b"a\nb\xff").unwrap_err();
-        assert_eq!(error, NotText::NotUtf8 { line: 2, at: 3 });
-        let marked = decode(b"\xef\xbb\xbf\n\xe9 ").unwrap_err();
-        assert_eq!(marked, NotText::NotUtf8 { line: 2, at: 4 });
-        // Cut off in the middle of a character.
-        assert_eq!(
-            decode(b"\xff\xfea\0b").unwrap_err(),
-            NotText::Damaged("UTF-16LE")
-        );
-        assert_eq!(decode_as(b"caf\xe9 \x80", WINDOWS_1252).unwrap(), "café €");
-    }
 
     #[test]
     fn piped_utf8_and_utf16_are_read_as_lines() {
@@ -133,7 +34,8 @@ mod tests {
             lines.map(Result::unwrap).collect()
         };
         assert_eq!(read(b"a\nb".to_vec()), ["a", "b"]);
-        assert_eq!(read(utf16(u16::to_le_bytes, "\u{feff}a\nb")), ["a", "b"]);
+        let utf16 = "\u{feff}a\nb".encode_utf16().flat_map(u16::to_le_bytes);
+        assert_eq!(read(utf16.collect()), ["a", "b"]);
         assert!(read(Vec::new()).is_empty());
         assert_eq!(read(b"a".to_vec()), ["a"]);
     }

@@ -76,7 +76,7 @@ impl<'a> Layers<'a> {
                     )));
                 }
                 let bytes = std::fs::read(path).map_err(|e| problem(e.to_string()))?;
-                let text = orama_cli::text::decode(&bytes).map_err(|e| problem(e.to_string()))?;
+                let text = orama_proto::text::decode(&bytes).map_err(|e| problem(e.to_string()))?;
                 parse(&text, &file_name)?
             }
         };

@@ -53,7 +53,7 @@ pub fn read_secret_file(file: &Path) -> Result<Secret, String> {
     if bytes.len() as u64 > FILE_MAX_BYTES {
         return Err(format!("it is longer than {FILE_MAX_BYTES} bytes"));
     }
-    let text = orama_cli::text::decode(&bytes).map_err(|e| e.to_string())?;
+    let text = orama_proto::text::decode(&bytes).map_err(|e| e.to_string())?;
     let text = Zeroizing::new(text.into_owned());
     let trimmed = Zeroizing::new(text.trim().to_owned());
     if trimmed.is_empty() {

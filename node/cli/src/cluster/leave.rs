@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 
 use orama_proto::api::{ClusterNode, ClusterStatus, LeaveResponse};
+use orama_proto::cluster_health::leave_progress;
 use reqwest::Method;
 
-use super::verdict::leave_progress;
 use crate::App;
 use crate::client::{Client, Response};
 use crate::error::CliError;

@@ -2,12 +2,18 @@
 
 mod check;
 mod leave;
-mod verdict;
 mod view;
 mod wait;
-pub(crate) mod warnings;
+// SHIM: delete this module, and `pub use cluster::warnings::…` in lib.rs.
+pub(crate) mod warnings {
+    pub use orama_proto::cluster_health::{LastBackup, cluster_warnings};
+}
+// SHIM: define `RESERVED_BYTES` in cluster/sql/src/disk.rs as the constant of proto, and delete this assertion.
+const _: () =
+    assert!(orama_sql::disk::RESERVED_BYTES == orama_proto::cluster_health::DISK_RESERVED_BYTES);
 
 use orama_proto::api::{ClusterStatus, DataGroupsRequest, TransferRequest};
+use orama_proto::cluster_health::{Verdict, groups_losing_quorum_without};
 use reqwest::Method;
 
 use super::App;
@@ -15,7 +21,6 @@ use super::admin::{done, operator};
 use super::args::ClusterCommand;
 use super::client::{Client, Response};
 use super::error::CliError;
-use verdict::Verdict;
 
 const STATUS: [&str; 2] = ["admin", "cluster"];
 
@@ -89,7 +94,7 @@ fn may_stop(
         .iter()
         .find(|n| n.name == name_or_id || n.id == name_or_id);
     let node = found.ok_or_else(|| CliError::Failed(format!("there is no node {name_or_id:?}")))?;
-    let stopped = verdict::groups_losing_quorum_without(status, node);
+    let stopped = groups_losing_quorum_without(status, node);
     if stopped.is_empty() {
         return done(
             app,

@@ -1,28 +1,9 @@
 //! Shows the cluster as tables, with names instead of ids, and problems in capitals.
 
 use orama_proto::api::{ClusterNode, ClusterStatus};
+use orama_proto::cluster_health::{is_unreachable, node_name, short_id};
 
 use crate::table::Table;
-
-/// Digits of an id that are shown. `--json` has all of it.
-const ID_SHOWN: usize = 8;
-
-/// Whether a member did not respond.
-pub(super) fn is_unreachable(status: &ClusterStatus, node: &ClusterNode) -> bool {
-    node.state == "unreachable" || status.silent.contains(&node.name)
-}
-
-/// A node's name, or the start of its id if it is no longer a member.
-pub(super) fn node_name(status: &ClusterStatus, id: &str) -> String {
-    match status.nodes.iter().find(|n| n.id == id) {
-        Some(node) => node.name.clone(),
-        None => format!("?{}", short(id)),
-    }
-}
-
-fn short(id: &str) -> String {
-    id.chars().take(ID_SHOWN).collect()
-}
 
 /// Shows an empty value as `-`, because an empty cell looks like an error.
 fn or_dash(text: String) -> String {
@@ -61,7 +42,7 @@ pub(super) fn nodes(status: &ClusterStatus) -> Table {
             load,
             node.version.clone(),
             or_dash(address),
-            short(&node.id),
+            short_id(&node.id),
         ]);
     }
     table
@@ -132,7 +113,7 @@ pub(super) fn footer(status: &ClusterStatus) -> String {
     }
     format!(
         "Cluster {}, epoch {}, reported by {}.",
-        short(&status.cluster_id),
+        short_id(&status.cluster_id),
         status.epoch,
         status.answered_by
     )

@@ -5,9 +5,9 @@
 use std::time::Duration;
 
 use orama_proto::api::ClusterStatus;
+use orama_proto::cluster_health::Verdict;
 use tokio::time::Instant;
 
-use super::verdict::Verdict;
 use crate::App;
 use crate::client::{Client, Response};
 use crate::error::{CliError, Exit};

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use actix_web::HttpResponse;
 use orama_actors::reports::stats::StatsQuery;
-use orama_cli::{LastBackup, cluster_warnings};
 use orama_proto::backup::LAST_BACKUP;
+use orama_proto::cluster_health::{LastBackup, cluster_warnings};
 use orama_proto::{ApiError, FunctionName, Namespace, Timestamp};
 
 use super::Api;

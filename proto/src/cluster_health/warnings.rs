@@ -1,11 +1,10 @@
 //! Adds advice and a command to each finding about a cluster. Nodes serve the result as `/v1/admin/warnings`.
 
-use orama_proto::Timestamp;
-use orama_proto::api::ClusterStatus;
-use orama_proto::api::warnings::{Severity, Warning, WarningList};
-use orama_sql::disk::RESERVED_BYTES;
+use crate::Timestamp;
+use crate::api::ClusterStatus;
+use crate::api::warnings::{Severity, Warning, WarningList};
 
-use super::verdict::{Cause, Verdict};
+use super::{Cause, DISK_RESERVED_BYTES, Verdict};
 
 /// The same thresholds as the alerts `OramaDiskFilling` and `OramaBackupOld`.
 const DISK_LOW_BYTES: u64 = 1 << 30;
@@ -23,7 +22,7 @@ pub enum LastBackup {
 pub fn cluster_warnings(status: &ClusterStatus, backup: LastBackup) -> WarningList {
     let mut verdict = Verdict::new(status);
     for node in &status.nodes {
-        if let Some(free @ RESERVED_BYTES..DISK_LOW_BYTES) = node.free_bytes {
+        if let Some(free @ DISK_RESERVED_BYTES..DISK_LOW_BYTES) = node.free_bytes {
             let text = format!(
                 "{} has only {} MiB of free disk space",
                 node.name,

@@ -1,10 +1,9 @@
 //! The verdict begins with the worst problem.
 
-use orama_proto::Timestamp;
-use orama_proto::load::LoadReport;
+use crate::Timestamp;
+use crate::load::LoadReport;
 
 use super::*;
-use crate::{LastBackup, cluster_warnings};
 
 fn node(n: u8, state: &str) -> ClusterNode {
     ClusterNode {
@@ -27,7 +26,7 @@ fn node(n: u8, state: &str) -> ClusterNode {
 fn group(id: u32, leader: Option<u8>) -> ClusterGroup {
     ClusterGroup {
         id,
-        name: orama_proto::GroupId(id).to_string(),
+        name: crate::GroupId(id).to_string(),
         leader: leader.map(|n| format!("000000000000000{n}")),
         term: 3,
         last: 10,

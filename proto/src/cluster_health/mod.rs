@@ -1,15 +1,40 @@
-//! Summarises cluster health in one sentence and lists the problems, worst first.
+//! Summarises cluster health in one sentence and lists the problems, worst first. The CLI prints the result, and nodes
+//! serve it as warnings.
 
-use orama_proto::api::{ClusterGroup, ClusterNode, ClusterStatus};
-use orama_proto::limits::CLOCK_SKEW_MAX_MS;
-use orama_proto::topology::Release;
-use orama_sql::disk::RESERVED_BYTES;
+mod warnings;
 
-use super::view::{is_unreachable, node_name};
+use crate::api::{ClusterGroup, ClusterNode, ClusterStatus};
+use crate::limits::CLOCK_SKEW_MAX_MS;
+use crate::topology::Release;
+
+pub use warnings::{LastBackup, cluster_warnings};
+
+/// A node rejects writes when its disk has less free space than this.
+pub const DISK_RESERVED_BYTES: u64 = 32 << 20;
+/// Digits of an id that are shown. `--json` has all of it.
+const ID_SHOWN: usize = 8;
+
+/// Whether a member did not respond.
+pub fn is_unreachable(status: &ClusterStatus, node: &ClusterNode) -> bool {
+    node.state == "unreachable" || status.silent.contains(&node.name)
+}
+
+/// A node's name, or the start of its id if it is no longer a member.
+pub fn node_name(status: &ClusterStatus, id: &str) -> String {
+    match status.nodes.iter().find(|n| n.id == id) {
+        Some(node) => node.name.clone(),
+        None => format!("?{}", short_id(id)),
+    }
+}
+
+/// The start of an id, for display.
+pub fn short_id(id: &str) -> String {
+    id.chars().take(ID_SHOWN).collect()
+}
 
 /// The kind of a problem or note, which selects its advice. The strings are node names.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Cause {
+enum Cause {
     NoLeader,
     Unreachable(String),
     AtRisk,
@@ -28,17 +53,17 @@ pub(super) enum Cause {
 
 /// The problems and notes about a cluster.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Verdict {
+pub struct Verdict {
     /// Worst first; empty if the cluster is healthy.
-    pub(super) problems: Vec<(String, Cause)>,
+    problems: Vec<(String, Cause)>,
     /// Facts that need no action but are worth knowing.
-    pub(super) notes: Vec<(String, Cause)>,
+    notes: Vec<(String, Cause)>,
     /// The summary of a healthy cluster.
-    pub(super) healthy: String,
+    healthy: String,
 }
 
 impl Verdict {
-    pub(super) fn new(status: &ClusterStatus) -> Self {
+    pub fn new(status: &ClusterStatus) -> Self {
         let nodes = &status.nodes;
         let silent: Vec<&ClusterNode> =
             nodes.iter().filter(|n| is_unreachable(status, n)).collect();
@@ -106,7 +131,7 @@ impl Verdict {
     }
 
     /// The first line is the verdict.
-    pub(super) fn lines(&self) -> Vec<String> {
+    pub fn lines(&self) -> Vec<String> {
         let mut problems = self.problems.iter();
         let mut lines = match problems.next() {
             None => vec![format!("{}.", self.healthy)],
@@ -118,7 +143,7 @@ impl Verdict {
     }
 
     /// The worst problem.
-    pub(super) fn into_problem(self) -> Option<String> {
+    pub fn into_problem(self) -> Option<String> {
         self.problems.into_iter().next().map(|(text, _)| text)
     }
 }
@@ -221,7 +246,8 @@ fn leaderless(status: &ClusterStatus) -> Option<String> {
 
 /// Whether a node can store changes, as far as that is known.
 fn has_disk_space(node: &ClusterNode) -> bool {
-    node.free_bytes.is_none_or(|free| free >= RESERVED_BYTES)
+    node.free_bytes
+        .is_none_or(|free| free >= DISK_RESERVED_BYTES)
 }
 
 /// Reports clock skew large enough that nodes reject each other's tokens.
@@ -235,7 +261,7 @@ fn clock_skew(status: &ClusterStatus) -> Option<String> {
 }
 
 /// The groups that would have no write quorum without this node. Leadership is ignored: failover takes seconds.
-pub(super) fn groups_losing_quorum_without<'a>(
+pub fn groups_losing_quorum_without<'a>(
     status: &'a ClusterStatus,
     node: &ClusterNode,
 ) -> Vec<&'a str> {
@@ -308,7 +334,7 @@ fn list<'a>(items: impl IntoIterator<Item = &'a str>) -> String {
 }
 
 /// The groups that a leaving node still belongs to.
-pub(super) fn leave_progress(status: &ClusterStatus, node: &ClusterNode) -> String {
+pub fn leave_progress(status: &ClusterStatus, node: &ClusterNode) -> String {
     let held: Vec<&str> = status
         .groups
         .iter()
@@ -332,5 +358,4 @@ pub(super) fn leave_progress(status: &ClusterStatus, node: &ClusterNode) -> Stri
 }
 
 #[cfg(test)]
-#[path = "verdict_tests.rs"]
 mod tests;
