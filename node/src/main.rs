@@ -26,8 +26,16 @@ fn main() -> ExitCode {
     }
     boot::reexec::without_library_backtraces();
     orama_cli::main(&NodeStarter {
-        run_node: boot::run_node,
-        recover: recover::run,
-        run_dev: boot::run_dev,
+        run_node: |args| boot::run_node(&args.settings.0),
+        recover: |args| {
+            recover::run(recover::Options {
+                data_dir: args.data_dir,
+                others: args.others,
+                confirmed: args.yes,
+                lost_groups: args.lose,
+                finish: args.finish,
+            })
+        },
+        run_dev: |args| boot::run_dev(&args.settings.0, args.watch),
     })
 }

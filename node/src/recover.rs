@@ -6,7 +6,6 @@ use std::fmt::Write as _;
 use std::path::PathBuf;
 
 use anyhow::Context;
-use orama_cli::node_settings::NodeRecoverArgs;
 use orama_cluster::recovery::{self, DirectoryReport, GroupReport};
 use orama_proto::{GroupId, Timestamp};
 
@@ -15,17 +14,30 @@ use crate::{boot, config, logging};
 /// The number of namespaces that are listed for each group. The rest are only counted.
 const NAMESPACES_LISTED: usize = 8;
 
+/// The flags of the command.
+pub struct Options {
+    pub data_dir: Option<String>,
+    /// The data directories of other nodes.
+    pub others: Vec<PathBuf>,
+    /// Whether to recover instead of only reporting.
+    pub confirmed: bool,
+    /// The data groups whose loss the operator accepts.
+    pub lost_groups: Vec<String>,
+    /// Whether to resume the cleanup that a recovery paused.
+    pub finish: bool,
+}
+
 /// Runs the command. Returns its output.
-pub fn run(args: NodeRecoverArgs) -> anyhow::Result<String> {
+pub fn run(options: Options) -> anyhow::Result<String> {
     logging::start_quiet();
-    let dir = config::data_dir(args.data_dir, &|name| std::env::var(name).ok())?;
-    if args.finish {
+    let dir = config::data_dir(options.data_dir, &|name| std::env::var(name).ok())?;
+    if options.finish {
         return finish(dir);
     }
-    if args.yes {
-        return force_new_cluster(dir, &args.others, &args.lose);
+    if options.confirmed {
+        return force_new_cluster(dir, &options.others, &options.lost_groups);
     }
-    let dirs = std::iter::once(dir).chain(args.others);
+    let dirs = std::iter::once(dir).chain(options.others);
     let all: Result<Vec<DirectoryReport>, _> = dirs.map(|dir| recovery::inspect(&dir)).collect();
     Ok(compare(&all.map_err(without_source)?)?)
 }

@@ -42,6 +42,7 @@ pub mod log_limiter;
 pub mod manifest;
 pub mod metrics;
 pub mod name;
+pub mod node_settings;
 pub mod quantities;
 pub mod quotas;
 pub mod rate_limit;

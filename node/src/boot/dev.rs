@@ -14,6 +14,7 @@ use orama_actors::secrets::MasterKeys;
 use orama_cli::development::{self, RegisteredNode};
 use orama_cluster::DataDir;
 use orama_proto::invocation::Principal;
+use orama_proto::node_settings::Settings;
 use orama_proto::{KeyLimits, Namespace, RequestId};
 use zeroize::Zeroizing;
 
@@ -26,6 +27,15 @@ use crate::gateway::{Gateway, Reload, SignIn};
 const NAMESPACE: &str = "default";
 /// The file in the data directory that has the operator's token, if none is given.
 const ADMIN_TOKEN_FILE: &str = "dev-admin-token";
+
+/// Keeps the data directory apart from the CLI's files, and gives namespaces a host name.
+pub(super) fn adjust_settings(settings: &mut Settings) {
+    settings.data_dir = development::data_dir(&settings.data_dir);
+    // Browsers resolve all subdomains of `localhost` to this machine.
+    settings
+        .base_domain
+        .get_or_insert_with(|| "localhost".to_owned());
+}
 
 /// Generates the secrets that were not given, once.
 pub(super) fn fill_secrets(config: &mut Config, dir: &DataDir) -> anyhow::Result<()> {

@@ -18,12 +18,11 @@ mod watch;
 use std::path::PathBuf;
 
 use anyhow::Context;
+use orama_proto::node_settings::Flags;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::config::{Config, LogFormat, unknown_variables};
 use crate::logging;
-use orama_cli::development;
-use orama_cli::node_settings::{DevArgs, NodeRunArgs};
 
 /// The minimum number of threads for consensus and the mesh. With only one, a long poll would delay heartbeats.
 const CORE_THREADS_MIN: usize = 2;
@@ -36,26 +35,22 @@ fn environment(name: &str) -> Option<String> {
 ///
 /// # Errors
 /// A message for the operator, if the node cannot start or shut down cleanly.
-pub fn run_node(args: NodeRunArgs) -> anyhow::Result<()> {
-    run(Config::for_node(&args, &environment)?, None)
+pub fn run_node(flags: &Flags) -> anyhow::Result<()> {
+    run(Config::for_node(flags, &environment)?, None)
 }
 
 /// Runs a development node until it receives a stop signal.
-pub fn run_dev(args: DevArgs) -> anyhow::Result<()> {
-    let mut config = Config::for_dev(&args, &environment)?;
-    config.data_dir = development::data_dir(&config.data_dir);
-    // Browsers resolve all subdomains of `localhost` to this machine.
-    config
-        .base_domain
-        .get_or_insert_with(|| "localhost".to_owned());
-    if let Some(dir) = &args.watch {
+pub fn run_dev(flags: &Flags, watched: Option<PathBuf>) -> anyhow::Result<()> {
+    let mut config = Config::for_dev(flags, &environment)?;
+    dev::adjust_settings(&mut config.settings);
+    if let Some(dir) = &watched {
         anyhow::ensure!(
             dir.is_dir(),
             "--watch: {} is not a directory",
             dir.display()
         );
     }
-    run(config, args.watch)
+    run(config, watched)
 }
 
 fn run(config: Config, watched: Option<PathBuf>) -> anyhow::Result<()> {

@@ -17,8 +17,9 @@ use orama_actors::instrumentation::telemetry::TelemetryOptions;
 use orama_actors::runtime::Compiler;
 use orama_actors::secrets::MasterKeys;
 use orama_actors::{Platform, PlatformOptions};
-use orama_cluster::{BlobStore, Cluster, ClusterOptions, DataDir, JournalStore};
+use orama_cluster::{BlobStore, Cluster, ClusterOptions, DataDir, HistoryOptions, JournalStore};
 use orama_proto::RequestId;
+use orama_proto::topology::Location;
 use prometheus::Registry;
 use tokio::sync::watch;
 
@@ -56,11 +57,14 @@ struct Running {
 pub(super) async fn serve(config: Config, watched: Option<PathBuf>) -> anyhow::Result<()> {
     let mut signals = StopSignals::new().context("cannot install signal handlers")?;
     let times = StopTimes {
-        delay: config.drain_delay,
-        drain: config.drain_timeout,
+        delay: config.settings.drain_delay,
+        drain: config.settings.drain_timeout,
     };
-    let is_worker = config.worker;
-    let (data_dir, statefulset) = (config.data_dir.clone(), config.statefulset.clone());
+    let is_worker = config.settings.worker;
+    let (data_dir, statefulset) = (
+        config.settings.data_dir.clone(),
+        config.settings.statefulset.clone(),
+    );
     let running = tokio::select! {
         running = start(config, watched) => running?,
         signal = signals.next() => {
@@ -189,7 +193,7 @@ async fn until_true(flag: &mut watch::Receiver<bool>) {
 fn cluster_options(config: &mut Config) -> ClusterOptions {
     // The pods with the lowest ordinals bootstrap the cluster. The others only join, even if they find no peer at
     // first.
-    if let (Some(set), Some(links)) = (&config.statefulset, &mut config.links)
+    if let (Some(set), Some(links)) = (&config.settings.statefulset, &mut config.links)
         && let Some(ordinal) = statefulset::ordinal(set, &config.node_name)
         && ordinal >= links.bootstrap_expect.into()
     {
@@ -199,16 +203,22 @@ fn cluster_options(config: &mut Config) -> ClusterOptions {
         name: config.node_name.clone(),
         version: env!("CARGO_PKG_VERSION").into(),
         links: config.links.take(),
-        worker: config.worker,
-        location: config.location.clone(),
-        snapshot_every: config.snapshot_every,
-        database_history: config.database_history,
-        data_groups: config.data_groups,
-        replace_after: config.replace_after,
-        raft_heartbeat: config.raft_heartbeat,
-        max_staleness: config.max_credential_staleness,
-        erasure_deadline: config.erasure_deadline,
-        live_bytes: config.cache_memory,
+        worker: config.settings.worker,
+        location: Location {
+            zone: config.settings.zone.clone(),
+            machine: config.settings.machine.clone(),
+        },
+        snapshot_every: config.settings.snapshot_every,
+        database_history: HistoryOptions {
+            max_age: config.settings.database_history_max_age,
+            max_bytes: config.settings.database_history_max_bytes,
+        },
+        data_groups: config.settings.data_groups,
+        replace_after: config.settings.replace_after,
+        raft_heartbeat: config.settings.raft_heartbeat,
+        max_staleness: config.settings.max_credential_staleness,
+        erasure_deadline: config.settings.erasure_deadline,
+        live_bytes: config.memory.cache,
         ..ClusterOptions::default()
     }
 }
@@ -217,12 +227,12 @@ async fn start(mut config: Config, watched: Option<PathBuf>) -> anyhow::Result<R
     let began = Instant::now();
     let health = Health::starting();
     let registry = Registry::new();
-    if config.statefulset.is_some() {
-        DataDir::set_aside_if_left(&config.data_dir).map_err(without_source)?;
+    if config.settings.statefulset.is_some() {
+        DataDir::set_aside_if_left(&config.settings.data_dir).map_err(without_source)?;
     }
-    let dir = match config.worker {
-        true => DataDir::open_for_worker(&config.data_dir),
-        false => DataDir::open(&config.data_dir),
+    let dir = match config.settings.worker {
+        true => DataDir::open_for_worker(&config.settings.data_dir),
+        false => DataDir::open(&config.settings.data_dir),
     };
     let dir = dir.map_err(without_source)?;
     let metrics = metrics::start(config.metrics_addr, health.clone(), &registry, dir.path());
@@ -247,9 +257,9 @@ async fn start(mut config: Config, watched: Option<PathBuf>) -> anyhow::Result<R
     health.set_waiting("it is opening its storage");
     let topology = cluster.topology();
     let known = [topology.hashed_groups(), topology.data_groups];
-    if config.has_data_groups && !known.contains(&config.data_groups) {
+    if config.has_data_groups && !known.contains(&config.settings.data_groups) {
         tracing::warn!(
-            setting = config.data_groups,
+            setting = config.settings.data_groups,
             cluster = topology.data_groups,
             "--data-groups applies only to a new cluster; `orama cluster data-groups N` adds groups"
         );
@@ -259,31 +269,31 @@ async fn start(mut config: Config, watched: Option<PathBuf>) -> anyhow::Result<R
     let mesh = cluster.mesh().map(|mesh| mesh.addresses());
     let blobs = BlobStore::open(&dir.blobs(), &registry)
         .with_context(|| format!("blobs in {}", dir.blobs().display()))?;
-    let journal =
-        JournalStore::open(&dir.journal(), config.logs_max_bytes).map_err(without_source)?;
+    let journal = JournalStore::open(&dir.journal(), config.settings.logs_max_bytes)
+        .map_err(without_source)?;
     let options = PlatformOptions {
         compiled_dir: dir.compiled(),
         files_dir: dir.files(),
         compiler: Compiler::current_binary(),
         master_keys,
         admin_token: admin_token.expose().clone(),
-        max_running: config.max_running,
-        max_running_per_namespace: config.max_running_per_namespace,
-        max_queued_per_namespace: config.max_queued_per_namespace,
-        max_queue_wait: config.max_queue_wait,
+        max_running: config.settings.max_running,
+        max_running_per_namespace: config.settings.max_running_per_namespace,
+        max_queued_per_namespace: config.settings.max_queued_per_namespace,
+        max_queue_wait: config.settings.max_queue_wait,
         cpu: CpuOptions {
             cores: config.cpu_cores,
             threads: config.workers,
-            shed_above: config.shed_above,
+            shed_above: config.settings.shed_above,
         },
-        body_memory_bytes: config.body_memory_bytes,
-        memory: config.memory_budget,
-        warm_memory: config.warm_memory,
-        database_max_bytes: config.database_max_bytes,
-        storage_max_bytes: config.storage_max_bytes,
+        body_memory_bytes: config.settings.body_memory_bytes,
+        memory: config.memory.budget,
+        warm_memory: config.memory.warm,
+        database_max_bytes: config.settings.database_max_bytes,
+        storage_max_bytes: config.settings.storage_max_bytes,
         egress_allow: std::mem::take(&mut config.egress_allow),
         push: std::mem::take(&mut config.push),
-        logs_kept: config.logs_max_age,
+        logs_kept: config.settings.logs_max_age,
         telemetry: TelemetryOptions::from_environment(&super::environment),
     };
     let platform = Platform::start(options, cluster, blobs, journal, &registry)
@@ -297,14 +307,14 @@ async fn start(mut config: Config, watched: Option<PathBuf>) -> anyhow::Result<R
             console: config.console.clone(),
             sign_in: Arc::clone(&sign_in),
             workers: config.workers,
-            max_connections: config.max_connections,
-            rebalance_connections: config.rebalance_connections,
-            keep_alive: config.keep_alive_timeout,
-            base_domain: config.base_domain.clone(),
-            isolate_cookies: config.isolate_cookies,
+            max_connections: config.settings.max_connections,
+            rebalance_connections: config.settings.rebalance_connections,
+            keep_alive: config.settings.keep_alive_timeout,
+            base_domain: config.settings.base_domain.clone(),
+            isolate_cookies: config.settings.isolate_cookies,
             trusted_proxies: config.trusted_proxies.clone(),
-            body_max_bytes: config.body_max_bytes,
-            drain_timeout: config.drain_timeout,
+            body_max_bytes: config.settings.body_max_bytes,
+            drain_timeout: config.settings.drain_timeout,
             reload: watched.as_ref().map(|(_, reload)| Arc::clone(reload)),
             facts: NodeFacts {
                 node_id: node_id.to_string(),
@@ -319,7 +329,11 @@ async fn start(mut config: Config, watched: Option<PathBuf>) -> anyhow::Result<R
     let development = match config.mode {
         Mode::Node => None,
         Mode::Dev => {
-            let domain = config.base_domain.as_deref().unwrap_or("localhost");
+            let domain = config
+                .settings
+                .base_domain
+                .as_deref()
+                .unwrap_or("localhost");
             let prepared = dev::prepare(
                 &platform,
                 &dir,
@@ -351,7 +365,7 @@ async fn start(mut config: Config, watched: Option<PathBuf>) -> anyhow::Result<R
         data_dir = %dir.path().display(),
         workers = config.workers,
         cpu_cores = config.cpu_cores,
-        memory_budget = config.memory_budget,
+        memory_budget = config.memory.budget,
         "the node has started"
     );
     Ok(Running {

@@ -21,7 +21,7 @@ pub(super) async fn prepare(config: &mut Config, metrics: &MetricsServer) {
     let Some(links) = links.filter(|links| is_pod && !links.join.is_empty()) else {
         return;
     };
-    if let Some(set) = &config.statefulset
+    if let Some(set) = &config.settings.statefulset
         && links.bootstrap_expect == 1
         && statefulset::is_only_pod(set, &config.node_name).await
     {

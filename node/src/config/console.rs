@@ -1,17 +1,14 @@
 //! The settings of the web console's port.
 
+use orama_proto::node_settings::domain_name;
+
+use super::ConfigError;
 use super::layers::Layers;
-use super::settings::{address, domain_name};
-use super::{ConfigError, Mode};
+use super::settings::address;
 use crate::gateway::ConsoleOptions;
 
-const DEV_ADDR: &str = "127.0.0.1:6100";
-
 /// `None` if the console is off.
-pub(super) fn options(
-    layers: &Layers<'_>,
-    mode: Mode,
-) -> Result<Option<ConsoleOptions>, ConfigError> {
+pub(super) fn options(layers: &Layers<'_>) -> Result<Option<ConsoleOptions>, ConfigError> {
     let mut hosts = Vec::new();
     if let Some(found) = layers.find("console_hosts") {
         let invalid =
@@ -20,16 +17,12 @@ pub(super) fn options(
             hosts.push(domain_name(name).ok_or_else(invalid)?);
         }
     }
-    let given = layers.find("console_addr");
-    if given
-        .as_ref()
-        .map_or(mode == Mode::Node, |it| it.text == "off")
-    {
+    if layers.find_or_default("console_addr").text == "off" {
         return Ok(None);
     }
     Ok(Some(ConsoleOptions {
-        addr: address(layers, "console_addr", DEV_ADDR)?,
-        may_change_port: given.is_none(),
+        addr: address(layers, "console_addr")?,
+        may_change_port: !layers.is_set("console_addr"),
         hosts,
     }))
 }

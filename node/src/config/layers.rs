@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use orama_proto::manifest::nearest;
+use orama_proto::node_settings::{Flags, Mode, SETTINGS, Setting, variable};
 use orama_proto::yaml::{self, Yaml};
 
 use super::ConfigError;
-use orama_cli::node_settings::{LISTS, SETTINGS, SettingArgs};
 
 /// The largest configuration file, bytes.
 const FILE_MAX_BYTES: u64 = 1024 * 1024;
@@ -36,7 +36,8 @@ impl FoundValue {
 
 /// The three sources of settings, in order of precedence.
 pub(super) struct Layers<'a> {
-    flags: &'a SettingArgs,
+    mode: Mode,
+    flags: &'a Flags,
     environment: Environment<'a>,
     file: BTreeMap<String, String>,
     file_name: String,
@@ -48,7 +49,8 @@ impl<'a> Layers<'a> {
     /// # Errors
     /// When the file cannot be read, is not a mapping, or has an unknown key.
     pub(super) fn new(
-        flags: &'a SettingArgs,
+        mode: Mode,
+        flags: &'a Flags,
         environment: Environment<'a>,
     ) -> Result<Self, ConfigError> {
         let path = flags
@@ -81,6 +83,7 @@ impl<'a> Layers<'a> {
             }
         };
         Ok(Self {
+            mode,
             flags,
             environment,
             file,
@@ -91,7 +94,7 @@ impl<'a> Layers<'a> {
     /// The value from the first source that sets it. An empty variable counts as unset, because Helm charts and compose
     /// files often leave variables empty.
     pub(super) fn find(&self, name: &str) -> Option<FoundValue> {
-        if let Some(text) = self.flags.flag(name) {
+        if let Some(text) = self.flags.get(name).map(str::to_owned) {
             return Some(FoundValue {
                 text,
                 origin: format!("--{}", name.replace('_', "-")),
@@ -109,11 +112,29 @@ impl<'a> Layers<'a> {
             origin: format!("{name} in {}", self.file_name),
         })
     }
-}
 
-/// The environment variable of a setting.
-pub(super) fn variable(name: &str) -> String {
-    format!("ORAMA_{}", name.to_uppercase())
+    pub(super) fn is_set(&self, name: &str) -> bool {
+        self.find(name).is_some()
+    }
+
+    /// The configured text, or else the default from the settings table.
+    pub(super) fn value(&self, name: &str) -> Option<String> {
+        let default = || Some(Setting::find(name)?.default_for(self.mode)?.to_owned());
+        self.find(name).map(|found| found.text).or_else(default)
+    }
+
+    /// Like [`Self::value`], with the origin. The text is empty if there is no value.
+    pub(super) fn find_or_default(&self, name: &str) -> FoundValue {
+        self.find(name).unwrap_or_else(|| FoundValue {
+            text: self.value(name).unwrap_or_default(),
+            origin: format!("default of --{}", name.replace('_', "-")),
+        })
+    }
+
+    /// The error for a setting whose value breaks a rule.
+    pub(super) fn invalid(&self, name: &str, rule: &str) -> ConfigError {
+        self.find_or_default(name).invalid(rule)
+    }
 }
 
 fn parse(text: &str, file: &str) -> Result<BTreeMap<String, String>, ConfigError> {
@@ -123,23 +144,24 @@ fn parse(text: &str, file: &str) -> Result<BTreeMap<String, String>, ConfigError
     };
     let mut settings = BTreeMap::new();
     for (key, value) in yaml::read_mapping(text).map_err(problem)? {
-        if !SETTINGS.contains(&key.as_str()) {
+        let Some(setting) = Setting::find(&key) else {
             let hint = ["master_key", "admin_token", "cluster_secret"].contains(&key.as_str());
             if hint {
                 return Err(problem(format!(
                     "'{key}' may not be written here; use {key}_file or the environment"
                 )));
             }
+            let names: Vec<_> = SETTINGS.iter().map(|setting| setting.name).collect();
             return Err(ConfigError::UnknownKey {
                 file: file.to_owned(),
-                suggestion: nearest(&key, SETTINGS).map(str::to_owned),
+                suggestion: nearest(&key, &names).map(str::to_owned),
                 key: key.chars().take(80).collect(),
             });
-        }
+        };
         let text = match value {
             Yaml::Nothing => continue,
             Yaml::Text(text) => Some(text),
-            Yaml::List(items) if LISTS.contains(&key.as_str()) => {
+            Yaml::List(items) if setting.is_list() => {
                 let texts = items.into_iter().map(|item| match item {
                     Yaml::Text(text) => Some(text),
                     _ => None,

@@ -3,11 +3,10 @@
 //! The node itself, the caches and warm instance memory have fixed shares. The rest is one budget, from which
 //! functions, compilers and request bodies reserve memory on demand.
 
-use orama_proto::limits::{CACHE_MEMORY_BYTES, MIB};
-use orama_proto::quantities::parse_size;
+use orama_proto::limits::MIB;
+use orama_proto::node_settings::Settings;
 
-use super::layers::Layers;
-use super::{ConfigError, resources};
+use super::resources;
 
 /// The memory of an idle node, and a reserve for the kernel.
 const NODE_BYTES: u64 = 160 * MIB as u64;
@@ -20,28 +19,23 @@ const USABLE_IF_UNKNOWN: u64 = 4 << 30;
 
 /// The bytes for each purpose.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct MemoryLayout {
+pub struct MemoryLayout {
     /// The budget for functions, compilers and bodies.
-    pub(super) budget: u64,
+    pub budget: u64,
     /// The memory that finished instances keep resident for reuse.
-    pub(super) warm: u64,
-    pub(super) cache: u64,
+    pub warm: u64,
+    pub cache: u64,
 }
 
-pub(super) fn layout(layers: &Layers<'_>) -> Result<MemoryLayout, ConfigError> {
-    let total = match size(layers, "memory_limit", 64 * MIB as u64)? {
-        Some(total) => total,
-        None => resources::memory().unwrap_or(USABLE_IF_UNKNOWN),
+pub(super) fn layout(settings: &Settings, is_cache_set: bool) -> MemoryLayout {
+    let total = settings.memory_limit.or_else(resources::memory);
+    let total = total.unwrap_or(USABLE_IF_UNKNOWN);
+    let cache = match is_cache_set {
+        true => settings.cache_memory,
+        false => settings.cache_memory.min(total / 8),
     };
-    let cache = size(layers, "cache_memory", MIB as u64)?;
-    let warm = size(layers, "warm_memory", 0)?;
-    Ok(divide(total, cache, warm))
-}
-
-fn divide(total: u64, cache: Option<u64>, warm: Option<u64>) -> MemoryLayout {
-    let cache = cache.unwrap_or_else(|| (total / 8).min(CACHE_MEMORY_BYTES as u64));
     let rest = total.saturating_sub(NODE_BYTES + total / NODE_PART + cache);
-    let warm = warm.unwrap_or(rest / 4);
+    let warm = settings.warm_memory.unwrap_or(rest / 4);
     MemoryLayout {
         budget: rest.saturating_sub(warm).max(total / BUDGET_PART),
         warm,
@@ -49,26 +43,22 @@ fn divide(total: u64, cache: Option<u64>, warm: Option<u64>) -> MemoryLayout {
     }
 }
 
-fn size(layers: &Layers<'_>, name: &str, least: u64) -> Result<Option<u64>, ConfigError> {
-    let Some(found) = layers.find(name) else {
-        return Ok(None);
-    };
-    let size = parse_size(&found.text).filter(|bytes| (least..=1 << 40).contains(bytes));
-    let problem = match least {
-        0 => "must be a size up to 1024GiB such as 1073741824, 512MiB or 2GiB".to_owned(),
-        _ => format!(
-            "must be a size from {}MiB to 1024GiB such as 256MiB",
-            least >> 20
-        ),
-    };
-    size.map(Some).ok_or_else(|| found.invalid(&problem))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     const MB: u64 = 1 << 20;
+
+    fn divide(total: u64, cache: Option<u64>, warm: Option<u64>) -> MemoryLayout {
+        let environment = |name: &str| match name {
+            "ORAMA_MEMORY_LIMIT" => Some(total.to_string()),
+            "ORAMA_CACHE_MEMORY" => Some(cache?.to_string()),
+            "ORAMA_WARM_MEMORY" => Some(warm?.to_string()),
+            _ => None,
+        };
+        let config = crate::config::Config::for_dev(&Default::default(), &environment);
+        config.unwrap().memory
+    }
 
     #[test]
     fn shares_do_not_exceed_the_total() {

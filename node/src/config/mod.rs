@@ -14,10 +14,11 @@ mod tests;
 mod unknown;
 
 pub use layers::Environment;
+pub use orama_proto::node_settings::{LogFormat, Mode};
 #[cfg(test)]
 pub use secrets::check_admin_tokens;
 pub use secrets::{ADMIN_TOKEN, CLUSTER_SECRET, MASTER_KEY, Secret, read_secret_file};
-pub use settings::{Config, LogFormat, Mode, data_dir};
+pub use settings::{Config, data_dir};
 pub use unknown::unknown_variables;
 
 /// A setting cannot be used. The text is for the operator.

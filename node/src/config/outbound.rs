@@ -5,8 +5,7 @@ use orama_actors::outbound::AllowRule;
 use orama_actors::push::{Credential, PushDefaults};
 
 use super::layers::Layers;
-use super::settings::Mode;
-use super::{ConfigError, Environment, cluster, secrets};
+use super::{ConfigError, Environment, Mode, cluster, secrets};
 
 /// The networks and hosts that are allowed. In development this includes the machine itself, since a function
 /// is often tried with services there.

@@ -1,10 +1,8 @@
 //! Finds environment variables that look like settings but are unknown. A typo would otherwise silently leave the
 //! default in effect.
 
-use orama_cli::node_settings::SETTINGS;
 use orama_proto::manifest::nearest;
-
-use super::layers::variable;
+use orama_proto::node_settings::{SETTINGS, variable};
 
 const PREFIX: &str = "ORAMA_";
 /// The other variables that the binary reads, as a node or as the CLI.
@@ -27,7 +25,8 @@ const OTHERS: &[&str] = &[
 
 /// Returns the unknown variables among `names`, each with the most similar known variable.
 pub fn unknown_variables(names: impl Iterator<Item = String>) -> Vec<(String, Option<String>)> {
-    let known = [SETTINGS, OTHERS].concat();
+    let settings = SETTINGS.iter().map(|setting| setting.name);
+    let known: Vec<_> = settings.chain(OTHERS.iter().copied()).collect();
     names
         .filter_map(|name| {
             let setting = name.strip_prefix(PREFIX)?.to_lowercase();

@@ -58,7 +58,7 @@ pub(crate) enum LimitClass {
     Exempt,
     /// Like `Management`, but also open to a suspended namespace. For routes that show limits, usage or logs.
     Report,
-    /// API keys get a separate allowance, because a tenant needs the route to find and fix the cause of a flood.
+    /// Over the request limit, API keys may use a reserve, so that a tenant can find and fix the cause of a flood.
     Management,
     /// Like `Standard`, plus the limit on SQL time. For routes that use the tenant's database, except routes that cancel
     /// or delete work, which must stay available.

@@ -68,5 +68,4 @@ pub(super) const ROUTES: &[Route] = &[
     on(DELETE, "/v1/auth/issuers/{issuer}", Owner, Audit::Change("provider.delete"), LimitClass::Standard)
         .calls("DeleteIssuer", handler!(|api, call| api.delete_issuer(&call).await))
         .returns("Removes an OIDC provider.", &[(200, json::<IssuerList>)]),
-
 ];

@@ -65,5 +65,4 @@ pub(super) const ROUTES: &[Route] = &[
     on(POST, "/v1/admin/restore/namespaces/{namespace}/done", Admin, Audit::FirstChange("restore.done"), LimitClass::Standard)
         .calls("EndRestore", handler!(|api, call| api.end_restore(&call).await))
         .returns("Marks the restore as complete. The namespace stays paused.", &[(200, json::<Message>)]),
-
 ];

@@ -41,5 +41,4 @@ pub(super) const ROUTES: &[Route] = &[
         .calls("CacheClear", handler!(|api, call| api.cache_clear(call).await))
         .takes(json::<CacheScanRequest>)
         .returns("Deletes the entries whose keys match, or all entries of a map.", &[(200, json::<CacheCleared>)]),
-
 ];

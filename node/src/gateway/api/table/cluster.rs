@@ -61,5 +61,4 @@ pub(super) const ROUTES: &[Route] = &[
     on(GET, "/v1/admin/cluster/groups/{group}/databases", Admin, Audit::Read, LimitClass::Standard)
         .calls("GroupDatabases", handler!(|api, call| api.group_databases(&call).await))
         .returns("Lists the databases of a data group on every replica.", &[(200, json::<DatabaseList>)]),
-
 ];

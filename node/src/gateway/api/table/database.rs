@@ -84,5 +84,4 @@ pub(super) const ROUTES: &[Route] = &[
     on(POST, "/v1/rqlite/scrub", Owner, Audit::Request("database.scrub"), LimitClass::Sql)
         .calls("DbScrub", handler!(|api, call| api.db_scrub(&call).await))
         .returns("Erases deleted rows from the database, its history, the Raft log and snapshots.", &[(200, json::<DatabaseScrubbed>)]),
-
 ];

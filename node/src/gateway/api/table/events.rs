@@ -65,5 +65,4 @@ pub(super) const ROUTES: &[Route] = &[
     on(POST, "/v1/functions/{function}/dead-letters/{event}/retry", Owner, Audit::Request("dead_letters.retry"), LimitClass::Sql)
         .calls("RetryDeadLetters", handler!(|api, call| api.move_dead_letters(&call, true).await))
         .returns("Retries one dead letter.", &[(200, json::<DeadLettersMoved>)]),
-
 ];

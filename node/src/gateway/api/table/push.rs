@@ -37,5 +37,4 @@ pub(super) const ROUTES: &[Route] = &[
         .calls("SendPush", handler!(|api, call| api.send_push(call).await))
         .takes(json::<SendPushRequest>)
         .returns("Sends a push notification to the devices of a user.", &[(200, json::<PushStatus>)]),
-
 ];

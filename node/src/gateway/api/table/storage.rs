@@ -39,5 +39,4 @@ pub(super) const ROUTES: &[Route] = &[
         .kind(RouteKind::PublicFile)
         .with(PUBLIC_FILE_PARAMS)
         .returns("Downloads a file by its signed URL. Supports `Range` and `ETag`.", &[(200, content), (206, content)]),
-
 ];

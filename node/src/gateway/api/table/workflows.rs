@@ -38,5 +38,4 @@ pub(super) const ROUTES: &[Route] = &[
         .calls("RetryRun", handler!(|api, call| api.retry_run(call).await))
         .takes(json::<RetryRunRequest>)
         .returns("Continues a failed run, or moves a run to another version. The body is optional.", &[(200, json::<RunRetried>)]),
-
 ];

@@ -1,9 +1,12 @@
 //! Tests of defaults, the precedence of sources, and error messages.
 
+mod cluster;
+mod table;
+
 use std::io::Write;
 use std::time::Duration;
 
-use orama_cli::node_settings::{DevArgs, NodeRunArgs};
+use orama_proto::node_settings::{Flags, Setting};
 
 use super::*;
 
@@ -17,10 +20,10 @@ fn environment(name: &str) -> Option<String> {
     }
 }
 
-fn with(flags: &[(&str, &str)]) -> NodeRunArgs {
-    let mut args = NodeRunArgs::default();
+fn with(flags: &[(&str, &str)]) -> Flags {
+    let mut args = Flags::default();
     for (name, value) in flags {
-        assert!(args.settings.give(name, value), "no setting {name}");
+        args.add(Setting::find(name).expect(name), value);
     }
     args
 }
@@ -33,26 +36,27 @@ fn file(text: &str) -> tempfile::NamedTempFile {
 
 #[test]
 fn node_and_dev_have_the_documented_defaults() {
-    let config = Config::for_node(&NodeRunArgs::default(), &environment).unwrap();
+    let config = Config::for_node(&Flags::default(), &environment).unwrap();
     assert_eq!(config.http_addr.to_string(), "0.0.0.0:6001");
     assert_eq!(config.metrics_addr.to_string(), "0.0.0.0:9090");
-    assert_eq!(config.data_dir.to_str(), Some("/var/lib/orama"));
-    assert_eq!(config.drain_timeout, Duration::from_secs(30));
-    assert_eq!(config.drain_delay, Duration::from_secs(5));
+    assert_eq!(config.settings.data_dir.to_str(), Some("/var/lib/orama"));
+    assert_eq!(config.settings.drain_timeout, Duration::from_secs(30));
+    assert_eq!(config.settings.drain_delay, Duration::from_secs(5));
     let short_drain = Config::for_node(&with(&[("drain_timeout", "1s")]), &environment).unwrap();
-    assert_eq!(short_drain.drain_delay, Duration::from_secs(1));
-    assert!(config.warm_memory > 32 << 20);
-    let dev = Config::for_dev(&DevArgs::default(), &|_| None).unwrap();
-    assert_eq!(dev.drain_delay, Duration::ZERO);
+    assert_eq!(short_drain.settings.drain_delay, Duration::from_secs(1));
+    assert!(config.memory.warm > 32 << 20);
+    let dev = Config::for_dev(&Flags::default(), &|_| None).unwrap();
+    assert_eq!(dev.settings.drain_delay, Duration::ZERO);
     assert_eq!(dev.http_addr.to_string(), "127.0.0.1:6001");
-    assert_eq!(dev.data_dir.to_str(), Some("./.orama"));
+    assert_eq!(dev.settings.data_dir.to_str(), Some("./.orama"));
     assert!(dev.master_key.is_none());
 }
 
 #[test]
 fn shedding_is_off_and_rebalancing_is_on_unless_set() {
     let config = |flags| Config::for_node(&with(flags), &environment);
-    let scaling = |flags| config(flags).map(|c| (c.shed_above, c.rebalance_connections));
+    let scaling =
+        |flags| config(flags).map(|c| (c.settings.shed_above, c.settings.rebalance_connections));
     assert_eq!(scaling(&[]).unwrap(), (None, true));
     assert_eq!(scaling(&[("shed_above", "off")]).unwrap(), (None, true));
     let set = scaling(&[("shed_above", "2s"), ("rebalance_connections", "false")]);
@@ -80,12 +84,12 @@ fn the_console_is_on_only_in_development_unless_set() {
             .starts_with("--console-hosts: must be host names")
     );
 
-    let dev = Config::for_dev(&DevArgs::default(), &|_| None).unwrap();
+    let dev = Config::for_dev(&Flags::default(), &|_| None).unwrap();
     let dev = dev.console.unwrap();
     assert!(dev.addr.ip().is_loopback() && dev.may_change_port);
     let off = |name: &str| (name == "ORAMA_CONSOLE_ADDR").then(|| "off".to_owned());
     assert!(
-        Config::for_dev(&DevArgs::default(), &off)
+        Config::for_dev(&Flags::default(), &off)
             .unwrap()
             .console
             .is_none()
@@ -117,9 +121,9 @@ fn egress_allow_accepts_networks_and_hosts() {
         open("10.1.0.0/99").unwrap_err().to_string(),
         "--egress-allow: \"10.1.0.0/99\" is neither a network such as 10.1.0.0/16, nor an address, nor the name of a host"
     );
-    let node = Config::for_node(&NodeRunArgs::default(), &environment).unwrap();
+    let node = Config::for_node(&Flags::default(), &environment).unwrap();
     assert_eq!(node.egress_allow, []);
-    let dev = Config::for_dev(&DevArgs::default(), &|_| None).unwrap();
+    let dev = Config::for_dev(&Flags::default(), &|_| None).unwrap();
     assert_eq!(
         dev.egress_allow,
         orama_actors::outbound::AllowRule::loopback()
@@ -151,7 +155,7 @@ fn push_settings_are_validated_and_tokens_hidden() {
 fn flag_beats_environment_beats_file_beats_default() {
     let file = file("workers: 3\nmax_running: 30\nmax_running_per_namespace: 300\n");
     let mut args = with(&[("workers", "5")]);
-    args.settings.config = Some(file.path().to_owned());
+    args.config = Some(file.path().to_owned());
     let environment = |name: &str| match name {
         "ORAMA_WORKERS" => Some("4".into()),
         "ORAMA_MAX_RUNNING" => Some("40".into()),
@@ -160,15 +164,15 @@ fn flag_beats_environment_beats_file_beats_default() {
     };
     let config = Config::for_node(&args, &environment).unwrap();
     assert_eq!(config.workers, 5);
-    assert_eq!(config.max_running, 40);
-    assert_eq!(config.max_running_per_namespace, 300);
-    assert_eq!(config.max_queued_per_namespace, 1024);
-    assert_eq!(config.drain_timeout, Duration::from_secs(30));
+    assert_eq!(config.settings.max_running, 40);
+    assert_eq!(config.settings.max_running_per_namespace, 300);
+    assert_eq!(config.settings.max_queued_per_namespace, 1024);
+    assert_eq!(config.settings.drain_timeout, Duration::from_secs(30));
 }
 
 #[test]
 fn invalid_value_errors_name_their_source() {
-    let problem = |args: &NodeRunArgs, variable: &str| {
+    let problem = |args: &Flags, variable: &str| {
         Config::for_node(args, &|name| {
             if name == variable {
                 Some("many".into())
@@ -202,7 +206,7 @@ fn invalid_value_errors_name_their_source() {
     for (size, bytes) in [("65536", 65_536), ("512MiB", 512 << 20), ("2GiB", 2 << 30)] {
         let args = with(&[("database_max_bytes", size)]);
         let config = Config::for_node(&args, &environment).unwrap();
-        assert_eq!(config.database_max_bytes, bytes);
+        assert_eq!(config.settings.database_max_bytes, bytes);
     }
     for (age, size, seconds, bytes) in [("7d", "0", 604_800, 0), ("0", "2GiB", 0, 2 << 30)] {
         let args = with(&[
@@ -210,8 +214,8 @@ fn invalid_value_errors_name_their_source() {
             ("database_history_max_bytes", size),
         ]);
         let config = Config::for_node(&args, &environment).unwrap();
-        assert_eq!(config.database_history.max_age.as_secs(), seconds);
-        assert_eq!(config.database_history.max_bytes, bytes);
+        assert_eq!(config.settings.database_history_max_age.as_secs(), seconds);
+        assert_eq!(config.settings.database_history_max_bytes, bytes);
     }
     for name in ["database_history_max_age", "database_history_max_bytes"] {
         assert!(problem(&with(&[(name, "366d")]), "").contains("must be 0, or a"));
@@ -236,8 +240,8 @@ fn invalid_value_errors_name_their_source() {
 fn config_file_rejects_unknown_keys_and_invalid_values() {
     let problem = |text: &str| {
         let file = file(text);
-        let mut args = NodeRunArgs::default();
-        args.settings.config = Some(file.path().to_owned());
+        let mut args = Flags::default();
+        args.config = Some(file.path().to_owned());
         Config::for_node(&args, &environment)
             .map(|_| ())
             .map_err(|e| e.to_string())
@@ -270,8 +274,8 @@ fn config_file_rejects_unknown_keys_and_invalid_values() {
     assert!(problem("- a").is_err());
     assert_eq!(problem("# nothing\n"), Ok(()));
     assert_eq!(problem("drain_timeout: 5\nlog: debug\n"), Ok(()));
-    let mut args = NodeRunArgs::default();
-    args.settings.config = Some("/nonexistent/orama.yaml".into());
+    let mut args = Flags::default();
+    args.config = Some("/nonexistent/orama.yaml".into());
     let text = Config::for_node(&args, &environment)
         .unwrap_err()
         .to_string();
@@ -284,20 +288,20 @@ fn config_file_values_are_not_coerced_by_yaml() {
         "node_name: 1.10\ndata_dir: 007\nlog: off\nbase_domain: 0x1F\n",
         "max_running: 10_000\ndatabase_max_bytes: 1_073_741_824\nworkers: \"2\"\njoin:\n",
     ));
-    let mut args = NodeRunArgs::default();
-    args.settings.config = Some(file.path().to_owned());
+    let mut args = Flags::default();
+    args.config = Some(file.path().to_owned());
     let config = Config::for_node(&args, &environment).unwrap();
     assert_eq!(config.node_name, "1.10");
-    assert_eq!(config.data_dir.to_str(), Some("007"));
-    assert_eq!(config.log, "off");
-    assert_eq!(config.base_domain.as_deref(), Some("0x1f"));
-    assert_eq!((config.max_running, config.workers), (10_000, 2));
-    assert_eq!(config.database_max_bytes, 1 << 30);
+    assert_eq!(config.settings.data_dir.to_str(), Some("007"));
+    assert_eq!(config.settings.log, "off");
+    assert_eq!(config.settings.base_domain.as_deref(), Some("0x1f"));
+    assert_eq!((config.settings.max_running, config.workers), (10_000, 2));
+    assert_eq!(config.settings.database_max_bytes, 1 << 30);
 }
 
 #[test]
 fn secrets_are_required_checked_and_hidden() {
-    let text = Config::for_node(&NodeRunArgs::default(), &|_| None)
+    let text = Config::for_node(&Flags::default(), &|_| None)
         .unwrap_err()
         .to_string();
     assert!(text.contains("ORAMA_MASTER_KEY") && text.contains("openssl rand -base64 32"));
@@ -305,7 +309,7 @@ fn secrets_are_required_checked_and_hidden() {
         "ORAMA_ADMIN_TOKEN" => Some("short".into()),
         other => environment(other),
     };
-    let text = Config::for_node(&NodeRunArgs::default(), &short)
+    let text = Config::for_node(&Flags::default(), &short)
         .unwrap_err()
         .to_string();
     assert!(text.starts_with("ORAMA_ADMIN_TOKEN:") && !text.contains("short"));
@@ -317,192 +321,17 @@ fn secrets_are_required_checked_and_hidden() {
         "ORAMA_MASTER_KEY_FILE" => Some(path.clone()),
         other => environment(other),
     };
-    let config = Config::for_node(&NodeRunArgs::default(), &from_file).unwrap();
+    let config = Config::for_node(&Flags::default(), &from_file).unwrap();
     assert_eq!(config.master_key.as_ref().unwrap().expose().as_str(), KEY);
     assert!(!format!("{config:?}").contains(KEY));
     let both = Config::for_node(&with(&[("master_key_file", &path)]), &environment);
     assert!(both.unwrap_err().to_string().contains("both set"));
     let nowhere = |name: &str| (name == "ORAMA_MASTER_KEY_FILE").then(|| "/nonexistent".into());
-    let text = Config::for_node(&NodeRunArgs::default(), &nowhere)
+    let text = Config::for_node(&Flags::default(), &nowhere)
         .unwrap_err()
         .to_string();
     assert!(
         text.starts_with("ORAMA_MASTER_KEY_FILE: /nonexistent:"),
-        "{text}"
-    );
-}
-
-const SECRET: &str = "cluster-secret-of-the-tests-0123456789";
-
-/// Like [`environment`], with a cluster secret.
-fn clustered(name: &str) -> Option<String> {
-    match name {
-        "ORAMA_CLUSTER_SECRET" => Some(SECRET.into()),
-        other => environment(other),
-    }
-}
-
-#[test]
-fn without_a_cluster_secret_there_is_no_mesh() {
-    let config = Config::for_node(&NodeRunArgs::default(), &environment).unwrap();
-    assert!(config.links.is_none());
-    assert_eq!(config.snapshot_every, 5_000);
-    assert_eq!(config.data_groups, 4);
-    assert_eq!(config.replace_after, Duration::from_secs(300));
-    assert_eq!(config.database_max_bytes, 1 << 30);
-    assert_eq!(config.body_max_bytes, 10 << 20);
-    assert_eq!(config.body_memory_bytes, 256 << 20);
-    for (name, value, origin) in [
-        (
-            "join",
-            "/ip4/10.0.0.1/tcp/4001",
-            "--join: needs ORAMA_CLUSTER_SECRET",
-        ),
-        (
-            "bootstrap_expect",
-            "3",
-            "--bootstrap-expect: needs ORAMA_CLUSTER_SECRET",
-        ),
-        ("mesh_listen", "/ip4/0.0.0.0/tcp/1", "--mesh-listen: needs"),
-        (
-            "mesh_advertise",
-            "/ip4/10.0.0.1/tcp/1",
-            "--mesh-advertise: needs",
-        ),
-    ] {
-        let text = Config::for_node(&with(&[(name, value)]), &environment)
-            .unwrap_err()
-            .to_string();
-        assert!(text.starts_with(origin), "{text}");
-    }
-    // Setting the default explicitly needs no secret.
-    assert!(Config::for_node(&with(&[("bootstrap_expect", "1")]), &environment).is_ok());
-}
-
-#[test]
-fn mesh_settings_have_the_documented_defaults() {
-    let links = |flags: &[(&str, &str)]| {
-        Config::for_node(&with(flags), &clustered)
-            .unwrap()
-            .links
-            .unwrap()
-    };
-    let alone = links(&[]);
-    assert_eq!(alone.listen, ["/ip4/0.0.0.0/tcp/4001"]);
-    assert_eq!(alone.advertise, [""; 0]);
-    assert_eq!((alone.join.len(), alone.bootstrap_expect), (0, 1));
-    let joining = links(&[
-        ("join", "/ip4/10.0.0.1/tcp/4001,dns:orama.local:4001"),
-        ("join", "/dns4/node-2/tcp/4001"),
-        ("mesh_advertise", "/dns4/node-1/tcp/4001"),
-    ]);
-    assert_eq!((joining.join.len(), joining.bootstrap_expect), (3, 0));
-    assert_eq!(joining.advertise, ["/dns4/node-1/tcp/4001"]);
-    let first = links(&[("join", "dns:orama:4001"), ("bootstrap_expect", "3")]);
-    assert_eq!(first.bootstrap_expect, 3);
-    let dev = Config::for_dev(&DevArgs::default(), &clustered).unwrap();
-    assert_eq!(dev.links.unwrap().listen, ["/ip4/127.0.0.1/tcp/4001"]);
-    let shown = format!("{:?}", Config::for_node(&with(&[]), &clustered).unwrap());
-    assert!(!shown.contains(SECRET));
-}
-
-#[test]
-fn lists_come_from_flags_commas_and_yaml_lists() {
-    let file = file("join:\n  - /ip4/10.0.0.1/tcp/4001\n  - dns:orama:4001\nbootstrap_expect: 3\n");
-    let mut args = NodeRunArgs::default();
-    args.settings.config = Some(file.path().to_owned());
-    let links = Config::for_node(&args, &clustered).unwrap().links.unwrap();
-    assert_eq!((links.join.len(), links.bootstrap_expect), (2, 3));
-    let environment = |name: &str| match name {
-        "ORAMA_JOIN" => Some(" /ip4/10.0.0.9/tcp/4001 , ,".into()),
-        other => clustered(other),
-    };
-    let links = Config::for_node(&args, &environment)
-        .unwrap()
-        .links
-        .unwrap();
-    assert_eq!(links.join.len(), 1, "the environment beats the file");
-}
-
-#[test]
-fn invalid_cluster_settings_name_the_flag() {
-    let problem = |name: &str, value: &str| {
-        Config::for_node(&with(&[(name, value)]), &clustered)
-            .unwrap_err()
-            .to_string()
-    };
-    for (name, value, start) in [
-        ("join", "somewhere", "--join: "),
-        ("join", ",", "--join: must not be empty"),
-        (
-            "mesh_listen",
-            "0.0.0.0:4001",
-            "--mesh-listen: must be multiaddresses",
-        ),
-        ("mesh_listen", "/dns4/a/tcp/1", "--mesh-listen: "),
-        ("mesh_listen", "/ip4/0.0.0.0/tcp/70000", "--mesh-listen: "),
-        (
-            "mesh_advertise",
-            "/ip4/0.0.0.0/tcp/4001",
-            "--mesh-advertise: ",
-        ),
-        (
-            "mesh_advertise",
-            "/ip4/10.0.0.1/tcp/0",
-            "--mesh-advertise: ",
-        ),
-        (
-            "mesh_advertise",
-            "/ip4/10.0.0.1/udp/1",
-            "--mesh-advertise: ",
-        ),
-        (
-            "bootstrap_expect",
-            "0",
-            "--bootstrap-expect: must be at least 1",
-        ),
-        ("bootstrap_expect", "65", "--bootstrap-expect: "),
-        (
-            "data_groups",
-            "0",
-            "--data-groups: must be a whole number from 1 to 256",
-        ),
-        ("data_groups", "257", "--data-groups: "),
-        (
-            "snapshot_every",
-            "0",
-            "--snapshot-every: must be a whole number from 1 to 1000000",
-        ),
-        (
-            "replace_after",
-            "10ms",
-            "--replace-after: must be at least 1s",
-        ),
-        (
-            "raft_heartbeat",
-            "1s",
-            "--raft-heartbeat: must be a duration from 150ms",
-        ),
-        (
-            "max_credential_staleness",
-            "1s",
-            "--max-credential-staleness: must be off, or",
-        ),
-        ("node_name", "a b", "--node-name: must have"),
-        ("node_name", "0123456789abcdef", "--node-name: must have"),
-    ] {
-        let text = problem(name, value);
-        assert!(text.starts_with(start), "{name} {value}: {text}");
-    }
-    let short = |name: &str| match name {
-        "ORAMA_CLUSTER_SECRET" => Some("tooshort".into()),
-        other => environment(other),
-    };
-    let text = Config::for_node(&with(&[]), &short)
-        .unwrap_err()
-        .to_string();
-    assert!(
-        text.starts_with("ORAMA_CLUSTER_SECRET: ") && !text.contains("tooshort"),
         "{text}"
     );
 }
