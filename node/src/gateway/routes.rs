@@ -60,7 +60,7 @@ pub(crate) enum LimitClass {
     Report,
     /// Over the request limit, API keys may use a reserve, so that a tenant can find and fix the cause of a flood.
     Management,
-    /// Like `Standard`, plus the limit on SQL time. For routes that use the tenant's database, except routes that cancel
+    /// Like `Standard`, plus the limit on SQL time. For routes that use the tenant's database, unless they cancel
     /// or delete work, which must stay available.
     Sql,
     /// Suspension and the request limit.

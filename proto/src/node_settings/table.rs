@@ -1,8 +1,8 @@
 //! The table of node settings, in the order of `--help`.
 //!
 //! A row is `name: flag => Type, parser;`, and its doc comment is the help text. It gives the flag, the environment
-//! variable, the key in the configuration file, the default, and a field of [`Settings`]. A row without a type needs I/O
-//! or a type of the server, so `node/src/config/` parses it.
+//! variable, the key in the configuration file, the default, and a field of [`Settings`]. A row without a type needs
+//! I/O or a type of the server, so `node/src/config/` parses it.
 
 use std::path::PathBuf;
 use std::time::Duration;

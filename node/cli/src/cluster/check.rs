@@ -26,7 +26,7 @@ const NAME: &str = "check";
 /// The output of the test function.
 const EXPECTED_OUTPUT: u64 = 42;
 
-/// The sections of a module that writes [`EXPECTED_OUTPUT`], so that no compiler is needed. The test below has it as text.
+/// The sections of a module that writes [`EXPECTED_OUTPUT`], so that no compiler is needed. The test has its source.
 const MODULE: [&[u8]; 8] = [
     b"\0asm\x01\0\0\0",
     b"\x01\x0c\x02\x60\x04\x7f\x7f\x7f\x7f\x01\x7f\x60\0\0",
