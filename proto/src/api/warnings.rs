@@ -19,6 +19,8 @@ pub struct WarningList {
 /// Something about the cluster that the operator should know.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct Warning {
+    /// The kind of warning, for programs, such as `BACKUP` or `NO_LEADER`.
+    pub code: String,
     /// Whether the operator must act.
     pub severity: Severity,
     /// The finding.

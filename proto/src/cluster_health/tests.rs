@@ -241,6 +241,7 @@ fn warnings_add_commands_low_disk_space_and_old_backups() {
     status.nodes[1].free_bytes = Some(500 << 20);
     let list = cluster_warnings(&status, hours_ago(30));
     assert_eq!(list.summary, "n2 has only 500 MiB of free disk space.");
+    assert_eq!(list.warnings[1].code, "BACKUP");
     let shown = list.warnings.into_iter();
     let shown =
         shown.map(|it| format!("{:?}: {} {}", it.severity, it.message, it.command.unwrap()));

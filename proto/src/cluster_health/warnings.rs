@@ -62,6 +62,7 @@ pub fn cluster_warnings(status: &ClusterStatus, backup: LastBackup) -> WarningLi
             _ => remedy(cause),
         };
         Warning {
+            code: code(cause).to_owned(),
             severity,
             message: sentence(text, status),
             advice: advice.to_owned(),
@@ -85,6 +86,26 @@ fn sentence(text: &str, status: &ClusterStatus) -> String {
         first.make_ascii_uppercase();
     }
     sentence
+}
+
+/// The stable name by which clients recognise a kind of warning.
+fn code(cause: &Cause) -> &'static str {
+    match cause {
+        Cause::NoLeader => "NO_LEADER",
+        Cause::Unreachable(_) => "NODE_UNREACHABLE",
+        Cause::AtRisk => "QUORUM_AT_RISK",
+        Cause::Network => "NETWORK",
+        Cause::Timing => "HEARTBEAT_MISMATCH",
+        Cause::Disk => "DISK_SPACE",
+        Cause::MetadataDiffers => "METADATA_DIVERGED",
+        Cause::Clocks => "CLOCK_SKEW",
+        Cause::Erasure => "ERASURE_OVERDUE",
+        Cause::Draining(_) => "NODE_DRAINING",
+        Cause::Leaving => "NODE_LEAVING",
+        Cause::Indispensable => "SINGLE_POINT_OF_FAILURE",
+        Cause::Versions => "MIXED_VERSIONS",
+        Cause::Backup => "BACKUP",
+    }
 }
 
 fn remedy(cause: &Cause) -> (&'static str, Option<String>) {

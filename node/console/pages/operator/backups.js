@@ -13,7 +13,7 @@ const COMMANDS = {
 /** @param {View} view */
 async function lastBackup(view) {
   const { last_backup_at: at, warnings } = await view.api.get("/v1/admin/warnings");
-  const relevant = warnings.filter(({ message }) => message.includes("complete backup"));
+  const relevant = warnings.filter((warning) => warning.code === "BACKUP");
   if (relevant.length) return relevant.map(warningNotice);
   if (!at) return notice("warn", "The time of the last complete backup cannot be read now.");
   return notice("good", `The last complete backup started ${format.relative(at)}, at ${format.dateTime(at)}.`);
