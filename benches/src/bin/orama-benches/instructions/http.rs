@@ -7,6 +7,8 @@ use anyhow::{Context as _, ensure};
 use orama_benches::figures::median;
 use orama_benches::load::{Connection, Request};
 use orama_tests::{Deploy, Node, guests, orama_binary};
+use tempfile::{NamedTempFile, TempPath};
+use tokio::process::Command;
 
 use super::INPUT;
 
@@ -37,13 +39,16 @@ async fn count(binary: PathBuf) -> anyhow::Result<Vec<f64>> {
     let dumps = tempfile::tempdir()?;
     let output = format!("--callgrind-out-file={}/dump", dumps.path().display());
     let wrapper = ["valgrind", "--quiet", "--tool=callgrind", &output];
+    let preload = build_preload().await?;
     let node = Node::builder()
+        .own_compiler()
+        .env("LD_PRELOAD", preload.display().to_string())
         .binary(binary)
         .wrapper(wrapper.map(str::to_owned).into())
         .env("ORAMA_LOG", "warn")
         .env("ORAMA_WORKERS", "1")
-        // Each slot reserves gigabytes of address space, of which Valgrind has little.
-        .env("ORAMA_MAX_RUNNING", "4")
+        // Each instance reserves gigabytes of address space, of which Valgrind has little.
+        .env("TEST_ORAMA_INSTANCES", "8")
         .start()
         .await;
     let tenant = node.tenant("bench").await;
@@ -69,8 +74,21 @@ async fn count(binary: PathBuf) -> anyhow::Result<Vec<f64>> {
     Ok(medians)
 }
 
+async fn build_preload() -> anyhow::Result<TempPath> {
+    let library = NamedTempFile::new()?.into_temp_path();
+    let source = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/src/bin/orama-benches/instructions/spawn.c"
+    );
+    let mut compiler = Command::new("cc");
+    compiler.args(["-shared", "-fPIC", "-Wall", "-Werror", source, "-ldl", "-o"]);
+    let output = compiler.arg(&library).output().await?;
+    ensure!(output.status.success(), "{output:?}");
+    Ok(library)
+}
+
 async fn since_last_dump(node: &Node, dumps: &Path) -> anyhow::Result<f64> {
-    let mut vgdb = tokio::process::Command::new("vgdb");
+    let mut vgdb = Command::new("vgdb");
     let output = vgdb
         .arg(format!("--pid={}", node.pid()))
         .arg("dump")
