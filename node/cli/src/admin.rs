@@ -18,6 +18,7 @@ use super::prompt;
 use super::table::Table;
 use super::target::Target;
 
+// RENAME operator admin_client
 pub(super) fn operator(app: &App) -> Result<(Target, Client), CliError> {
     let target = app.target()?;
     let token = target.require_admin()?;
@@ -25,29 +26,32 @@ pub(super) fn operator(app: &App) -> Result<(Target, Client), CliError> {
     Ok((target, client))
 }
 
-fn checked(name: &str) -> Result<Namespace, CliError> {
+fn parse_namespace(name: &str) -> Result<Namespace, CliError> {
     Namespace::parse(name).map_err(|e| CliError::Usage(e.to_string()))
 }
 
-/// The namespace that the command line names, as an argument or with `--namespace`; never that of a credential.
+/// The namespace given as an argument or with `--namespace`. The credential's namespace is never used.
 ///
 /// The flag is consumed, so that it does not conflict with an API key that the operator happens to have set.
-pub(super) fn named(app: &mut App, argument: Option<&str>) -> Result<Option<Namespace>, CliError> {
+pub(super) fn namespace_argument(
+    app: &mut App,
+    argument: Option<&str>,
+) -> Result<Option<Namespace>, CliError> {
     let flag = app.global.namespace.take();
     match (argument, flag.as_deref()) {
         (Some(argument), Some(flag)) if argument != flag => Err(CliError::Usage(format!(
             "two namespaces are named, {argument:?} and {flag:?}; name only one"
         ))),
-        (argument, flag) => argument.or(flag).map(checked).transpose(),
+        (argument, flag) => argument.or(flag).map(parse_namespace).transpose(),
     }
 }
 
-/// The namespace of an argument, unless `--namespace` names another.
-fn only(app: &mut App, argument: &str) -> Result<Namespace, CliError> {
-    named(app, Some(argument))?.map_or_else(|| checked(argument), Ok)
+/// Parses a namespace argument. Fails if `--namespace` names a different namespace.
+fn required_namespace(app: &mut App, argument: &str) -> Result<Namespace, CliError> {
+    namespace_argument(app, Some(argument))?.map_or_else(|| parse_namespace(argument), Ok)
 }
 
-/// The client of a command that shows something both to the operator and to the tenant.
+/// The client of a command that both the operator and a tenant can run.
 pub(super) enum Viewer {
     Operator(Client),
     Tenant(Client),
@@ -55,7 +59,7 @@ pub(super) enum Viewer {
 
 impl Viewer {
     /// Uses the admin token if there is one, and otherwise the API key of the named namespace, or the default key.
-    pub(super) fn of(app: &mut App, name: Option<&Namespace>) -> Result<Self, CliError> {
+    pub(super) fn resolve(app: &mut App, name: Option<&Namespace>) -> Result<Self, CliError> {
         match operator(app) {
             Err(missing @ CliError::Operator(_)) => {
                 app.global.namespace = name.map(Namespace::to_string);
@@ -72,57 +76,58 @@ impl Viewer {
 }
 
 /// Prints the response of a request that returns only a confirmation.
-pub(super) fn done(app: &mut App, answer: &Response, sentence: String) -> Result<(), CliError> {
+// RENAME done print_confirmation
+pub(super) fn done(app: &mut App, response: &Response, sentence: String) -> Result<(), CliError> {
     if app.out.json() {
-        return app.out.raw(&answer.body);
+        return app.out.raw(&response.body);
     }
-    let message = answer.parse::<Message>().map(|m| m.message);
+    let message = response.parse::<Message>().map(|m| m.message);
     app.out.line(message.unwrap_or(sentence))
 }
 
 pub async fn namespace(app: &mut App, command: NamespaceCommand) -> Result<(), CliError> {
     match command {
         NamespaceCommand::Create { name, save } => {
-            let name = only(app, &name)?.to_string();
+            let name = required_namespace(app, &name)?.to_string();
             let (target, client) = operator(app)?;
             let body = CreateNamespaceRequest { name };
-            let answer = client
+            let response = client
                 .json(Method::POST, &["admin", "namespaces"], &body)
                 .await?;
-            let made: CreateNamespaceResponse = answer.parse()?;
+            let created: CreateNamespaceResponse = response.parse()?;
             // Printed before it is stored, because the key is shown only this once.
             if app.out.json() {
-                app.out.raw(&answer.body)?;
+                app.out.raw(&response.body)?;
             } else {
                 app.out
-                    .line(format!("Namespace {:?} created.", made.namespace))?;
+                    .line(format!("Namespace {:?} created.", created.namespace))?;
                 app.out
-                    .line(format!("API key (shown only now): {}", made.api_key))?;
+                    .line(format!("API key (shown only now): {}", created.api_key))?;
             }
             if save {
                 Credentials::update(&app.home, |all| {
                     all.set_key(
                         &target.key(),
-                        &made.namespace,
-                        &made.api_key,
+                        &created.namespace,
+                        &created.api_key,
                         DefaultKey::No,
                     );
                     Ok(())
                 })?;
                 app.out.progress(format_args!(
                     "Stored; use it with --namespace {}.",
-                    made.namespace
+                    created.namespace
                 ));
             }
             Ok(())
         }
         NamespaceCommand::List => {
             let (_, client) = operator(app)?;
-            let answer = client.get(&["admin", "namespaces"], &[]).await?;
+            let response = client.get(&["admin", "namespaces"], &[]).await?;
             if app.out.json() {
-                return app.out.raw(&answer.body);
+                return app.out.raw(&response.body);
             }
-            let list: NamespaceList = answer.parse()?;
+            let list: NamespaceList = response.parse()?;
             let mut table = Table::new(&[
                 "NAME",
                 "STATE",
@@ -132,18 +137,19 @@ pub async fn namespace(app: &mut App, command: NamespaceCommand) -> Result<(), C
                 "CREATED",
                 "GROUP",
             ]);
-            for one in &list.namespaces {
+            for entry in &list.namespaces {
                 table.row([
-                    one.name.clone(),
-                    match one.suspended {
+                    entry.name.clone(),
+                    match entry.suspended {
                         true => "suspended".to_owned(),
-                        false => one.state.as_str().to_owned(),
+                        false => entry.state.as_str().to_owned(),
                     },
-                    one.functions.to_string(),
-                    one.secrets.to_string(),
-                    one.api_keys.to_string(),
-                    short_time(one.created_at),
-                    one.data_group
+                    entry.functions.to_string(),
+                    entry.secrets.to_string(),
+                    entry.api_keys.to_string(),
+                    short_time(entry.created_at),
+                    entry
+                        .data_group
                         .map_or("-".into(), |id| orama_proto::GroupId(id).to_string()),
                 ]);
             }
@@ -156,13 +162,13 @@ pub async fn namespace(app: &mut App, command: NamespaceCommand) -> Result<(), C
         NamespaceCommand::Pause { name } => change_state(app, &name, "pause").await,
         NamespaceCommand::Resume { name } => change_state(app, &name, "resume").await,
         NamespaceCommand::Delete { name, force } => {
-            let name = only(app, &name)?;
+            let name = required_namespace(app, &name)?;
             let (target, client) = operator(app)?;
             let question = format!(
                 "Delete namespace {name:?} with all its functions, secrets, keys and logs?"
             );
             prompt::confirm(app, force, &question).await?;
-            let answer = client
+            let response = client
                 .delete(&["admin", "namespaces", name.as_str()])
                 .await?;
             // The stored key is not valid any more.
@@ -173,7 +179,7 @@ pub async fn namespace(app: &mut App, command: NamespaceCommand) -> Result<(), C
             {
                 Credentials::update(&app.home, |all| Ok(all.forget(&url, Some(name.as_str()))))?;
             }
-            done(app, &answer, format!("Namespace {name:?} deleted."))
+            done(app, &response, format!("Namespace {name:?} deleted."))
         }
     }
 }
@@ -186,22 +192,26 @@ pub(super) fn scope_names(scopes: &[Scope]) -> String {
 async fn change_suspension(
     app: &mut App,
     name: Option<String>,
-    what: &str,
+    action: &str,
 ) -> Result<(), CliError> {
-    let name = named(app, name.as_deref())?;
-    let name = name.ok_or_else(|| CliError::Usage(format!("name the namespace to {what}")))?;
-    change_state(app, name.as_str(), what).await
+    let name = namespace_argument(app, name.as_deref())?;
+    let name = name.ok_or_else(|| CliError::Usage(format!("name the namespace to {action}")))?;
+    change_state(app, name.as_str(), action).await
 }
 
 /// Pauses, resumes, suspends or unsuspends a namespace.
-async fn change_state(app: &mut App, name: &str, what: &str) -> Result<(), CliError> {
-    let name = only(app, name)?;
+async fn change_state(app: &mut App, name: &str, action: &str) -> Result<(), CliError> {
+    let name = required_namespace(app, name)?;
     let (_, client) = operator(app)?;
-    let path = ["admin", "namespaces", name.as_str(), what];
-    let answer = client
+    let path = ["admin", "namespaces", name.as_str(), action];
+    let response = client
         .json(Method::POST, &path, &serde_json::json!({}))
         .await?;
-    done(app, &answer, format!("Namespace {name:?}: {what} done."))
+    done(
+        app,
+        &response,
+        format!("Namespace {name:?}: {action} done."),
+    )
 }
 
 pub async fn key(app: &mut App, command: KeyCommand) -> Result<(), CliError> {
@@ -212,49 +222,49 @@ pub async fn key(app: &mut App, command: KeyCommand) -> Result<(), CliError> {
             scopes,
             expires_in,
         } => {
-            let namespace = checked(target.namespace()?)?;
+            let namespace = parse_namespace(target.namespace()?)?;
             let path = ["admin", "namespaces", namespace.as_str(), "keys"];
             let body = CreateKeyRequest {
                 label,
                 scopes: Some(scopes).filter(|scopes| !scopes.is_empty()),
                 expires_in: expires_in.map(|ttl| ttl.as_secs()),
             };
-            let answer = client.json(Method::POST, &path, &body).await?;
-            let made: CreateKeyResponse = answer.parse()?;
+            let response = client.json(Method::POST, &path, &body).await?;
+            let created: CreateKeyResponse = response.parse()?;
             // An older gateway ignores scopes and expiry, and has created a key with full access.
-            if (body.scopes.is_some() || expires_in.is_some()) && made.scopes.is_empty() {
-                client.delete(&[&path[..], &[&made.id]].concat()).await?;
+            if (body.scopes.is_some() || expires_in.is_some()) && created.scopes.is_empty() {
+                client.delete(&[&path[..], &[&created.id]].concat()).await?;
                 return Err(CliError::Failed(format!(
                     "{} runs an older release that does not support key scopes or expiry; no key was created",
                     client.url()
                 )));
             }
             if app.out.json() {
-                return app.out.raw(&answer.body);
+                return app.out.raw(&response.body);
             }
             app.out.line(format!(
                 "Key {} of namespace {:?} created.",
-                made.id, made.namespace
+                created.id, created.namespace
             ))?;
             app.out
-                .line(format!("API key (shown only now): {}", made.api_key))
+                .line(format!("API key (shown only now): {}", created.api_key))
         }
         KeyCommand::List => {
-            let namespace = checked(target.namespace()?)?;
+            let namespace = parse_namespace(target.namespace()?)?;
             let path = ["admin", "namespaces", namespace.as_str(), "keys"];
-            let answer = client.get(&path, &[]).await?;
+            let response = client.get(&path, &[]).await?;
             if app.out.json() {
-                return app.out.raw(&answer.body);
+                return app.out.raw(&response.body);
             }
-            let list: KeyList = answer.parse()?;
+            let list: KeyList = response.parse()?;
             let mut table = Table::new(&["ID", "LABEL", "CREATED", "SCOPES", "ENDS"]);
-            for one in &list.keys {
+            for entry in &list.keys {
                 table.row([
-                    one.id.clone(),
-                    one.label.clone(),
-                    short_time(one.created_at),
-                    scope_names(&one.scopes),
-                    match one.expires_at {
+                    entry.id.clone(),
+                    entry.label.clone(),
+                    short_time(entry.created_at),
+                    scope_names(&entry.scopes),
+                    match entry.expires_at {
                         Some(at) if at <= Timestamp::now() => {
                             format!("{} (expired)", short_time(at))
                         }
@@ -267,33 +277,33 @@ pub async fn key(app: &mut App, command: KeyCommand) -> Result<(), CliError> {
                 .table(&table, &format!("No API keys in namespace {namespace:?}."))
         }
         KeyCommand::Revoke { id, force } => {
-            let namespace = checked(target.namespace()?)?;
+            let namespace = parse_namespace(target.namespace()?)?;
             let question = format!("Revoke key {id:?} of namespace {namespace:?}?");
             prompt::confirm(app, force, &question).await?;
             let path = ["admin", "namespaces", namespace.as_str(), "keys", &id];
-            let answer = client.delete(&path).await?;
-            done(app, &answer, format!("Key {id:?} revoked."))
+            let response = client.delete(&path).await?;
+            done(app, &response, format!("Key {id:?} revoked."))
         }
         KeyCommand::RotateMaster => {
             app.out
                 .progress("Re-wrapping data keys under the active master key...");
             let path = ["admin", "master-key", "rotate"];
             let body = serde_json::json!({});
-            let answer = client.json(Method::POST, &path, &body).await?;
-            master(app, &answer, true)
+            let response = client.json(Method::POST, &path, &body).await?;
+            print_master_keys(app, &response, true)
         }
         KeyCommand::MasterStatus => {
-            let answer = client.get(&["admin", "master-key"], &[]).await?;
-            master(app, &answer, false)
+            let response = client.get(&["admin", "master-key"], &[]).await?;
+            print_master_keys(app, &response, false)
         }
     }
 }
 
-fn master(app: &mut App, answer: &Response, rotated: bool) -> Result<(), CliError> {
+fn print_master_keys(app: &mut App, response: &Response, rotated: bool) -> Result<(), CliError> {
     if app.out.json() {
-        return app.out.raw(&answer.body);
+        return app.out.raw(&response.body);
     }
-    let status: MasterKeyStatus = answer.parse()?;
+    let status: MasterKeyStatus = response.parse()?;
     if rotated {
         app.out
             .line(format!("Re-wrapped {} key(s).", status.rewrapped))?;

@@ -302,7 +302,7 @@ pub enum AuthCommand {
             alias = "lives",
             value_name = "TIME",
             default_value = "15m",
-            value_parser = operator::waiting_time,
+            value_parser = operator::duration_up_to_a_day,
         )]
         expires_in: Duration,
     },

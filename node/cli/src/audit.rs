@@ -101,13 +101,13 @@ impl Reader {
         self.client.get(&["audit"], &query).await?.parse()
     }
 
-    /// The newest records, from as many pages as they need.
+    /// Fetches the newest `limit` records, across several pages if necessary.
     async fn newest(&self, limit: u32) -> Result<AuditPage, CliError> {
         let mut all = self.page(limit, None).await?;
         while let Some(next) = all.next
-            && let room @ 1.. = limit.saturating_sub(all.count as u32)
+            && let remaining @ 1.. = limit.saturating_sub(all.count as u32)
         {
-            let older = self.page(room, Some(("before", next))).await?;
+            let older = self.page(remaining, Some(("before", next))).await?;
             all.events.extend(older.events);
             (all.count, all.next) = (all.events.len(), older.next);
         }

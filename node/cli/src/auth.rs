@@ -21,12 +21,12 @@ pub async fn run(app: &mut App, command: AuthCommand) -> Result<(), CliError> {
             api_key,
             admin_token,
         } => {
-            let operator = admin_token.is_some();
+            let is_admin = admin_token.is_some();
             let token = match api_key.or(admin_token) {
                 Some(text) => Token::new(text.trim().to_owned()),
                 None => prompt::credential(app, "API key").await?,
             };
-            login(app, token, operator).await
+            login(app, token, is_admin).await
         }
         AuthCommand::Whoami => whoami(app).await,
         AuthCommand::Logout => logout(app),
@@ -37,41 +37,42 @@ pub async fn run(app: &mut App, command: AuthCommand) -> Result<(), CliError> {
             claims,
             expires_in,
         } => {
-            let asked = CreateTokenRequest {
+            let request = CreateTokenRequest {
                 subject: user,
                 custom: claims.into_iter().collect(),
                 expires_in: Some(expires_in.as_secs()),
             };
             let client = app.client()?;
-            let answer = client
-                .json(Method::POST, &["auth", "tokens"], &asked)
+            let response = client
+                .json(Method::POST, &["auth", "tokens"], &request)
                 .await?;
             if app.out.json() {
-                return app.out.raw(&answer.body);
+                return app.out.raw(&response.body);
             }
-            app.out.line(answer.parse::<TokenResponse>()?.access_token)
+            app.out
+                .line(response.parse::<TokenResponse>()?.access_token)
         }
     }
 }
 
-async fn login(app: &mut App, token: Token, operator: bool) -> Result<(), CliError> {
+async fn login(app: &mut App, token: Token, is_admin: bool) -> Result<(), CliError> {
     let target = app.target()?;
     let url = target.key();
     let client = Client::new(target.url.clone(), Some(token.clone()))?;
-    let answer = client.get(&["auth", "whoami"], &[]).await?;
-    let who: WhoAmI = answer.parse()?;
-    if !who.authenticated {
+    let response = client.get(&["auth", "whoami"], &[]).await?;
+    let identity: WhoAmI = response.parse()?;
+    if !identity.authenticated {
         return Err(CliError::Auth(format!(
             "{url} does not accept this credential"
         )));
     }
-    if operator && who.method != "admin" {
+    if is_admin && identity.method != "admin" {
         return Err(CliError::Auth(format!(
             "this is not the admin token of {url}"
         )));
     }
-    let namespace = who.namespace.clone().unwrap_or_default();
-    if who.method == "admin" {
+    let namespace = identity.namespace.clone().unwrap_or_default();
+    if identity.method == "admin" {
         Credentials::update(&app.home, |all| {
             all.set_admin_token(&url, &token);
             Ok(())
@@ -94,9 +95,9 @@ async fn login(app: &mut App, token: Token, operator: bool) -> Result<(), CliErr
         }
     }
     if app.out.json() {
-        return app.out.raw(&answer.body);
+        return app.out.raw(&response.body);
     }
-    app.out.line(if who.method == "admin" {
+    app.out.line(if identity.method == "admin" {
         format!("Logged in to {url} as operator.")
     } else {
         format!("Logged in to {url}, namespace {namespace:?}.")
@@ -114,30 +115,30 @@ async fn whoami(app: &mut App) -> Result<(), CliError> {
     };
     let url = target.key();
     let client = Client::new(target.url, Some(token))?;
-    let answer = client.get(&["auth", "whoami"], &[]).await?;
+    let response = client.get(&["auth", "whoami"], &[]).await?;
     if app.out.json() {
-        return app.out.raw(&answer.body);
+        return app.out.raw(&response.body);
     }
-    let who: WhoAmI = answer.parse()?;
+    let identity: WhoAmI = response.parse()?;
     let environment = target.environment.map(|e| format!(" ({e})"));
     app.out.line(format!(
         "Gateway:    {url}{}",
         environment.unwrap_or_default()
     ))?;
-    if !who.authenticated {
+    if !identity.authenticated {
         return Err(CliError::Auth(format!(
             "{url} does not accept the credential"
         )));
     }
-    app.out.line(format!("Method:     {}", who.method))?;
-    let expires = who
+    app.out.line(format!("Method:     {}", identity.method))?;
+    let expires = identity
         .expires_at
         .map(|secs| short_time(orama_proto::Timestamp(secs.saturating_mul(1_000_000))));
-    let scopes = (!who.scopes.is_empty()).then(|| scope_names(&who.scopes));
+    let scopes = (!identity.scopes.is_empty()).then(|| scope_names(&identity.scopes));
     for (label, value) in [
-        ("Namespace:  ", who.namespace),
-        ("Subject:    ", who.subject),
-        ("Key:        ", who.api_key),
+        ("Namespace:  ", identity.namespace),
+        ("Subject:    ", identity.subject),
+        ("Key:        ", identity.api_key),
         ("Scopes:     ", scopes),
         ("Expires:    ", expires),
     ] {

@@ -63,14 +63,14 @@ pub async fn wallets(app: &mut App, command: WalletsCommand) -> Result<(), CliEr
         WalletsCommand::Off => Some(WalletSettings::default()),
         WalletsCommand::Status => None,
     };
-    let answer = match wanted {
+    let response = match wanted {
         Some(settings) => client.json(Method::PUT, &path, &settings).await?,
         None => client.get(&path, &[]).await?,
     };
     if app.out.json() {
-        return app.out.raw(&answer.body);
+        return app.out.raw(&response.body);
     }
-    let WalletSettings { enabled, domains } = answer.parse()?;
+    let WalletSettings { enabled, domains } = response.parse()?;
     let sites = match domains.is_empty() {
         true => "any site".to_owned(),
         false => domains.join(", "),
@@ -85,7 +85,7 @@ pub async fn wallets(app: &mut App, command: WalletsCommand) -> Result<(), CliEr
 
 pub async fn issuers(app: &mut App, command: IssuersCommand) -> Result<(), CliError> {
     let (client, path) = (app.client()?, ["auth", "issuers"]);
-    let answer = match command {
+    let response = match command {
         IssuersCommand::Add {
             name,
             issuer,
@@ -106,19 +106,19 @@ pub async fn issuers(app: &mut App, command: IssuersCommand) -> Result<(), CliEr
         IssuersCommand::Remove { name } => client.delete(&["auth", "issuers", &name]).await?,
     };
     if app.out.json() {
-        return app.out.raw(&answer.body);
+        return app.out.raw(&response.body);
     }
     let mut table = Table::new(&["NAME", "ISSUER", "AUDIENCE", "KEYS"]);
-    for one in answer.parse::<IssuerList>()?.issuers {
-        let audience = match one.audience_claim {
-            Some(claim) => format!("{} ({claim})", one.audience),
-            None => one.audience,
+    for provider in response.parse::<IssuerList>()?.issuers {
+        let audience = match provider.audience_claim {
+            Some(claim) => format!("{} ({claim})", provider.audience),
+            None => provider.audience,
         };
         table.row([
-            one.name,
-            one.issuer,
+            provider.name,
+            provider.issuer,
             audience,
-            one.jwks_uri.unwrap_or_default(),
+            provider.jwks_uri.unwrap_or_default(),
         ]);
     }
     app.out.table(&table, "No OIDC providers.")

@@ -75,7 +75,7 @@ pub struct Entry {
 }
 
 impl Entry {
-    fn asked(self) -> CacheKeyRequest {
+    fn into_request(self) -> CacheKeyRequest {
         CacheKeyRequest {
             dmap: self.map,
             key: self.key,
@@ -87,21 +87,21 @@ impl Entry {
 /// A missing key is a not-found error.
 pub async fn run(app: &mut App, command: CacheCommand) -> Result<(), CliError> {
     let client = app.client()?;
-    let answer = match command {
+    let response = match command {
         CacheCommand::Get(entry) => {
-            let answer = ask(&client, "get", &entry.asked()).await?;
-            return value(app, &answer);
+            let response = call(&client, "get", &entry.into_request()).await?;
+            return value(app, &response);
         }
         CacheCommand::Incr { entry, by, ttl } => {
             let (dmap, key) = (entry.map, entry.key);
             let body = CacheIncrRequest { dmap, key, by, ttl };
-            let answer = ask(&client, "incr", &body).await?;
-            return value(app, &answer);
+            let response = call(&client, "incr", &body).await?;
+            return value(app, &response);
         }
         CacheCommand::Scan { expression, map } => {
             let dmap = map;
-            let answer = ask(&client, "scan", &CacheScanRequest { dmap, expression }).await?;
-            return keys(app, &answer);
+            let response = call(&client, "scan", &CacheScanRequest { dmap, expression }).await?;
+            return keys(app, &response);
         }
         CacheCommand::Set {
             entry,
@@ -119,28 +119,28 @@ pub async fn run(app: &mut App, command: CacheCommand) -> Result<(), CliError> {
                 ttl,
                 if_absent,
             };
-            ask(&client, "put", &body).await?
+            call(&client, "put", &body).await?
         }
         CacheCommand::Delete(entry) if entry.key.contains('*') => {
             return clear(app, &client, entry).await;
         }
-        CacheCommand::Delete(entry) => ask(&client, "delete", &entry.asked()).await?,
+        CacheCommand::Delete(entry) => call(&client, "delete", &entry.into_request()).await?,
     };
     match app.out.json() {
-        true => app.out.raw(&answer.body),
+        true => app.out.raw(&response.body),
         false => Ok(()),
     }
 }
 
-/// Removes all keys like the given one, in which `*` stands for any text.
-async fn clear(app: &mut App, client: &Client, like: Entry) -> Result<(), CliError> {
+/// Deletes all keys that match a pattern, in which `*` matches any text.
+async fn clear(app: &mut App, client: &Client, pattern: Entry) -> Result<(), CliError> {
     let body = CacheScanRequest {
-        dmap: like.map,
-        expression: Some(expression_of(&like.key)),
+        dmap: pattern.map,
+        expression: Some(pattern_to_regex(&pattern.key)),
     };
-    let mut cleared: CacheCleared = ask(client, "clear", &body).await?.parse()?;
+    let mut cleared: CacheCleared = call(client, "clear", &body).await?.parse()?;
     while cleared.truncated {
-        let more: CacheCleared = ask(client, "clear", &body).await?.parse()?;
+        let more: CacheCleared = call(client, "clear", &body).await?.parse()?;
         cleared.deleted += more.deleted;
         cleared.truncated = more.truncated;
     }
@@ -150,10 +150,10 @@ async fn clear(app: &mut App, client: &Client, like: Entry) -> Result<(), CliErr
     }
 }
 
-/// The regular expression for keys like this one.
-fn expression_of(like: &str) -> String {
+/// Converts a `*` pattern to a regular expression.
+fn pattern_to_regex(pattern: &str) -> String {
     let mut expression = String::from("(?s)^");
-    for character in like.chars() {
+    for character in pattern.chars() {
         match character {
             '*' => expression.push_str(".*"),
             _ => {
@@ -167,15 +167,19 @@ fn expression_of(like: &str) -> String {
     expression + "$"
 }
 
-async fn ask(client: &Client, what: &str, body: &impl Serialize) -> Result<Response, CliError> {
-    client.json(Method::POST, &["cache", what], body).await
+async fn call(
+    client: &Client,
+    operation: &str,
+    body: &impl Serialize,
+) -> Result<Response, CliError> {
+    client.json(Method::POST, &["cache", operation], body).await
 }
 
-fn value(app: &mut App, answer: &Response) -> Result<(), CliError> {
+fn value(app: &mut App, response: &Response) -> Result<(), CliError> {
     if app.out.json() {
-        return app.out.raw(&answer.body);
+        return app.out.raw(&response.body);
     }
-    let found: CacheEntry = answer.parse()?;
+    let found: CacheEntry = response.parse()?;
     if let Some(base64) = found.value_base64 {
         return app.out.line(base64);
     }
@@ -187,11 +191,11 @@ fn value(app: &mut App, answer: &Response) -> Result<(), CliError> {
     }
 }
 
-fn keys(app: &mut App, answer: &Response) -> Result<(), CliError> {
+fn keys(app: &mut App, response: &Response) -> Result<(), CliError> {
     if app.out.json() {
-        return app.out.raw(&answer.body);
+        return app.out.raw(&response.body);
     }
-    let found: CacheKeys = answer.parse()?;
+    let found: CacheKeys = response.parse()?;
     for key in &found.keys {
         app.out.line(printable(key))?;
     }
@@ -204,51 +208,51 @@ fn keys(app: &mut App, answer: &Response) -> Result<(), CliError> {
 
 #[cfg(test)]
 mod tests {
-    use crate::harness::ran;
+    use crate::harness::run_mocked;
 
     #[tokio::test]
     async fn values_are_printed_as_text_and_sent_as_text() {
         let found = r#"{"key":"k","value":"Grüße","dmap":"default"}"#;
-        let get = ran(&["cache", "get", "k"], vec![(200, found)]).await;
+        let get = run_mocked(&["cache", "get", "k"], vec![(200, found)]).await;
         assert_eq!(get.out, "Grüße\n");
-        assert!(get.asked[0].starts_with("POST /v1/cache/get "));
-        assert!(get.asked[0].ends_with(r#"{"dmap":"default","key":"k"}"#));
+        assert!(get.requests[0].starts_with("POST /v1/cache/get "));
+        assert!(get.requests[0].ends_with(r#"{"dmap":"default","key":"k"}"#));
 
         let done = r#"{"status":"ok","key":"k","dmap":"m"}"#;
         let words = ["cache", "set", "k", "-5", "--ttl", "5m", "--map", "m"];
-        let set = ran(&words, vec![(200, done)]).await;
+        let set = run_mocked(&words, vec![(200, done)]).await;
         set.result.unwrap();
         assert_eq!(set.out, "");
         let body = r#"{"dmap":"m","key":"k","value":"-5","ttl":"5m"}"#;
-        assert!(set.asked[0].ends_with(body), "{}", set.asked[0]);
+        assert!(set.requests[0].ends_with(body), "{}", set.requests[0]);
 
         let sum = r#"{"key":"k","value":-7,"dmap":"default"}"#;
-        let incr = ran(&["cache", "incr", "k", "--by", "-2"], vec![(200, sum)]).await;
+        let incr = run_mocked(&["cache", "incr", "k", "--by", "-2"], vec![(200, sum)]).await;
         assert_eq!(incr.out, "-7\n");
 
         let words = ["cache", "incr", "k", "--ttl", "1m"];
-        let incr = ran(&words, vec![(200, sum)]).await;
+        let incr = run_mocked(&words, vec![(200, sum)]).await;
         let body = r#"{"dmap":"default","key":"k","by":1,"ttl":"1m"}"#;
-        assert!(incr.asked[0].ends_with(body), "{}", incr.asked[0]);
+        assert!(incr.requests[0].ends_with(body), "{}", incr.requests[0]);
 
         let keys = r#"{"keys":["a","b"],"count":2,"truncated":true,"dmap":"default"}"#;
-        let scan = ran(&["cache", "scan", "^a|b"], vec![(200, keys)]).await;
+        let scan = run_mocked(&["cache", "scan", "^a|b"], vec![(200, keys)]).await;
         assert_eq!(scan.out, "a\nb\n");
         assert!(scan.err.contains("the list is truncated"), "{}", scan.err);
     }
 
     #[tokio::test]
-    async fn a_star_deletes_all_keys_like_it() {
+    async fn wildcard_deletes_all_matching_keys() {
         let first = r#"{"status":"ok","deleted":10000,"truncated":true,"dmap":"default"}"#;
         let last = r#"{"status":"ok","deleted":7,"dmap":"default"}"#;
-        let answers = vec![(200, first), (200, last)];
-        let deleted = ran(&["cache", "delete", "tmp.[1]:*"], answers).await;
+        let responses = vec![(200, first), (200, last)];
+        let deleted = run_mocked(&["cache", "delete", "tmp.[1]:*"], responses).await;
         deleted.result.unwrap();
         assert_eq!(deleted.out, "10007 deleted\n");
-        for asked in deleted.asked {
-            assert!(asked.starts_with("POST /v1/cache/clear "), "{asked}");
+        for request in deleted.requests {
+            assert!(request.starts_with("POST /v1/cache/clear "), "{request}");
             let body = r#"{"dmap":"default","match":"(?s)^tmp\\.\\[1\\]:.*$"}"#;
-            assert!(asked.ends_with(body), "{asked}");
+            assert!(request.ends_with(body), "{request}");
         }
     }
 }

@@ -47,7 +47,7 @@ impl Response {
         })
     }
 
-    /// Parses the body without copying its texts.
+    /// Parses the body without copying its strings.
     pub fn parse_borrowed<'a, T: Deserialize<'a>>(&'a self) -> Result<T, CliError> {
         serde_json::from_slice(&self.body).map_err(|e| CliError::BadResponse {
             url: self.url.clone(),
@@ -72,7 +72,7 @@ pub struct Client {
 }
 
 impl Client {
-    /// Connects only with the first call.
+    /// Creates a client, which connects on its first request.
     pub fn new(base: Url, token: Option<Token>) -> Result<Self, CliError> {
         // This fails only if a provider is installed already, which is fine.
         #[expect(deprecated, reason = "ring lacks post-quantum algorithms")]
@@ -92,7 +92,7 @@ impl Client {
         }
         let http = builder
             .build()
-            .map_err(|e| CliError::Failed(format!("cannot set up HTTP: {}", innermost(&e))))?;
+            .map_err(|e| CliError::Failed(format!("cannot set up HTTP: {}", root_cause(&e))))?;
         Ok(Self { http, base, token })
     }
 
@@ -110,13 +110,13 @@ impl Client {
             .await
     }
 
-    /// Asks whether the gateway accepts the credential.
+    /// Checks that the gateway accepts the credential.
     ///
     /// # Errors
     /// [`CliError::Auth`] when it does not.
     pub async fn check_credential(&self) -> Result<(), CliError> {
-        let answer = self.get(&["auth", "whoami"], &[]).await?;
-        match answer.parse::<WhoAmI>()?.authenticated {
+        let response = self.get(&["auth", "whoami"], &[]).await?;
+        match response.parse::<WhoAmI>()?.authenticated {
             true => Ok(()),
             false => {
                 let url = self.url();
@@ -128,10 +128,10 @@ impl Client {
     }
 
     pub async fn delete(&self, path: &[&str]) -> Result<Response, CliError> {
-        self.delete_where(path, &[]).await
+        self.delete_with_query(path, &[]).await
     }
 
-    pub async fn delete_where(
+    pub async fn delete_with_query(
         &self,
         path: &[&str],
         query: &[(&str, &str)],
@@ -160,10 +160,11 @@ impl Client {
         method: Method,
         path: &[&str],
         body: &T,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<Response, CliError> {
         let url = self.path(path)?;
-        self.send(self.request(method, url, limit).json(body)).await
+        self.send(self.request(method, url, timeout).json(body))
+            .await
     }
 
     /// Sends a form with POST.
@@ -172,13 +173,13 @@ impl Client {
         path: &[&str],
         query: &[(&str, &str)],
         form: Form,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<Response, CliError> {
         let mut url = self.path(path)?;
         if !query.is_empty() {
             url.query_pairs_mut().extend_pairs(query);
         }
-        self.send(self.request(Method::POST, url, limit).multipart(form))
+        self.send(self.request(Method::POST, url, timeout).multipart(form))
             .await
     }
 
@@ -188,14 +189,14 @@ impl Client {
         path: &[&str],
         query: &[(&str, &str)],
         body: Vec<u8>,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<Response, CliError> {
         let mut url = self.path(path)?;
         if !query.is_empty() {
             url.query_pairs_mut().extend_pairs(query);
         }
         let request = self
-            .request(Method::POST, url, limit)
+            .request(Method::POST, url, timeout)
             .header(reqwest::header::CONTENT_TYPE, "application/json")
             .body(body);
         self.send(request).await
@@ -210,25 +211,25 @@ impl Client {
         path: &[&str],
         to: &mut (impl std::io::Write + ?Sized),
         name: &std::path::Path,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<u64, CliError> {
-        self.download_where(path, &[], to, name, limit).await
+        self.download_with_query(path, &[], to, name, timeout).await
     }
 
     /// Like [`Self::download`], with query parameters.
-    pub async fn download_where(
+    pub async fn download_with_query(
         &self,
         path: &[&str],
         query: &[(&str, &str)],
         to: &mut (impl std::io::Write + ?Sized),
         name: &std::path::Path,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<u64, CliError> {
         let mut url = self.path(path)?;
         if !query.is_empty() {
             url.query_pairs_mut().extend_pairs(query);
         }
-        let request = self.request(Method::GET, url, limit);
+        let request = self.request(Method::GET, url, timeout);
         let mut response = request.send().await.map_err(|e| self.unreachable(&e))?;
         let status = response.status();
         if !status.is_success() {
@@ -238,7 +239,11 @@ impl Client {
         }
         let announced = response.content_length();
         let mut bytes = 0;
-        while let Some(chunk) = response.chunk().await.map_err(|e| self.broke_off(&e))? {
+        while let Some(chunk) = response
+            .chunk()
+            .await
+            .map_err(|e| self.truncated_response(&e))?
+        {
             bytes += chunk.len() as u64;
             to.write_all(&chunk)
                 .map_err(CliError::file("cannot write", name))?;
@@ -297,8 +302,8 @@ impl Client {
         Err(CliError::Api(failure(status.as_u16(), &body, &headers)))
     }
 
-    fn request(&self, method: Method, url: Url, limit: Duration) -> reqwest::RequestBuilder {
-        let request = self.http.request(method, url).timeout(limit);
+    fn request(&self, method: Method, url: Url, timeout: Duration) -> reqwest::RequestBuilder {
+        let request = self.http.request(method, url).timeout(timeout);
         match &self.token {
             Some(token) => request.bearer_auth(token.as_str()),
             None => request,
@@ -312,7 +317,7 @@ impl Client {
     ) -> Result<Response, CliError> {
         let response = request.send().await.map_err(|e| {
             if e.is_builder() {
-                CliError::Usage(format!("the request cannot be made: {}", innermost(&e)))
+                CliError::Usage(format!("the request cannot be made: {}", root_cause(&e)))
             } else {
                 self.unreachable(&e)
             }
@@ -334,21 +339,24 @@ impl Client {
     fn unreachable(&self, error: &reqwest::Error) -> CliError {
         CliError::Unreachable {
             url: self.url(),
-            reason: innermost(error),
+            reason: root_cause(error),
         }
     }
 
-    fn broke_off(&self, error: &reqwest::Error) -> CliError {
+    fn truncated_response(&self, error: &reqwest::Error) -> CliError {
         CliError::Unreachable {
             url: self.url(),
-            reason: format!("the response was cut off: {}", innermost(error)),
+            reason: format!("the response was cut off: {}", root_cause(error)),
         }
     }
 
     async fn read(&self, mut response: reqwest::Response) -> Result<Bytes, CliError> {
         let mut body = Vec::new();
         loop {
-            let chunk = response.chunk().await.map_err(|e| self.broke_off(&e))?;
+            let chunk = response
+                .chunk()
+                .await
+                .map_err(|e| self.truncated_response(&e))?;
             let Some(chunk) = chunk else {
                 return Ok(Bytes::from(body));
             };
@@ -395,7 +403,7 @@ pub async fn check_listening(url: &Url) -> Result<(), CliError> {
     }
 }
 
-/// Reads an error response: our envelope, or those of other gateways.
+/// Parses an error response, in our envelope or in the formats of other gateways.
 fn failure(status: u16, body: &[u8], headers: &HeaderMap) -> ApiFailure {
     let header = |name: &str| headers.get(name).and_then(|v| v.to_str().ok());
     let header_id = header("x-request-id");
@@ -407,8 +415,8 @@ fn failure(status: u16, body: &[u8], headers: &HeaderMap) -> ApiFailure {
         .or_else(|| text(error))
         .or_else(|| text(parsed.get("message")))
         .unwrap_or_else(|| {
-            let cut = &body[..body.len().min(SHOWN_BYTES)];
-            match String::from_utf8_lossy(cut).trim() {
+            let excerpt = &body[..body.len().min(SHOWN_BYTES)];
+            match String::from_utf8_lossy(excerpt).trim() {
                 "" => "the response has no body".to_owned(),
                 text => text.to_owned(),
             }
@@ -436,8 +444,8 @@ fn failure(status: u16, body: &[u8], headers: &HeaderMap) -> ApiFailure {
     }
 }
 
-/// The innermost cause. The outer ones only say that something failed.
-pub(super) fn innermost(error: &reqwest::Error) -> String {
+/// The root cause of an error. The outer errors only say that the request failed.
+pub(super) fn root_cause(error: &reqwest::Error) -> String {
     if error.is_timeout() {
         return "the request timed out".into();
     }

@@ -10,7 +10,7 @@ fn client(url: &str) -> Client {
 }
 
 #[tokio::test]
-async fn error_answers_of_every_shape_become_one() {
+async fn all_error_formats_parse_as_api_failure() {
     let envelope = r#"{"ok":false,"error":{"code":"NOT_FOUND","message":"no f","retryable":false,"request_id":"r1"},"message":"no f"}"#;
     for (status, body, code, message, id, exit) in [
         (404, envelope, "NOT_FOUND", "no f", "r1", Exit::NotFound),
@@ -79,7 +79,7 @@ async fn error_answers_of_every_shape_become_one() {
 }
 
 #[tokio::test]
-async fn names_are_one_segment_and_the_credential_is_sent() {
+async fn request_escapes_path_segments_and_sends_credential() {
     let server = ScriptedGateway::start(vec![(200, "{}".into()), (200, "{}".into())]).await;
     let client = client(&format!("{}/base/", server.url));
     client
@@ -102,7 +102,7 @@ async fn names_are_one_segment_and_the_credential_is_sent() {
 }
 
 #[tokio::test]
-async fn a_redirect_takes_the_credential_nowhere() {
+async fn redirects_are_not_followed() {
     let other = ScriptedGateway::start(vec![(200, "{}".into())]).await;
     let location = format!("location: {}/v1/functions\r\n", other.url);
     let server = ScriptedGateway::with_headers(vec![(307, String::new())], location).await;
@@ -111,7 +111,7 @@ async fn a_redirect_takes_the_credential_nowhere() {
 }
 
 #[tokio::test]
-async fn a_gateway_that_is_not_there_is_unavailable() {
+async fn unreachable_gateway_exits_as_unavailable() {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     drop(listener);

@@ -18,9 +18,9 @@ const VERSION: &str = "2.0";
 /// Whether a stored key is used when no namespace is named.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Default {
-    /// Yes, from now on.
+    /// The key becomes the default.
     Yes,
-    /// Only if it is the first one.
+    /// The key is the default only if no other key is stored.
     No,
 }
 
@@ -70,7 +70,7 @@ pub struct Credentials {
 impl Credentials {
     pub fn load(home: &Home) -> Result<Self, CliError> {
         let mut all: Self = home.read(FILE)?;
-        // One spelling per gateway, also for what other programs wrote.
+        // Normalize the URLs, because other programs may have written the file.
         all.gateways = std::mem::take(&mut all.gateways)
             .into_iter()
             .map(|(url, gateway)| match base_url(&url) {
@@ -92,14 +92,14 @@ impl Credentials {
     ) -> Result<T, CliError> {
         let lock = home.lock()?;
         let mut all = Self::load(home)?;
-        let answer = change(&mut all)?;
+        let result = change(&mut all)?;
         home.write(&lock, FILE, &all)?;
-        Ok(answer)
+        Ok(result)
     }
 
-    /// The API key for a gateway: that of the namespace, or the default one.
+    /// The namespace's API key for a gateway, or the default key if no namespace is given.
     pub fn key(&self, url: &str, namespace: Option<&str>) -> Option<&Credential> {
-        let of = |gateway: &'_ Gateway| match namespace {
+        let key_index = |gateway: &'_ Gateway| match namespace {
             Some(name) => gateway.credentials.iter().position(|c| c.namespace == name),
             None if gateway.default_index < gateway.credentials.len() => {
                 Some(gateway.default_index)
@@ -107,7 +107,7 @@ impl Credentials {
             None => Some(0),
         };
         self.known(url).find_map(|gateway| {
-            let credential = gateway.credentials.get(of(gateway)?);
+            let credential = gateway.credentials.get(key_index(gateway)?);
             credential.filter(|c| !c.api_key.is_empty())
         })
     }
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn the_file_reads_back_with_what_others_wrote() {
+    fn update_preserves_unknown_fields() {
         let dir = tempfile::tempdir().unwrap();
         let home = Home::at(dir.path());
         std::fs::write(
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn the_namespace_of_a_credential_is_told() {
+    fn namespace_is_read_from_key_or_token() {
         assert_eq!(namespace_of("ak_abc:team-a").as_deref(), Some("team-a"));
         let claims = URL_SAFE_NO_PAD.encode(r#"{"namespace":"n"}"#);
         assert_eq!(namespace_of(&format!("h.{claims}.s")).as_deref(), Some("n"));

@@ -1,4 +1,4 @@
-//! Writes text as a cell of a CSV report, which people open in spreadsheets.
+//! Escapes the cells of CSV reports, which users open in spreadsheets.
 
 use std::borrow::Cow;
 
@@ -23,7 +23,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_stays_text() {
+    fn separators_are_quoted_and_formulas_are_escaped() {
         for (text, cell) in [
             ("my-shop", "my-shop"),
             ("", ""),

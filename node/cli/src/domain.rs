@@ -29,7 +29,7 @@ pub enum DomainCommand {
     },
 }
 
-fn checked(domain: &str) -> Result<String, CliError> {
+fn parse_domain(domain: &str) -> Result<String, CliError> {
     let domain = Domain::parse(domain).map_err(|error| CliError::Usage(error.message))?;
     Ok(domain.to_string())
 }
@@ -38,7 +38,7 @@ pub async fn run(app: &mut App, command: DomainCommand) -> Result<(), CliError> 
     let (_, client) = operator(app)?;
     match command {
         DomainCommand::Add { domain } => {
-            let domain = checked(&domain)?;
+            let domain = parse_domain(&domain)?;
             let Some(namespace) = app.global.namespace.clone() else {
                 let text = format!(
                     "a namespace is required: `orama domain add {domain} --namespace NAME`"
@@ -46,27 +46,27 @@ pub async fn run(app: &mut App, command: DomainCommand) -> Result<(), CliError> 
                 return Err(CliError::Usage(text));
             };
             let body = DomainInfo { domain, namespace };
-            let answer = client
+            let response = client
                 .json(Method::POST, &["admin", "domains"], &body)
                 .await?;
-            done(app, &answer, "Added.".into())
+            done(app, &response, "Added.".into())
         }
         DomainCommand::List => {
-            let answer = client.get(&["admin", "domains"], &[]).await?;
+            let response = client.get(&["admin", "domains"], &[]).await?;
             if app.out.json() {
-                return app.out.raw(&answer.body);
+                return app.out.raw(&response.body);
             }
             let mut table = Table::new(&["DOMAIN", "NAMESPACE"]);
-            for DomainInfo { domain, namespace } in answer.parse::<DomainList>()?.domains {
+            for DomainInfo { domain, namespace } in response.parse::<DomainList>()?.domains {
                 table.row([domain, namespace]);
             }
             app.out.table(&table, "No domains.")
         }
         DomainCommand::Remove { domain } => {
-            let answer = client
-                .delete(&["admin", "domains", &checked(&domain)?])
+            let response = client
+                .delete(&["admin", "domains", &parse_domain(&domain)?])
                 .await?;
-            done(app, &answer, "Removed.".into())
+            done(app, &response, "Removed.".into())
         }
     }
 }

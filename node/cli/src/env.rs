@@ -19,7 +19,7 @@ pub fn run(app: &mut App, command: EnvCommand) -> Result<(), CliError> {
             let all = Environments::load(&app.home)?;
             if app.out.json() {
                 return match all.find(&name) {
-                    Some(found) => app.out.value(&shown(found)),
+                    Some(found) => app.out.value(&to_json(found)),
                     None => Ok(()),
                 };
             }
@@ -38,18 +38,18 @@ pub fn run(app: &mut App, command: EnvCommand) -> Result<(), CliError> {
         EnvCommand::List => {
             let all = Environments::load(&app.home)?;
             if app.out.json() {
-                let list: Vec<_> = all.all().iter().map(shown).collect();
+                let list: Vec<_> = all.all().iter().map(to_json).collect();
                 return app
                     .out
                     .value(&json!({"count": list.len(), "environments": list}));
             }
             let mut table = Table::new(&["ACTIVE", "NAME", "URL", "DESCRIPTION"]);
-            for one in all.all() {
+            for entry in all.all() {
                 table.row([
-                    if one.is_active { "*" } else { "" }.to_owned(),
-                    one.name.clone(),
-                    one.gateway_url.clone(),
-                    one.description.clone(),
+                    if entry.is_active { "*" } else { "" }.to_owned(),
+                    entry.name.clone(),
+                    entry.gateway_url.clone(),
+                    entry.description.clone(),
                 ]);
             }
             app.out.table(&table, "No environments.")
@@ -89,11 +89,11 @@ fn current(app: &mut App, switched: bool) -> Result<(), CliError> {
     }
 }
 
-fn shown(one: &Environment) -> serde_json::Value {
+fn to_json(entry: &Environment) -> serde_json::Value {
     json!({
-        "name": one.name,
-        "gateway_url": one.gateway_url,
-        "description": one.description,
-        "is_active": one.is_active,
+        "name": entry.name,
+        "gateway_url": entry.gateway_url,
+        "description": entry.description,
+        "is_active": entry.is_active,
     })
 }

@@ -43,7 +43,7 @@ impl Environments {
     /// Reads the file. There is always a `local`, and always an active environment.
     pub fn load(home: &Home) -> Result<Self, CliError> {
         let mut all: Self = home.read(FILE)?;
-        all.settle();
+        all.normalize();
         Ok(all)
     }
 
@@ -57,13 +57,13 @@ impl Environments {
     ) -> Result<T, CliError> {
         let lock = home.lock()?;
         let mut all = Self::load(home)?;
-        let answer = change(&mut all)?;
-        all.settle();
+        let result = change(&mut all)?;
+        all.normalize();
         home.write(&lock, FILE, &all)?;
-        Ok(answer)
+        Ok(result)
     }
 
-    fn settle(&mut self) {
+    fn normalize(&mut self) {
         if self.find(LOCAL).is_none() {
             self.environments
                 .insert(0, entry(LOCAL, LOCAL_URL, "a node on this machine"));
@@ -71,8 +71,8 @@ impl Environments {
         if self.find(&self.active_environment).is_none() {
             self.active_environment = LOCAL.to_owned();
         }
-        for one in &mut self.environments {
-            one.is_active = one.name == self.active_environment;
+        for environment in &mut self.environments {
+            environment.is_active = environment.name == self.active_environment;
         }
     }
 
@@ -150,11 +150,11 @@ fn entry(name: &str, url: &str, description: &str) -> Environment {
 }
 
 fn check_name(name: &str) -> Result<(), CliError> {
-    let fits = (1..=64).contains(&name.len())
+    let is_valid = (1..=64).contains(&name.len())
         && name
             .bytes()
             .all(|b| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'_' | b'.'));
-    if fits {
+    if is_valid {
         return Ok(());
     }
     Err(CliError::Usage(format!(
@@ -168,7 +168,8 @@ fn check_name(name: &str) -> Result<(), CliError> {
 /// # Errors
 /// [`CliError::Usage`] naming what is wrong.
 pub fn base_url(text: &str) -> Result<Url, CliError> {
-    let wrong = |why: &str| CliError::Usage(format!("{text:?} is not the URL of a gateway: {why}"));
+    let invalid =
+        |why: &str| CliError::Usage(format!("{text:?} is not the URL of a gateway: {why}"));
     let given = text.trim();
     let host = given.split(['/', ':']).next().unwrap_or_default();
     let url = match (given.contains("://"), host) {
@@ -176,9 +177,9 @@ pub fn base_url(text: &str) -> Result<Url, CliError> {
         (false, "localhost" | "127.0.0.1") => Url::parse(&format!("http://{given}")),
         (false, _) => Url::parse(&format!("https://{given}")),
     };
-    let url = url.map_err(|e| wrong(&e.to_string()))?;
+    let url = url.map_err(|e| invalid(&e.to_string()))?;
     if !matches!(url.scheme(), "http" | "https") {
-        return Err(wrong("it must start with http:// or https://"));
+        return Err(invalid("it must start with http:// or https://"));
     }
     if !url.username().is_empty() || url.password().is_some() {
         // The text is not repeated, because it may be a password.
@@ -187,13 +188,14 @@ pub fn base_url(text: &str) -> Result<Url, CliError> {
         ));
     }
     if url.query().is_some() || url.fragment().is_some() {
-        return Err(wrong("it must not have a query or fragment"));
+        return Err(invalid("it must not have a query or fragment"));
     }
     Ok(url)
 }
 
 /// Normalises the URL of a gateway, under which its credentials are stored: scheme and host in lower case, no
 /// default port, no slash at the end.
+// RENAME key_of normalized_url
 pub fn key_of(url: &Url) -> String {
     url.as_str().trim_end_matches('/').to_owned()
 }
@@ -203,7 +205,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn there_is_always_a_local_and_an_active_one() {
+    fn local_and_active_environments_always_exist() {
         let dir = tempfile::tempdir().unwrap();
         let home = Home::at(dir.path());
         let all = Environments::load(&home).unwrap();
@@ -226,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn fields_of_others_survive_a_change() {
+    fn update_preserves_unknown_fields() {
         let dir = tempfile::tempdir().unwrap();
         let home = Home::at(dir.path());
         std::fs::write(
@@ -242,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn only_urls_of_gateways_are_taken() {
+    fn gateway_urls_are_validated_and_normalized() {
         for bad in [
             "",
             ":6001",
@@ -255,12 +257,12 @@ mod tests {
             let e = base_url(bad).unwrap_err();
             assert!(!e.to_string().contains("u:p"), "{e}");
         }
-        for (given, meant) in [
+        for (given, expected) in [
             ("http://h:80/api/", "http://h/api"),
             ("127.0.0.1:6001", "http://127.0.0.1:6001"),
             ("orama.example.com", "https://orama.example.com"),
         ] {
-            assert_eq!(key_of(&base_url(given).unwrap()), meant);
+            assert_eq!(key_of(&base_url(given).unwrap()), expected);
         }
     }
 }

@@ -135,7 +135,7 @@ pub enum CliError {
     Unhealthy(String),
     #[error("{0}")]
     Failed(String),
-    /// The reader of stdout has gone, which is not an error.
+    /// The reader closed stdout, which is not a failure.
     #[error("stdout is closed")]
     StdoutClosed,
 }
@@ -155,41 +155,41 @@ impl CliError {
     }
 
     /// Adds the position in a file or input that caused the error.
-    pub fn at(self, place: impl std::fmt::Display) -> Self {
+    pub fn at(self, position: impl std::fmt::Display) -> Self {
         match self {
             Self::Api(mut failure) => {
-                failure.message = format!("{place}: {}", failure.message);
+                failure.message = format!("{position}: {}", failure.message);
                 Self::Api(failure)
             }
             Self::Unreachable { url, reason } => Self::Unreachable {
                 url,
-                reason: format!("{reason} ({place})"),
+                reason: format!("{reason} ({position})"),
             },
             Self::BadResponse { url, reason } => Self::BadResponse {
                 url,
-                reason: format!("{reason} ({place})"),
+                reason: format!("{reason} ({position})"),
             },
-            Self::Usage(text) => Self::Usage(format!("{place}: {text}")),
-            Self::Failed(text) => Self::Failed(format!("{place}: {text}")),
-            Self::Build(text) => Self::Build(format!("{place}: {text}")),
+            Self::Usage(text) => Self::Usage(format!("{position}: {text}")),
+            Self::Failed(text) => Self::Failed(format!("{position}: {text}")),
+            Self::Build(text) => Self::Build(format!("{position}: {text}")),
             other => other,
         }
     }
 
-    /// Adds what the error means for the work that was done before.
-    pub fn and(self, what: impl std::fmt::Display) -> Self {
+    /// Appends a note about the state of the work, such as "nothing was imported".
+    pub fn and(self, note: impl std::fmt::Display) -> Self {
         match self {
             Self::Api(mut failure) => {
-                failure.message = format!("{}; {what}", failure.message);
+                failure.message = format!("{}; {note}", failure.message);
                 Self::Api(failure)
             }
             Self::Unreachable { url, reason } => Self::Unreachable {
                 url,
-                reason: format!("{reason}; {what}"),
+                reason: format!("{reason}; {note}"),
             },
-            Self::Interrupted(text) => Self::Interrupted(format!("{text}; {what}")),
-            Self::Build(text) => Self::Build(format!("{text}; {what}")),
-            other => Self::Failed(format!("{other}; {what}")),
+            Self::Interrupted(text) => Self::Interrupted(format!("{text}; {note}")),
+            Self::Build(text) => Self::Build(format!("{text}; {note}")),
+            other => Self::Failed(format!("{other}; {note}")),
         }
     }
 
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn statuses_have_their_exit_codes() {
+    fn http_statuses_map_to_exit_codes() {
         for (status, code, exit) in [
             (400, "VALIDATION_FAILED", Exit::Error),
             (401, "UNAUTHORIZED", Exit::Auth),
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_is_known_not_to_be_made_or_is_not_known() {
+    fn changed_nothing_is_true_only_for_definite_failures() {
         let failure = |status, code, retryable| {
             let CliError::Api(mut failure) = api(status, code) else {
                 unreachable!()

@@ -65,9 +65,9 @@ impl Home {
             Err(e) => return Err(CliError::file("cannot read", path)(e)),
         };
         // The reason names line and column, never the content: it may be a key.
-        let damaged = |place: String| {
+        let damaged = |position: String| {
             CliError::Failed(format!(
-                "{} is damaged ({place}); repair or remove it",
+                "{} is damaged ({position}); repair or remove it",
                 path.display()
             ))
         };
@@ -95,8 +95,8 @@ impl Home {
         Ok(HomeLock(file))
     }
 
-    /// Replaces a file as a whole, so that readers, also after a crash, find either the old or the new
-    /// contents. Mode 0600.
+    /// Replaces a file atomically, so that readers see either the old or the new contents, even after a crash. The mode
+    /// is 0600.
     ///
     /// # Errors
     /// When it cannot be written; the old content is then still there.
@@ -110,7 +110,7 @@ impl Home {
         let mut text =
             serde_json::to_vec_pretty(value).map_err(|e| CliError::Failed(e.to_string()))?;
         text.push(b'\n');
-        // The lock makes this name ours; a leftover of a crash is replaced.
+        // The lock guarantees that no other process uses this name.
         let part = self.0.join(format!(".{name}.part"));
         let _ = fs::remove_file(&part);
         let written = OpenOptions::new()
@@ -137,12 +137,12 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     #[test]
-    fn files_are_private_whole_and_leave_nothing_behind() {
+    fn write_is_private_and_leaves_no_temporary_file() {
         let dir = tempfile::tempdir().unwrap();
         let home = Home::at(dir.path().join("deep/.orama"));
         assert_eq!(home.read::<Vec<u32>>("x.json").unwrap(), Vec::<u32>::new());
         let lock = home.lock().unwrap();
-        // A file that was open to all becomes private with the next write.
+        // A world-readable file becomes private with the next write.
         fs::write(home.path().join("x.json"), "[1]").unwrap();
         fs::set_permissions(home.path().join("x.json"), PermissionsExt::from_mode(0o644)).unwrap();
         home.write(&lock, "x.json", &vec![1, 2, 3]).unwrap();

@@ -17,15 +17,15 @@ use super::target::Variables;
 
 /// A writer whose contents tests can read.
 #[derive(Clone, Default)]
-pub struct Shared(Arc<Mutex<Vec<u8>>>);
+pub struct SharedBuffer(Arc<Mutex<Vec<u8>>>);
 
-impl Shared {
+impl SharedBuffer {
     pub fn text(&self) -> String {
         String::from_utf8(self.0.lock().clone()).unwrap()
     }
 }
 
-impl Write for Shared {
+impl Write for SharedBuffer {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
         self.0.lock().extend_from_slice(bytes);
         Ok(bytes.len())
@@ -36,16 +36,16 @@ impl Write for Shared {
 }
 
 /// The result of a command.
-pub struct Finished {
+pub struct CommandOutcome {
     pub result: Result<(), CliError>,
     pub out: String,
     pub err: String,
     /// The requests to the gateway, if the harness started it.
-    pub asked: Vec<String>,
+    pub requests: Vec<String>,
 }
 
 /// Runs a command line with an API key and an admin token that are stored for `url`.
-pub async fn run(url: &str, words: &[&str]) -> Finished {
+pub async fn run(url: &str, words: &[&str]) -> CommandOutcome {
     let dir = tempfile::tempdir().unwrap();
     let home = Home::at(dir.path());
     Credentials::update(&home, |all| {
@@ -58,37 +58,37 @@ pub async fn run(url: &str, words: &[&str]) -> Finished {
 }
 
 /// Runs a command line with the credentials in this home directory.
-pub async fn run_in(home: Home, url: &str, words: &[&str]) -> Finished {
+pub async fn run_in(home: Home, url: &str, words: &[&str]) -> CommandOutcome {
     let line = ["orama", "--api-url", url]
         .into_iter()
         .chain(words.iter().copied());
     let cli = Cli::try_parse_from(line).unwrap();
     let (mut app, out, err) = app(home, cli.global);
     let result = super::run(&mut app, cli.command).await;
-    Finished {
+    CommandOutcome {
         result,
         out: out.text(),
         err: err.text(),
-        asked: Vec::new(),
+        requests: Vec::new(),
     }
 }
 
 /// Runs a command line with a gateway that returns these responses.
-pub async fn ran(words: &[&str], answers: Vec<(u16, &str)>) -> Finished {
-    let answers = answers
+pub async fn run_mocked(words: &[&str], responses: Vec<(u16, &str)>) -> CommandOutcome {
+    let responses = responses
         .into_iter()
         .map(|(status, body)| (status, body.to_owned()));
-    let server = ScriptedGateway::start(answers.collect()).await;
-    let ran = run(&server.url, words).await;
-    Finished {
-        asked: server.requests(),
-        ..ran
+    let server = ScriptedGateway::start(responses.collect()).await;
+    let outcome = run(&server.url, words).await;
+    CommandOutcome {
+        requests: server.requests(),
+        ..outcome
     }
 }
 
-/// The state that commands use, with their stdout and stderr.
-pub fn app(home: Home, global: super::GlobalArgs) -> (App, Shared, Shared) {
-    let (out, err) = (Shared::default(), Shared::default());
+/// Creates an [`App`], and returns it with its captured stdout and stderr.
+pub fn app(home: Home, global: super::GlobalArgs) -> (App, SharedBuffer, SharedBuffer) {
+    let (out, err) = (SharedBuffer::default(), SharedBuffer::default());
     let app = App {
         home,
         vars: Variables::default(),

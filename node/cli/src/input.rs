@@ -12,14 +12,14 @@ use crate::text;
 pub fn input(data: &str, limit: usize) -> Result<Vec<u8>, CliError> {
     match data.strip_prefix('@') {
         Some("") => Err(CliError::Usage("@ names no file".into())),
-        Some(file) => file_bytes(Path::new(file), limit).map(saved),
-        None if data == "-" => stdin_bytes(limit).map(saved),
+        Some(file) => file_bytes(Path::new(file), limit).map(json_to_utf8),
+        None if data == "-" => stdin_bytes(limit).map(json_to_utf8),
         None => Ok(data.as_bytes().to_vec()),
     }
 }
 
 /// Converts JSON to UTF-8 if an editor saved it in another encoding. Other data is not changed.
-fn saved(bytes: Vec<u8>) -> Vec<u8> {
+fn json_to_utf8(bytes: Vec<u8>) -> Vec<u8> {
     let json = text::decode(&bytes)
         .ok()
         .filter(|text| serde_json::from_str::<IgnoredAny>(text).is_ok())
@@ -44,7 +44,7 @@ mod tests {
             input(&format!("@{}", file.display()), LIMIT).unwrap(),
             b"\xff\n"
         );
-        // A mark that an editor wrote is none of the JSON; of other input every byte is.
+        // A byte order mark is removed from JSON, but kept in any other input.
         std::fs::write(&file, b"\xff\xfe{\0}\0").unwrap();
         assert_eq!(
             input(&format!("@{}", file.display()), LIMIT).unwrap(),

@@ -14,7 +14,7 @@ pub enum Interrupt {
     Elsewhere,
     /// Signals of a test.
     #[cfg(test)]
-    Given(mpsc::Receiver<()>),
+    Scripted(mpsc::Receiver<()>),
 }
 
 impl Interrupt {
@@ -41,7 +41,7 @@ impl Interrupt {
             }
             Self::Elsewhere => std::future::pending().await,
             #[cfg(test)]
-            Self::Given(given) => {
+            Self::Scripted(given) => {
                 if given.recv().await.is_none() {
                     std::future::pending::<()>().await;
                 }

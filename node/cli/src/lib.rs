@@ -126,12 +126,14 @@ pub fn main(node: &NodeStarter) -> ExitCode {
         }
     };
     match cli.command {
-        Command::Dev(args) => served((node.run_dev)(*args)),
-        Command::Node(NodeCommand::Run(args)) => served((node.run_node)(*args)),
-        Command::Node(NodeCommand::Recover(args)) => served((node.recover)(args).and_then(print)),
+        Command::Dev(args) => node_exit_code((node.run_dev)(*args)),
+        Command::Node(NodeCommand::Run(args)) => node_exit_code((node.run_node)(*args)),
+        Command::Node(NodeCommand::Recover(args)) => {
+            node_exit_code((node.recover)(args).and_then(print))
+        }
         command => {
             let mut out = Output::standard(cli.global.json);
-            match call(cli.global, command, &mut out) {
+            match run_blocking(cli.global, command, &mut out) {
                 Ok(()) => ExitCode::SUCCESS,
                 Err(error) => match error.exit() {
                     Some(exit) => {
@@ -149,7 +151,7 @@ fn print(text: String) -> anyhow::Result<()> {
     Ok(Output::standard(false).raw(text.as_bytes())?)
 }
 
-fn served(result: anyhow::Result<()>) -> ExitCode {
+fn node_exit_code(result: anyhow::Result<()>) -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -160,7 +162,7 @@ fn served(result: anyhow::Result<()>) -> ExitCode {
     }
 }
 
-fn call(global: GlobalArgs, command: Command, out: &mut Output) -> Result<(), CliError> {
+fn run_blocking(global: GlobalArgs, command: Command, out: &mut Output) -> Result<(), CliError> {
     let mut app = App {
         home: Home::from_env()?,
         vars: Variables::from_env()?,

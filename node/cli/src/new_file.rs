@@ -9,8 +9,8 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 
 use super::error::CliError;
 
-/// Names that are tried for an unfinished file. A process that was killed leaves one behind.
-const NAMES: u32 = 16;
+/// How many temporary names are tried. A killed process leaves its file behind.
+const NAME_ATTEMPTS: u32 = 16;
 
 /// The file to write.
 pub struct Target {
@@ -25,8 +25,8 @@ pub struct Target {
 impl Target {
     /// Checks before any request to the gateway whether the file can be written. `example` is a file name for
     /// the error when the path is a directory.
-    pub fn of(given: &Path, force: bool, example: &str) -> Result<Self, CliError> {
-        let usage = |what: String| Err(CliError::Usage(format!("{}{what}", given.display())));
+    pub fn check(given: &Path, force: bool, example: &str) -> Result<Self, CliError> {
+        let usage = |problem: String| Err(CliError::Usage(format!("{}{problem}", given.display())));
         let meta = match fs::symlink_metadata(given) {
             Err(e) if e.kind() == ErrorKind::NotFound => None,
             Err(e) => return Err(CliError::file("cannot access", given)(e)),
@@ -90,13 +90,13 @@ pub struct PartialFile(pub PathBuf);
 
 impl PartialFile {
     /// Creates the file in the target's directory, so that it can be renamed.
-    pub fn create(target: &Target, ending: &str) -> Result<(Self, File), CliError> {
+    pub fn create(target: &Target, extension: &str) -> Result<(Self, File), CliError> {
         let name = target.file.file_name().unwrap_or_default();
         let mut tried = 0;
         loop {
             let mut hidden = std::ffi::OsString::from(".");
             hidden.push(name);
-            hidden.push(format!(".{}-{tried}.{ending}", std::process::id()));
+            hidden.push(format!(".{}-{tried}.{extension}", std::process::id()));
             let path = target.file.with_file_name(hidden);
             let mut options = OpenOptions::new();
             let made = options
@@ -106,7 +106,9 @@ impl PartialFile {
                 .open(&path);
             match made {
                 Ok(file) => return Ok((Self(path), file)),
-                Err(e) if e.kind() == ErrorKind::AlreadyExists && tried < NAMES => tried += 1,
+                Err(e) if e.kind() == ErrorKind::AlreadyExists && tried < NAME_ATTEMPTS => {
+                    tried += 1
+                }
                 Err(e) => {
                     return Err(CliError::file("cannot write to directory", target.dir())(e));
                 }
@@ -127,8 +129,8 @@ impl PartialFile {
                 })
                 .and_then(|()| fs::rename(&self.0, file))
         } else {
-            // A file that has come since is not replaced either.
-            put_beside(&self.0, file, &RENAME_METHODS)
+            // Never replace a file that was created after the check.
+            rename_no_replace(&self.0, file, &RENAME_METHODS)
         };
         moved
             .and_then(|()| File::open(target.dir())?.sync_all())
@@ -140,13 +142,13 @@ impl PartialFile {
 type RenameMethod = fn(&Path, &Path) -> io::Result<()>;
 
 /// Tried in order, because not every file system supports all of them.
-const RENAME_METHODS: [RenameMethod; 3] = [renamed, linked, reserved];
+const RENAME_METHODS: [RenameMethod; 3] = [by_renameat, by_hard_link, by_placeholder];
 
 /// Renames `from` to `to` by the first method that works. An existing file stays.
-fn put_beside(from: &Path, to: &Path, ways: &[RenameMethod]) -> io::Result<()> {
+fn rename_no_replace(from: &Path, to: &Path, methods: &[RenameMethod]) -> io::Result<()> {
     let mut result = Err(ErrorKind::Unsupported.into());
-    for way in ways {
-        result = way(from, to);
+    for method in methods {
+        result = method(from, to);
         match &result {
             Err(e) if e.kind() != ErrorKind::AlreadyExists => {}
             _ => break,
@@ -155,17 +157,17 @@ fn put_beside(from: &Path, to: &Path, ways: &[RenameMethod]) -> io::Result<()> {
     result
 }
 
-fn renamed(from: &Path, to: &Path) -> io::Result<()> {
+fn by_renameat(from: &Path, to: &Path) -> io::Result<()> {
     Ok(renameat_with(CWD, from, CWD, to, RenameFlags::NOREPLACE)?)
 }
 
 /// Adds the new name. The old one is deleted when the part is dropped.
-fn linked(from: &Path, to: &Path) -> io::Result<()> {
+fn by_hard_link(from: &Path, to: &Path) -> io::Result<()> {
     fs::hard_link(from, to)
 }
 
 /// Creates an empty file with the new name and then replaces it, so that only a file of ours is replaced.
-fn reserved(from: &Path, to: &Path) -> io::Result<()> {
+fn by_placeholder(from: &Path, to: &Path) -> io::Result<()> {
     OpenOptions::new().create_new(true).write(true).open(to)?;
     fs::rename(from, to).inspect_err(|_| {
         let _ = fs::remove_file(to);
@@ -191,36 +193,36 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_came_meanwhile_is_not_replaced() {
+    fn concurrently_created_file_is_not_replaced() {
         fn unsupported(_: &Path, _: &Path) -> io::Result<()> {
             Err(ErrorKind::InvalidInput.into())
         }
         let dir = tempfile::tempdir().unwrap();
         let (from, to) = (dir.path().join("part"), dir.path().join("a.db"));
         let text = |path: &Path| fs::read_to_string(path).unwrap();
-        for ways in [
+        for methods in [
             &RENAME_METHODS[..],
-            &[unsupported, linked, reserved],
-            &[unsupported, unsupported, reserved],
+            &[unsupported, by_hard_link, by_placeholder],
+            &[unsupported, unsupported, by_placeholder],
         ] {
             fs::write(&from, "new").unwrap();
             fs::write(&to, "somebody's").unwrap();
-            let error = put_beside(&from, &to, ways).unwrap_err();
+            let error = rename_no_replace(&from, &to, methods).unwrap_err();
             assert_eq!(error.kind(), ErrorKind::AlreadyExists);
             assert_eq!(
                 (text(&from), text(&to)),
                 ("new".into(), "somebody's".into())
             );
             fs::remove_file(&to).unwrap();
-            put_beside(&from, &to, ways).unwrap();
+            rename_no_replace(&from, &to, methods).unwrap();
             assert_eq!(text(&to), "new");
             drop(PartialFile(from.clone()));
             fs::remove_file(&to).unwrap();
             assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
-            // What cannot be published leaves no empty file.
-            put_beside(&from, &to, ways).unwrap_err();
+            // A failed rename leaves no empty file.
+            rename_no_replace(&from, &to, methods).unwrap_err();
             assert!(!to.exists());
         }
-        assert!(put_beside(&from, &to, &[unsupported]).is_err());
+        assert!(rename_no_replace(&from, &to, &[unsupported]).is_err());
     }
 }

@@ -14,8 +14,8 @@ pub struct Output {
     json: bool,
     /// Whether stdout is a terminal, which would interpret control characters.
     terminal: bool,
-    /// Whether something of the result was printed.
-    begun: bool,
+    /// Whether any part of the result was printed.
+    has_printed: bool,
     out: Box<dyn Write>,
     err: Box<dyn Write>,
 }
@@ -31,12 +31,12 @@ impl Output {
         }
     }
 
-    /// Uses any two writers, which are no terminals.
+    /// Uses two writers that are not terminals.
     pub fn to(json: bool, out: impl Write + 'static, err: impl Write + 'static) -> Self {
         Self {
             json,
             terminal: false,
-            begun: false,
+            has_printed: false,
             out: Box::new(out),
             err: Box::new(err),
         }
@@ -50,9 +50,9 @@ impl Output {
     /// Prints a line of the result.
     ///
     /// # Errors
-    /// [`CliError::StdoutClosed`] when the reader has gone.
+    /// [`CliError::StdoutClosed`] when the reader has closed the pipe.
     pub fn line(&mut self, line: impl Display) -> Result<(), CliError> {
-        self.begun = true;
+        self.has_printed = true;
         let result = writeln!(self.out, "{line}").and_then(|()| self.out.flush());
         stdout_result(result)
     }
@@ -72,7 +72,7 @@ impl Output {
     /// Prints bytes unchanged, with a line end if they have none. On a terminal, control characters in JSON are
     /// escaped, which means the same to a program.
     pub fn raw(&mut self, bytes: &[u8]) -> Result<(), CliError> {
-        self.begun = true;
+        self.has_printed = true;
         let end: &[u8] = if bytes.ends_with(b"\n") { b"" } else { b"\n" };
         let bytes = match self.json && self.terminal {
             true => Cow::Owned(escaped(&String::from_utf8_lossy(bytes)).into_bytes()),
@@ -115,8 +115,8 @@ impl Output {
     /// Prints an error with its hint. With `--json` the error also goes to stdout, unless a result was already printed:
     /// scripts expect a single JSON value.
     pub fn failure(&mut self, error: &CliError) {
-        if self.json && !self.begun {
-            // Whoever reads it may have gone.
+        if self.json && !self.has_printed {
+            // The reader may have closed the pipe.
             let _ = self.value(&error.as_json());
         }
         let _ = writeln!(self.err, "error: {}", printable(&error.to_string()));
@@ -125,8 +125,8 @@ impl Output {
         }
     }
 
-    /// Prints a question. The answer is read elsewhere.
-    pub fn ask(&mut self, question: impl Display) {
+    /// Prints a prompt. The caller reads the reply.
+    pub fn prompt(&mut self, question: impl Display) {
         let _ = write!(self.err, "{question}");
         let _ = self.err.flush();
     }
@@ -143,8 +143,8 @@ fn stdout_result(result: std::io::Result<()>) -> Result<(), CliError> {
     })
 }
 
-/// Removes control characters and others that make text look different from what it is. Names and logged lines
-/// must not move the terminal's cursor or reverse the text beside them. Line ends and tabs stay.
+/// Escapes control characters and other misleading characters. Names and log lines must not move the terminal's cursor
+/// or reverse adjacent text. Newlines and tabs are kept.
 pub fn printable(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for c in text.chars() {
@@ -197,7 +197,7 @@ pub fn short_time(at: orama_proto::Timestamp) -> String {
     orama_proto::Timestamp(at.secs().saturating_mul(1_000_000)).to_string()
 }
 
-/// When something was last used, or `-` when that is not known to have happened.
+/// The time of the last use, or `-` if none is recorded.
 pub fn last_used(at: Option<orama_proto::Timestamp>) -> String {
     at.map_or_else(|| "-".to_owned(), short_time)
 }
@@ -207,10 +207,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn terminal_controls_are_shown_and_not_obeyed() {
+    fn control_characters_are_escaped() {
         assert_eq!(printable("a\x1b[2Jb\tc\nd\r"), "a\\u{1b}[2Jb\tc\nd\\r");
         assert_eq!(printable("\u{9b}31m\x7f"), "\\u{9b}31m\\u{7f}");
-        // What turns text around, or cannot be seen.
+        // Bidirectional overrides and invisible characters.
         for c in "\u{202a}\u{202e}\u{2066}\u{2069}\u{200f}\u{61c}\u{200b}\u{feff}\u{2028}".chars() {
             let text = format!("admin{c}");
             assert_eq!(printable(&text), format!("admin{}", c.escape_unicode()));
@@ -220,13 +220,13 @@ mod tests {
     }
 
     #[test]
-    fn json_on_a_terminal_moves_no_cursor_and_stays_the_same() {
-        use crate::harness::Shared;
+    fn json_on_a_terminal_is_escaped_without_changing_its_value() {
+        use crate::harness::SharedBuffer;
         let text = "\u{9b}2J\u{7f}\u{202e}\u{e0041}é \u{200d}\u{1b}";
         let body = serde_json::json!({ "t": text });
-        let said = |json: bool, terminal: bool, bytes: &[u8]| {
-            let out = Shared::default();
-            let output = Output::to(json, out.clone(), Shared::default());
+        let printed = |json: bool, terminal: bool, bytes: &[u8]| {
+            let out = SharedBuffer::default();
+            let output = Output::to(json, out.clone(), SharedBuffer::default());
             let mut output = if terminal {
                 output.on_terminal()
             } else {
@@ -235,9 +235,9 @@ mod tests {
             output.raw(bytes).unwrap();
             out.text()
         };
-        let came = format!("{body:#}\n");
-        assert!(came.contains('\u{9b}'));
-        let shown = said(true, true, came.as_bytes());
+        let original = format!("{body:#}\n");
+        assert!(original.contains('\u{9b}'));
+        let shown = printed(true, true, original.as_bytes());
         assert!(
             !shown.chars().any(|c| is_misleading(c) && c != '\n'),
             "{shown}"
@@ -250,12 +250,12 @@ mod tests {
             serde_json::from_str::<serde_json::Value>(&shown).unwrap(),
             body
         );
-        // Elsewhere, and of what a function answers, every byte is as it came.
-        assert_eq!(said(true, false, came.as_bytes()), came);
-        assert_eq!(said(false, true, came.as_bytes()), came);
-        assert_eq!(said(true, true, b"\x9b\x1b[2J"), "\u{fffd}\\u001b[2J\n");
-        let out = Shared::default();
-        let mut output = Output::to(true, out.clone(), Shared::default()).on_terminal();
+        // Output to a pipe, and a function's own output, are not escaped.
+        assert_eq!(printed(true, false, original.as_bytes()), original);
+        assert_eq!(printed(false, true, original.as_bytes()), original);
+        assert_eq!(printed(true, true, b"\x9b\x1b[2J"), "\u{fffd}\\u001b[2J\n");
+        let out = SharedBuffer::default();
+        let mut output = Output::to(true, out.clone(), SharedBuffer::default()).on_terminal();
         output.value(&body).unwrap();
         assert!(!out.text().contains('\u{9b}'));
     }

@@ -10,13 +10,13 @@ use super::App;
 use super::error::CliError;
 use super::target::Token;
 
-/// Longest line that is read as an answer.
+/// The size limit of a reply to a prompt.
 const LINE_MAX_BYTES: u64 = 64 * 1024;
 
 /// Asks for confirmation before something is deleted.
 ///
 /// # Errors
-/// When the answer is not yes, or nobody can be asked.
+/// When the user does not confirm, or stdin is not a terminal.
 pub async fn confirm(app: &mut App, force: bool, question: &str) -> Result<(), CliError> {
     confirm_unless(app, force, "--force", question).await
 }
@@ -36,9 +36,9 @@ pub async fn confirm_unless(
             "cannot ask for confirmation because stdin is not a terminal; add {flag}"
         )));
     }
-    app.out.ask(format_args!("{question} [y/N] "));
-    let answer = line().await?;
-    match answer.trim().to_ascii_lowercase().as_str() {
+    app.out.prompt(format_args!("{question} [y/N] "));
+    let reply = line().await?;
+    match reply.trim().to_ascii_lowercase().as_str() {
         "y" | "yes" => Ok(()),
         _ => Err(CliError::Failed("cancelled".into())),
     }
@@ -48,18 +48,18 @@ pub async fn confirm_unless(
 pub async fn credential(app: &mut App, question: &str) -> Result<Token, CliError> {
     let terminal = std::io::stdin().is_terminal();
     let hidden = terminal && {
-        app.out.ask(format_args!("{question}: "));
+        app.out.prompt(format_args!("{question}: "));
         echo(false)
     };
-    let answer = tokio::select! {
-        answer = line() => answer,
+    let reply = tokio::select! {
+        reply = line() => reply,
         _ = tokio::signal::ctrl_c(), if hidden => Err(CliError::Failed("cancelled".into())),
     };
     if hidden {
         echo(true);
         app.out.progress("");
     }
-    let text = Zeroizing::new(answer?.trim().to_owned());
+    let text = Zeroizing::new(reply?.trim().to_owned());
     if text.is_empty() {
         return Err(CliError::Usage("no credential was given".into()));
     }

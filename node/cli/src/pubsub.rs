@@ -25,7 +25,7 @@ use super::table::Table;
 
 const ALLOWED: [&str; 2] = ["pubsub", "allowed"];
 
-/// Gateways send a ping every 30 s, so one that is silent for longer is gone.
+/// Gateways ping every 30 s, so a longer silence means that the connection is dead.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(75);
 /// The first and the longest pause before a broken connection is opened again.
 const RECONNECT_DELAY: Duration = Duration::from_millis(250);
@@ -47,9 +47,9 @@ pub async fn run(app: &mut App, command: PubsubCommand) -> Result<(), CliError> 
             let body = PublishRequest { topic, data_base64 };
             let client = app.client()?;
             let path = ["pubsub", "publish"];
-            let answer = client.json(Method::POST, &path, &body).await?;
+            let response = client.json(Method::POST, &path, &body).await?;
             match app.out.json() {
-                true => app.out.raw(&answer.body),
+                true => app.out.raw(&response.body),
                 false => Ok(()),
             }
         }
@@ -59,29 +59,29 @@ pub async fn run(app: &mut App, command: PubsubCommand) -> Result<(), CliError> 
         }
         PubsubCommand::Allow { pattern, publish } => {
             let open = OpenTopic { pattern, publish };
-            let answer = app.client()?.json(Method::PUT, &ALLOWED, &open).await?;
-            show_allowed(app, &answer)
+            let response = app.client()?.json(Method::PUT, &ALLOWED, &open).await?;
+            show_allowed(app, &response)
         }
         PubsubCommand::Deny { pattern } => {
             let query = [("pattern", pattern.as_str())];
-            let answer = app.client()?.delete_where(&ALLOWED, &query).await?;
-            show_allowed(app, &answer)
+            let response = app.client()?.delete_with_query(&ALLOWED, &query).await?;
+            show_allowed(app, &response)
         }
         PubsubCommand::Allowed => {
-            let answer = app.client()?.get(&ALLOWED, &[]).await?;
-            show_allowed(app, &answer)
+            let response = app.client()?.get(&ALLOWED, &[]).await?;
+            show_allowed(app, &response)
         }
     }
 }
 
-fn show_allowed(app: &mut App, answer: &Response) -> Result<(), CliError> {
+fn show_allowed(app: &mut App, response: &Response) -> Result<(), CliError> {
     if app.out.json() {
-        return app.out.raw(&answer.body);
+        return app.out.raw(&response.body);
     }
     let mut table = Table::new(&["TOPICS", "USERS MAY"]);
-    for OpenTopic { pattern, publish } in answer.parse::<OpenTopicList>()?.allowed {
-        let may = if publish { "listen, publish" } else { "listen" };
-        table.row([pattern, may.to_owned()]);
+    for OpenTopic { pattern, publish } in response.parse::<OpenTopicList>()?.allowed {
+        let permissions = if publish { "listen, publish" } else { "listen" };
+        table.row([pattern, permissions.to_owned()]);
     }
     app.out.table(&table, "No topics are open to end users.")
 }
@@ -125,7 +125,7 @@ async fn print(app: &mut App, socket: &mut Socket) -> Result<String, CliError> {
         let frame = match timeout(SILENCE_TIMEOUT, socket.next()).await {
             Ok(Some(Ok(Message::Text(frame)))) => frame,
             Ok(Some(Ok(Message::Close(reason)))) => {
-                // The answer to it is on its way already.
+                // Flush the close reply, which the library has already queued.
                 let _ = socket.flush().await;
                 let why = reason.map(|reason| reason.reason.to_string());
                 let why = why.filter(|why| !why.is_empty());
@@ -194,15 +194,19 @@ mod tests {
     #[tokio::test]
     async fn a_message_is_published() {
         let words = ["pubsub", "publish", "calls:ada", "-1"];
-        let ran = harness::ran(&words, vec![(200, r#"{"status":"ok"}"#)]).await;
-        ran.result.unwrap();
-        assert!(ran.asked[0].starts_with("POST /v1/pubsub/publish "));
+        let outcome = harness::run_mocked(&words, vec![(200, r#"{"status":"ok"}"#)]).await;
+        outcome.result.unwrap();
+        assert!(outcome.requests[0].starts_with("POST /v1/pubsub/publish "));
         let body = r#"{"topic":"calls:ada","data_base64":"LTE="}"#;
-        assert!(ran.asked[0].ends_with(body), "{}", ran.asked[0]);
+        assert!(
+            outcome.requests[0].ends_with(body),
+            "{}",
+            outcome.requests[0]
+        );
     }
 
     #[tokio::test]
-    async fn messages_are_printed_over_broken_connections() {
+    async fn subscribe_reconnects_after_a_dropped_connection() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let dir = tempfile::tempdir().unwrap();
@@ -228,12 +232,12 @@ mod tests {
             }
             interrupt.send(()).await.unwrap();
         };
-        let subscribed = subscribe(&mut app, "t", Interrupt::Given(given));
+        let subscribed = subscribe(&mut app, "t", Interrupt::Scripted(given));
         let (subscribed, ()) = tokio::join!(subscribed, gateway);
         subscribed.unwrap();
-        let said = err.text();
+        let stderr = err.text();
         for part in ["up to 3 messages were dropped here", "Reconnected."] {
-            assert!(said.contains(part), "{said}");
+            assert!(stderr.contains(part), "{stderr}");
         }
     }
 }

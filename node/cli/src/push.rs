@@ -60,7 +60,7 @@ pub struct SetArgs {
 
 pub async fn run(app: &mut App, command: PushCommand) -> Result<(), CliError> {
     let PushCommand::Config(command) = command;
-    let answer = match command {
+    let response = match command {
         ConfigCommand::Set(args) => {
             if args.ntfy_token.as_deref() == Some("-") && args.expo_token.as_deref() == Some("-") {
                 let text = "only one token can be read from stdin; pass the other in a file";
@@ -71,26 +71,26 @@ pub async fn run(app: &mut App, command: PushCommand) -> Result<(), CliError> {
                 ntfy_auth_token: token(args.ntfy_token, args.ntfy_token_file)?,
                 expo_access_token: token(args.expo_token, args.expo_token_file)?,
             };
-            let answer = app.client()?.json(Method::PUT, PATH, &body).await;
+            let response = app.client()?.json(Method::PUT, PATH, &body).await;
             body.ntfy_auth_token.zeroize();
             body.expo_access_token.zeroize();
-            answer?
+            response?
         }
         ConfigCommand::Get => app.client()?.get(PATH, &[]).await?,
         ConfigCommand::Clear { force } => {
             let client = app.client()?;
             prompt::confirm(app, force, "Remove the namespace's push settings?").await?;
-            let answer = client.delete(PATH).await?;
+            let response = client.delete(PATH).await?;
             return match app.out.json() {
-                true => app.out.raw(&answer.body),
+                true => app.out.raw(&response.body),
                 false => app.out.line("Push settings removed."),
             };
         }
     };
     if app.out.json() {
-        return app.out.raw(&answer.body);
+        return app.out.raw(&response.body);
     }
-    let config: PushConfig = answer.parse()?;
+    let config: PushConfig = response.parse()?;
     let set = |set| if set { "set" } else { "not set" };
     let url = config.ntfy_base_url.as_deref().unwrap_or("not set");
     app.out.line(format!("ntfy server:        {url}"))?;
@@ -99,7 +99,7 @@ pub async fn run(app: &mut App, command: PushCommand) -> Result<(), CliError> {
     app.out.line(format!("Expo access token:  {}", set(expo)))
 }
 
-/// The token from the argument, or from stdin or a file without the line end there.
+/// Takes the token from the argument, stdin or a file. Input from stdin or a file is trimmed.
 fn token(given: Option<String>, file: Option<PathBuf>) -> Result<Option<String>, CliError> {
     let bytes = match (given, file) {
         (Some(given), _) if given != "-" => return Ok(Some(given)),
@@ -119,12 +119,12 @@ fn token(given: Option<String>, file: Option<PathBuf>) -> Result<Option<String>,
 
 #[cfg(test)]
 mod tests {
-    use crate::harness::ran;
+    use crate::harness::run_mocked;
 
     const CONFIG: &str = r#"{"namespace":"n","ntfy_base_url":"https://ntfy.sh","has_ntfy_auth_token":true,"has_expo_access_token":false}"#;
 
     #[tokio::test]
-    async fn what_is_given_is_sent_and_shown_without_credentials() {
+    async fn config_sends_given_settings_and_never_prints_tokens() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("token");
         std::fs::write(&file, "tk_1\n").unwrap();
@@ -138,26 +138,26 @@ mod tests {
             "--ntfy-token-file",
             file,
         ];
-        let set = ran(&words, vec![(200, CONFIG)]).await;
+        let set = run_mocked(&words, vec![(200, CONFIG)]).await;
         set.result.unwrap();
         assert_eq!(
             set.out,
             "ntfy server:        https://ntfy.sh\nntfy token:         set\nExpo access token:  not set\n"
         );
-        let asked = &set.asked[0];
-        assert!(asked.starts_with("PUT /v1/push/config "), "{asked}");
+        let request = &set.requests[0];
+        assert!(request.starts_with("PUT /v1/push/config "), "{request}");
         let body = r#"{"ntfy_base_url":"https://ntfy.sh","ntfy_auth_token":"tk_1"}"#;
-        assert!(asked.ends_with(body), "{asked}");
+        assert!(request.ends_with(body), "{request}");
 
         let words = ["push", "config", "set", "--expo-token", ""];
-        let cleared = ran(&words, vec![(200, CONFIG)]).await;
-        assert!(cleared.asked[0].ends_with(r#"{"expo_access_token":""}"#));
-        let gone = ran(
+        let cleared = run_mocked(&words, vec![(200, CONFIG)]).await;
+        assert!(cleared.requests[0].ends_with(r#"{"expo_access_token":""}"#));
+        let removed = run_mocked(
             &["push", "config", "clear", "--force"],
             vec![(200, r#"{"status":"cleared"}"#)],
         )
         .await;
-        assert_eq!(gone.out, "Push settings removed.\n");
-        assert!(gone.asked[0].starts_with("DELETE /v1/push/config "));
+        assert_eq!(removed.out, "Push settings removed.\n");
+        assert!(removed.requests[0].starts_with("DELETE /v1/push/config "));
     }
 }

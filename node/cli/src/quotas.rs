@@ -8,7 +8,7 @@ use orama_proto::quotas::Limit;
 use reqwest::Method;
 
 use super::App;
-use super::admin::{Viewer, named, operator};
+use super::admin::{Viewer, namespace_argument, operator};
 use super::client::Response;
 use super::error::CliError;
 use super::table::Table;
@@ -76,7 +76,7 @@ impl LimitsArgs {
 
 async fn send(app: &mut App, args: &LimitsArgs) -> Result<Response, CliError> {
     let limits = args.changes()?;
-    let name = named(app, args.name.as_deref())?;
+    let name = namespace_argument(app, args.name.as_deref())?;
     let path = match (&name, args.defaults) {
         (Some(name), false) => vec!["admin", "namespaces", name.as_str(), "limits"],
         (None, true) => vec!["admin", "limits"],
@@ -92,7 +92,7 @@ async fn send(app: &mut App, args: &LimitsArgs) -> Result<Response, CliError> {
         }
     };
     if limits.is_empty() && name.is_some() {
-        return match Viewer::of(app, name.as_ref())? {
+        return match Viewer::resolve(app, name.as_ref())? {
             Viewer::Operator(client) => client.get(&path, &[]).await,
             Viewer::Tenant(client) => client.get(&OWN_LIMITS, &[]).await,
         };

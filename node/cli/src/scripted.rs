@@ -13,20 +13,20 @@ type ScriptedResponse = (u16, String);
 
 /// The responses that are left. The gateway stops after the last one.
 struct Script {
-    answers: VecDeque<ScriptedResponse>,
-    /// For requests that only read, if these have a list of their own.
+    responses: VecDeque<ScriptedResponse>,
+    /// A separate script for GET requests, if any.
     reads: Option<VecDeque<ScriptedResponse>>,
 }
 
 impl Script {
-    fn is_over(&self) -> bool {
-        self.answers.is_empty() && self.reads.as_ref().is_none_or(VecDeque::is_empty)
+    fn is_finished(&self) -> bool {
+        self.responses.is_empty() && self.reads.as_ref().is_none_or(VecDeque::is_empty)
     }
 
-    fn answer(&mut self, request: &str) -> Option<ScriptedResponse> {
+    fn respond(&mut self, request: &str) -> Option<ScriptedResponse> {
         match &mut self.reads {
             Some(reads) if request.starts_with("GET ") => reads.pop_front(),
-            _ => self.answers.pop_front(),
+            _ => self.responses.pop_front(),
         }
     }
 }
@@ -38,15 +38,15 @@ pub struct ScriptedGateway {
 }
 
 impl ScriptedGateway {
-    pub async fn start(answers: Vec<ScriptedResponse>) -> Self {
-        Self::with_headers(answers, String::new()).await
+    pub async fn start(responses: Vec<ScriptedResponse>) -> Self {
+        Self::with_headers(responses, String::new()).await
     }
 
-    pub async fn with_headers(answers: Vec<ScriptedResponse>, headers: String) -> Self {
-        let answers = answers.into();
-        Self::follow(
+    pub async fn with_headers(responses: Vec<ScriptedResponse>, headers: String) -> Self {
+        let responses = responses.into();
+        Self::serve(
             Script {
-                answers,
+                responses,
                 reads: None,
             },
             headers,
@@ -56,32 +56,35 @@ impl ScriptedGateway {
 
     /// Uses a separate script for GET requests, for commands that poll while they wait for another response. A request
     /// gets no response once its script is empty.
-    pub async fn with_reads(answers: Vec<ScriptedResponse>, reads: Vec<ScriptedResponse>) -> Self {
-        let (answers, reads) = (answers.into(), Some(reads.into()));
-        Self::follow(Script { answers, reads }, String::new()).await
+    pub async fn with_reads(
+        responses: Vec<ScriptedResponse>,
+        reads: Vec<ScriptedResponse>,
+    ) -> Self {
+        let (responses, reads) = (responses.into(), Some(reads.into()));
+        Self::serve(Script { responses, reads }, String::new()).await
     }
 
-    async fn follow(script: Script, headers: String) -> Self {
+    async fn serve(script: Script, headers: String) -> Self {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let requests = Arc::new(Mutex::new(Vec::new()));
-        let served = Arc::new(Served {
+        let state = Arc::new(ServerState {
             script: Mutex::new(script),
             headers,
             requests: Arc::clone(&requests),
-            over: Notify::new(),
+            finished: Notify::new(),
         });
         tokio::spawn(async move {
-            if served.script.lock().is_over() {
+            if state.script.lock().is_finished() {
                 return;
             }
             loop {
                 tokio::select! {
                     biased;
-                    () = served.over.notified() => return,
-                    // Side by side: a client may open a connection that it does not use.
-                    came = listener.accept() => {
-                        tokio::spawn(Arc::clone(&served).answer(came.unwrap().0));
+                    () = state.finished.notified() => return,
+                    // Serve connections concurrently, because a client may open one and not use it.
+                    accepted = listener.accept() => {
+                        tokio::spawn(Arc::clone(&state).respond(accepted.unwrap().0));
                     }
                 }
             }
@@ -94,39 +97,39 @@ impl ScriptedGateway {
     }
 }
 
-/// What the tasks of a gateway's connections share.
-struct Served {
+/// The state that all connection tasks share.
+struct ServerState {
     script: Mutex<Script>,
     headers: String,
     requests: Arc<Mutex<Vec<String>>>,
-    over: Notify,
+    finished: Notify,
 }
 
-impl Served {
-    async fn answer(self: Arc<Self>, mut socket: TcpStream) {
+impl ServerState {
+    async fn respond(self: Arc<Self>, mut socket: TcpStream) {
         let request = read_request(&mut socket).await;
         // A client that only checks for a listener sends nothing.
         if request.is_empty() {
             return;
         }
-        let (answer, over) = {
+        let (response, finished) = {
             let mut script = self.script.lock();
-            (script.answer(&request), script.is_over())
+            (script.respond(&request), script.is_finished())
         };
-        if over {
-            self.over.notify_one();
+        if finished {
+            self.finished.notify_one();
         }
-        let Some((status, body)) = answer else {
+        let Some((status, body)) = response else {
             return;
         };
         self.requests.lock().push(request);
         let headers = &self.headers;
-        let answer = format!(
+        let response = format!(
             "HTTP/1.1 {status} X\r\nconnection: close\r\nx-request-id: hdr\r\nx-duration-ms: 7\r\n{headers}content-length: {}\r\n\r\n{body}",
             body.len()
         );
-        // A client may have gone.
-        let _ = socket.write_all(answer.as_bytes()).await;
+        // The client may have disconnected.
+        let _ = socket.write_all(response.as_bytes()).await;
         let _ = socket.shutdown().await;
     }
 }

@@ -11,7 +11,7 @@ use zeroize::{Zeroize, Zeroizing};
 use super::App;
 use super::args::SecretsCommand;
 use super::error::CliError;
-use super::logs::missing;
+use super::logs::silent_nodes_warning;
 use super::output::last_used;
 use super::prompt;
 use super::table::Table;
@@ -24,37 +24,37 @@ pub async fn run(app: &mut App, command: SecretsCommand) -> Result<(), CliError>
             from_file,
         } => {
             if name.contains('=') {
-                // The name of this error would have the value in it.
+                // The usual error for an invalid name would print the secret value.
                 return Err(CliError::Usage(
                     "name and value are separate arguments: `orama function secrets set NAME VALUE`".into(),
                 ));
             }
-            let name = checked(&name)?;
-            let value = value_of(value, from_file)?;
+            let name = parse_name(&name)?;
+            let value = read_value(value, from_file)?;
             let client = app.client()?;
             let mut body = SetSecretRequest {
                 name: name.to_string(),
                 value: value.to_string(),
             };
             let path = ["functions", "secrets"];
-            let answer = client.json(Method::PUT, &path, &body).await;
+            let response = client.json(Method::PUT, &path, &body).await;
             body.value.zeroize();
-            let answer = answer?;
+            let response = response?;
             if app.out.json() {
-                return app.out.raw(&answer.body);
+                return app.out.raw(&response.body);
             }
             app.out.line(format!("Secret \"{name}\" set successfully."))
         }
         SecretsCommand::List { used } => {
             let client = app.client()?;
             let query: &[_] = if used { &[("used", "1")] } else { &[] };
-            let answer = client.get(&["functions", "secrets"], query).await?;
+            let response = client.get(&["functions", "secrets"], query).await?;
             if app.out.json() {
-                return app.out.raw(&answer.body);
+                return app.out.raw(&response.body);
             }
-            let list: SecretList = answer.parse()?;
+            let list: SecretList = response.parse()?;
             if used {
-                if let Some(text) = missing(&list.silent) {
+                if let Some(text) = silent_nodes_warning(&list.silent) {
                     app.out.warn(text);
                 }
                 let mut table = Table::new(&["NAME", "LAST USED"]);
@@ -74,27 +74,27 @@ pub async fn run(app: &mut App, command: SecretsCommand) -> Result<(), CliError>
             Ok(())
         }
         SecretsCommand::Delete { name, force } => {
-            let name = checked(&name)?;
+            let name = parse_name(&name)?;
             let client = app.client()?;
             let question = format!("Delete secret {name:?}?");
             prompt::confirm(app, force, &question).await?;
             let path = ["functions", "secrets", name.as_str()];
-            let answer = client.delete(&path).await?;
+            let response = client.delete(&path).await?;
             if app.out.json() {
-                return app.out.raw(&answer.body);
+                return app.out.raw(&response.body);
             }
-            let message = answer.parse::<Message>().map(|m| m.message);
+            let message = response.parse::<Message>().map(|m| m.message);
             app.out
                 .line(message.unwrap_or_else(|_| "Secret deleted".into()))
         }
     }
 }
 
-fn checked(name: &str) -> Result<SecretName, CliError> {
+fn parse_name(name: &str) -> Result<SecretName, CliError> {
     SecretName::parse(name).map_err(|e| CliError::Usage(e.to_string()))
 }
 
-fn value_of(
+fn read_value(
     value: Option<String>,
     from_file: Option<PathBuf>,
 ) -> Result<Zeroizing<String>, CliError> {
@@ -112,7 +112,7 @@ fn value_of(
         }
         (Some(text), None) if text == "-" => {
             let mut bytes = Zeroizing::new(prompt::stdin_bytes(SECRET_VALUE_MAX_BYTES)?);
-            // `echo value |` adds a line end nobody means.
+            // Remove the newline that `echo value |` adds.
             if bytes.last() == Some(&b'\n') {
                 bytes.pop();
             }
@@ -140,12 +140,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn exactly_one_source_of_a_value() {
+    fn value_must_come_from_exactly_one_source() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("key.pem");
         std::fs::write(&file, "-----BEGIN\n").unwrap();
         let value = |v: Option<&str>, f: Option<&PathBuf>| {
-            value_of(v.map(str::to_owned), f.cloned()).map(|z| z.to_string())
+            read_value(v.map(str::to_owned), f.cloned()).map(|z| z.to_string())
         };
         assert_eq!(value(Some("x"), None).unwrap(), "x");
         assert_eq!(value(None, Some(&file)).unwrap(), "-----BEGIN\n");

@@ -10,7 +10,7 @@ use tokio_tungstenite::tungstenite::handshake::client::generate_key;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 use tokio_tungstenite::tungstenite::protocol::Role;
 
-use super::client::{Client, innermost};
+use super::client::{Client, root_cause};
 use super::error::CliError;
 
 pub type Socket = WebSocketStream<reqwest::Upgraded>;
@@ -37,7 +37,7 @@ impl Client {
             .await
             .map_err(|e| CliError::Unreachable {
                 url: self.url(),
-                reason: innermost(&e),
+                reason: root_cause(&e),
             })?;
         Ok(WebSocketStream::from_raw_socket(connection, Role::Client, None).await)
     }

@@ -18,7 +18,7 @@ use tokio::io::AsyncReadExt;
 use super::App;
 use super::error::CliError;
 use super::interrupt::Interrupt;
-use super::logs::missing;
+use super::logs::silent_nodes_warning;
 use super::new_file::{PartialFile, Target, synced};
 use super::output::{last_used, short_time};
 use super::table::Table;
@@ -26,7 +26,7 @@ use super::table::Table;
 /// Means stdin or stdout in place of a file.
 const STREAM: &str = "-";
 /// Bytes of a file that are read at once.
-const PIECE_BYTES: usize = 256 << 10;
+const CHUNK_BYTES: usize = 256 << 10;
 /// The timeout for a whole file: the largest one, over the slowest connection that the gateway accepts.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5 * 3600);
 
@@ -108,19 +108,23 @@ pub async fn run(app: &mut App, command: StorageCommand) -> Result<(), CliError>
                 content_type,
                 expires_in,
             };
-            let answer = client
+            let response = client
                 .json(Method::POST, &["storage", "url"], &body)
                 .await?;
-            let made: FileUrl = answer.parse()?;
-            done(app, &answer.body, &format!("{}{}", client.url(), made.path))
+            let signed: FileUrl = response.parse()?;
+            done(
+                app,
+                &response.body,
+                &format!("{}{}", client.url(), signed.path),
+            )
         }
         StorageCommand::List => list(app).await,
         StorageCommand::Status { cid } => {
-            let answer = app.client()?.get(&["storage", "status", &cid], &[]).await?;
+            let response = app.client()?.get(&["storage", "status", &cid], &[]).await?;
             if app.out.json() {
-                return app.out.raw(&answer.body);
+                return app.out.raw(&response.body);
             }
-            let file: FileStatus = answer.parse()?;
+            let file: FileStatus = response.parse()?;
             app.out.line(format!("Name:    {}", file.name))?;
             app.out.line(format!("Size:    {} bytes", file.size))?;
             app.out.line(format!("Status:  {}", status(&file)))?;
@@ -131,14 +135,14 @@ pub async fn run(app: &mut App, command: StorageCommand) -> Result<(), CliError>
         StorageCommand::Pin { cid, name } => {
             let client = app.client()?;
             let body = PinRequest { cid, name };
-            let answer = client
+            let response = client
                 .json(Method::POST, &["storage", "pin"], &body)
                 .await?;
-            done(app, &answer.body, "Pinned.")
+            done(app, &response.body, "Pinned.")
         }
         StorageCommand::Unpin { cid } => {
-            let answer = app.client()?.delete(&["storage", "unpin", &cid]).await?;
-            done(app, &answer.body, "Removed.")
+            let response = app.client()?.delete(&["storage", "unpin", &cid]).await?;
+            done(app, &response.body, "Removed.")
         }
     }
 }
@@ -150,9 +154,9 @@ fn whole_seconds(text: &str) -> Result<u64, &'static str> {
         .ok_or("expected a duration of at least one second, such as 90s, 1h or 7d")
 }
 
-fn done(app: &mut App, answer: &[u8], text: &str) -> Result<(), CliError> {
+fn done(app: &mut App, response: &[u8], text: &str) -> Result<(), CliError> {
     match app.out.json() {
-        true => app.out.raw(answer),
+        true => app.out.raw(response),
         false => app.out.line(text),
     }
 }
@@ -170,14 +174,14 @@ async fn put(app: &mut App, file: &Path, name: Option<String>, pin: bool) -> Res
             }
             let open = tokio::fs::File::open(file).await;
             let open = open.map_err(CliError::file("cannot read", file))?;
-            // A log may grow meanwhile.
-            let pieces = stream::try_unfold(open.take(meta.len()), async |mut file| {
-                let mut piece = Vec::with_capacity(PIECE_BYTES);
-                let more = file.read_buf(&mut piece).await? > 0;
-                Ok::<_, std::io::Error>(more.then_some((piece, file)))
+            // Stop at the announced length, because a file such as a log may grow during the upload.
+            let chunks = stream::try_unfold(open.take(meta.len()), async |mut file| {
+                let mut chunk = Vec::with_capacity(CHUNK_BYTES);
+                let more = file.read_buf(&mut chunk).await? > 0;
+                Ok::<_, std::io::Error>(more.then_some((chunk, file)))
             });
             let name = file.file_name().unwrap_or_default().to_string_lossy();
-            FormPart::stream_with_length(Body::wrap_stream(pieces), meta.len())
+            FormPart::stream_with_length(Body::wrap_stream(chunks), meta.len())
                 .file_name(name.into_owned())
         }
     };
@@ -187,13 +191,13 @@ async fn put(app: &mut App, file: &Path, name: Option<String>, pin: bool) -> Res
         None => part,
     };
     let form = Form::new().part("file", part).text("pin", pin.to_string());
-    let answer = client
+    let response = client
         .form(&["storage", "upload"], &[], form, TRANSFER_TIMEOUT)
         .await?;
     if app.out.json() {
-        return app.out.raw(&answer.body);
+        return app.out.raw(&response.body);
     }
-    let stored: Uploaded = answer.parse()?;
+    let stored: Uploaded = response.parse()?;
     app.out.line(stored.cid)
 }
 
@@ -212,7 +216,7 @@ async fn get(app: &mut App, cid: &str, file: &Path, force: bool) -> Result<(), C
             .await;
         return got.map(drop);
     }
-    let target = Target::of(file, force, "picture.jpg")?;
+    let target = Target::check(file, force, "picture.jpg")?;
     let mut interrupt = Interrupt::new()?;
     let write = async {
         let (part, mut to) = PartialFile::create(&target, "part")?;
@@ -247,9 +251,9 @@ async fn list(app: &mut App) -> Result<(), CliError> {
     let (mut after, mut all) = (String::new(), Vec::new());
     loop {
         let query = [("after", after.as_str()), ("used", "1")];
-        let answer = client.get(&["storage", "files"], &query).await?;
-        let list: FileList = answer.parse()?;
-        if let Some(text) = missing(&list.silent) {
+        let response = client.get(&["storage", "files"], &query).await?;
+        let list: FileList = response.parse()?;
+        if let Some(text) = silent_nodes_warning(&list.silent) {
             app.out.warn(text);
         }
         let more = list.count == FILES_LISTED;
@@ -283,31 +287,34 @@ fn status(file: &FileStatus) -> String {
 
 #[cfg(test)]
 mod tests {
-    use crate::harness::ran;
+    use crate::harness::run_mocked;
 
     #[tokio::test]
-    async fn a_file_goes_up_and_comes_back() {
+    async fn file_is_uploaded_and_downloaded() {
         let dir = tempfile::tempdir().unwrap();
         let (from, to) = (dir.path().join("a.txt"), dir.path().join("b.txt"));
         std::fs::write(&from, "hello").unwrap();
         let stored = r#"{"cid":"bafk1","name":"a.txt","size":5}"#;
         let words = ["storage", "put", from.to_str().unwrap(), "--temporary"];
-        let put = ran(&words, vec![(200, stored)]).await;
+        let put = run_mocked(&words, vec![(200, stored)]).await;
         put.result.unwrap();
         assert_eq!(put.out, "bafk1\n");
-        let asked = &put.asked[0];
-        assert!(asked.starts_with("POST /v1/storage/upload "), "{asked}");
-        let (file, pin) = (asked.find("hello").unwrap(), asked.find("false").unwrap());
+        let request = &put.requests[0];
+        assert!(request.starts_with("POST /v1/storage/upload "), "{request}");
+        let (file, pin) = (
+            request.find("hello").unwrap(),
+            request.find("false").unwrap(),
+        );
         assert!(
-            asked.contains("filename=\"a.txt\"") && file < pin,
-            "{asked}"
+            request.contains("filename=\"a.txt\"") && file < pin,
+            "{request}"
         );
 
         let to = to.to_str().unwrap();
-        let get = ran(&["storage", "get", "bafk1", to], vec![(200, "hello")]).await;
+        let get = run_mocked(&["storage", "get", "bafk1", to], vec![(200, "hello")]).await;
         get.result.unwrap();
         assert_eq!(std::fs::read_to_string(to).unwrap(), "hello");
-        let again = ran(&["storage", "get", "bafk1", to], Vec::new()).await;
+        let again = run_mocked(&["storage", "get", "bafk1", to], Vec::new()).await;
         assert!(again.result.unwrap_err().to_string().contains("exists"));
     }
 }

@@ -97,11 +97,11 @@ impl Target {
         let credential = stored.key(&key, namespace.as_deref());
         let token = match &vars.token {
             Some(token) => {
-                if let (Some(wanted), Some(says)) = (&namespace, namespace_of(token))
-                    && *wanted != says
+                if let (Some(wanted), Some(claimed)) = (&namespace, namespace_of(token))
+                    && *wanted != claimed
                 {
                     return Err(CliError::Usage(format!(
-                        "--namespace is {wanted:?} and ORAMA_TOKEN belongs to {says:?}"
+                        "--namespace is {wanted:?} and ORAMA_TOKEN belongs to {claimed:?}"
                     )));
                 }
                 Some(token.clone())
@@ -139,7 +139,7 @@ impl Target {
     /// The namespace of the command: the given one, or that of the credential.
     ///
     /// # Errors
-    /// When there is no home directory either.
+    /// When neither the flag nor the credential names a namespace.
     pub fn namespace(&self) -> Result<&str, CliError> {
         self.namespace
             .as_deref()
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stored_key_follows_its_url_only() {
+    fn stored_key_is_used_only_for_its_url() {
         let (_dir, home) = home();
         let vars = Variables::default();
         let with = |global: &GlobalArgs| {
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn the_two_urls_must_agree() {
+    fn conflicting_url_variables_are_rejected() {
         let (_dir, home) = home();
         let vars = |a: &str, b: &str| Variables {
             api_url: Some(a.into()),
@@ -278,7 +278,7 @@ mod tests {
         let differ = vars("http://x.test", "http://y.test");
         let e = Target::resolve(&home, &differ, &global).err().unwrap();
         assert!(matches!(e, CliError::Usage(_)), "{e}");
-        // A flag settles it.
+        // A flag overrides both variables.
         let flag = GlobalArgs {
             environment: Some("prod".into()),
             ..global
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_of_another_namespace_is_refused() {
+    fn token_of_another_namespace_is_rejected() {
         let (_dir, home) = home();
         let vars = Variables {
             token: Some(Zeroizing::new("ak_x:team".into())),

@@ -14,7 +14,7 @@ use super::harness::{run, run_in};
 use super::scripted::ScriptedGateway;
 
 #[test]
-fn the_grammar_is_sound_and_every_level_has_help() {
+fn every_command_and_argument_has_help() {
     let mut root = Cli::command();
     root.clone().debug_assert();
     root.build();
@@ -74,9 +74,9 @@ fn old_flag_names_are_hidden_aliases() {
 #[tokio::test]
 async fn every_shell_can_complete_commands() {
     for shell in ["bash", "zsh", "fish", "elvish", "powershell"] {
-        let ran = run("http://localhost:1", &["completions", shell]).await;
-        ran.result.unwrap();
-        assert!(ran.out.contains("rollback"), "{shell}: {}", ran.out);
+        let outcome = run("http://localhost:1", &["completions", shell]).await;
+        outcome.result.unwrap();
+        assert!(outcome.out.contains("rollback"), "{shell}: {}", outcome.out);
     }
 }
 
@@ -159,7 +159,7 @@ fn the_specified_command_lines_parse() {
 }
 
 #[tokio::test]
-async fn without_a_credential_nothing_is_sent_but_a_public_call() {
+async fn only_public_invocations_are_sent_without_a_credential() {
     let server = ScriptedGateway::start(vec![(200, "{}".into())]).await;
     let dir = tempfile::tempdir().unwrap();
     for words in [
@@ -168,40 +168,40 @@ async fn without_a_credential_nothing_is_sent_but_a_public_call() {
         ["secrets", "list"],
         ["auth", "whoami"],
     ] {
-        let ran = run_in(Home::at(dir.path()), &server.url, &words).await;
+        let outcome = run_in(Home::at(dir.path()), &server.url, &words).await;
         assert_eq!(
-            ran.result.unwrap_err().exit(),
+            outcome.result.unwrap_err().exit(),
             Some(Exit::Auth),
             "{words:?}"
         );
     }
     assert_eq!(server.requests().len(), 0);
-    let ran = run_in(
+    let outcome = run_in(
         Home::at(dir.path()),
         &server.url,
         &["function", "invoke", "f"],
     )
     .await;
-    ran.result.unwrap();
+    outcome.result.unwrap();
     assert!(!server.requests()[0].contains("authorization"));
 }
 
 #[tokio::test]
-async fn without_a_node_one_is_to_be_started_and_not_logged_in_to() {
+async fn hint_suggests_starting_a_node_when_none_is_running() {
     let dir = tempfile::tempdir().unwrap();
     let project = dir.path().join("f");
     std::fs::create_dir(&project).unwrap();
     std::fs::write(project.join("function.yaml"), "name: f\n").unwrap();
     let project = project.to_str().unwrap();
-    // Nobody listens on port 1.
+    // Nothing listens on port 1.
     for words in [
         &["function", "deploy", project][..],
         &["function", "list"],
         &["namespace", "list"],
         &["db", "query", "SELECT 1"],
     ] {
-        let ran = run_in(Home::at(dir.path()), "http://localhost:1", words).await;
-        let error = ran.result.unwrap_err();
+        let outcome = run_in(Home::at(dir.path()), "http://localhost:1", words).await;
+        let error = outcome.result.unwrap_err();
         assert_eq!(error.exit(), Some(Exit::Unavailable), "{words:?}: {error}");
         assert!(
             error
@@ -216,7 +216,7 @@ async fn without_a_node_one_is_to_be_started_and_not_logged_in_to() {
 async fn a_login_is_stored_only_when_the_gateway_accepts_it() {
     let dir = tempfile::tempdir().unwrap();
     let home = Home::at(dir.path());
-    let answers = vec![
+    let responses = vec![
         (401, r#"{"error":"invalid API key"}"#.to_owned()),
         (200, r#"{"authenticated":false}"#.to_owned()),
         (
@@ -225,20 +225,20 @@ async fn a_login_is_stored_only_when_the_gateway_accepts_it() {
         ),
         (200, r#"{"authenticated":true,"method":"admin"}"#.to_owned()),
     ];
-    let server = ScriptedGateway::start(answers).await;
+    let server = ScriptedGateway::start(responses).await;
     let stored = || {
         let all = Credentials::load(&home).unwrap();
         all.key(&server.url, None).map(|c| c.api_key().to_owned())
     };
     let login = ["auth", "login", "--api-key", "ak_new:team"];
     for _ in 0..2 {
-        let ran = run_in(home.clone(), &server.url, &login).await;
-        assert_eq!(ran.result.unwrap_err().exit(), Some(Exit::Auth));
+        let outcome = run_in(home.clone(), &server.url, &login).await;
+        assert_eq!(outcome.result.unwrap_err().exit(), Some(Exit::Auth));
         assert_eq!(stored(), None);
     }
-    let ran = run_in(home.clone(), &server.url, &login).await;
-    ran.result.unwrap();
-    assert!(!ran.out.contains("ak_new"), "{}", ran.out);
+    let outcome = run_in(home.clone(), &server.url, &login).await;
+    outcome.result.unwrap();
+    assert!(!outcome.out.contains("ak_new"), "{}", outcome.out);
     assert_eq!(stored().as_deref(), Some("ak_new:team"));
     let words = ["auth", "login", "--admin-token", "op"];
     run_in(home.clone(), &server.url, &words)
@@ -247,25 +247,26 @@ async fn a_login_is_stored_only_when_the_gateway_accepts_it() {
         .unwrap();
     let all = Credentials::load(&home).unwrap();
     assert_eq!(all.admin_token(&server.url), Some("op"));
-    let ran = run_in(home.clone(), &server.url, &["auth", "logout"]).await;
-    assert!(ran.out.contains("Removed 2"), "{}", ran.out);
+    let outcome = run_in(home.clone(), &server.url, &["auth", "logout"]).await;
+    assert!(outcome.out.contains("Removed 2"), "{}", outcome.out);
     assert_eq!(stored(), None);
 }
 
 #[tokio::test]
-async fn the_operator_s_commands_use_the_operator_s_token() {
-    let made = r#"{"namespace":"team-a","api_key":"ak_x:team-a"}"#;
+async fn admin_commands_use_the_admin_token() {
+    let created = r#"{"namespace":"team-a","api_key":"ak_x:team-a"}"#;
     let keys = r#"{"keys":[{"id":"k1","label":"ci","created_at":"2026-01-02T03:04:05Z","expires_at":"2026-01-03T00:00:00Z"}],"count":1}"#;
-    let server = ScriptedGateway::start(vec![(201, made.into()), (200, keys.into())]).await;
-    let ran = run(&server.url, &["namespace", "create", "team-a"]).await;
-    ran.result.unwrap();
-    assert!(ran.out.contains("ak_x:team-a"));
-    let ran = run(&server.url, &["key", "list"]).await;
-    ran.result.unwrap();
+    let server = ScriptedGateway::start(vec![(201, created.into()), (200, keys.into())]).await;
+    let outcome = run(&server.url, &["namespace", "create", "team-a"]).await;
+    outcome.result.unwrap();
+    assert!(outcome.out.contains("ak_x:team-a"));
+    let outcome = run(&server.url, &["key", "list"]).await;
+    outcome.result.unwrap();
     assert!(
-        ran.out.contains("k1  ci     2026-01-02T03:04:05Z") && ran.out.contains("(expired)"),
+        outcome.out.contains("k1  ci     2026-01-02T03:04:05Z")
+            && outcome.out.contains("(expired)"),
         "{}",
-        ran.out
+        outcome.out
     );
     let requests = server.requests();
     assert!(requests[0].contains("authorization: Bearer operator\r\n"));

@@ -6,7 +6,7 @@ use orama_proto::api::usage::{Month, UsagePeriod, UsageReport, UsageRow};
 use orama_proto::{Namespace, Timestamp};
 
 use super::App;
-use super::admin::{Viewer, named, operator};
+use super::admin::{Viewer, namespace_argument, operator};
 use super::csv_cell::csv_cell;
 use super::error::CliError;
 use super::output::short_time;
@@ -33,7 +33,7 @@ pub struct UsageArgs {
 }
 
 pub async fn run(app: &mut App, args: UsageArgs) -> Result<(), CliError> {
-    let name = named(app, args.name.as_deref())?;
+    let name = namespace_argument(app, args.name.as_deref())?;
     if args.month.is_none() && args.by.is_none() && !args.csv {
         return disk_usage(app, name.as_ref()).await;
     }
@@ -56,7 +56,7 @@ pub async fn run(app: &mut App, args: UsageArgs) -> Result<(), CliError> {
         .table(&table(&report), &format!("No usage in {month}."))
 }
 
-/// Requests all pages: those of the operator if there is an admin token, and otherwise the API key's own.
+/// Fetches all pages, with the admin token if there is one and otherwise with the API key.
 async fn fetch(
     app: &mut App,
     name: Option<&Namespace>,
@@ -65,7 +65,7 @@ async fn fetch(
 ) -> Result<UsageReport, CliError> {
     let month = month.to_string();
     let mut query = vec![("by", by.as_str())];
-    let client = match Viewer::of(app, name)? {
+    let client = match Viewer::resolve(app, name)? {
         Viewer::Operator(client) => client,
         Viewer::Tenant(client) => return client.get(&["usage", &month], &query).await?.parse(),
     };
@@ -152,7 +152,7 @@ async fn disk_usage(app: &mut App, name: Option<&Namespace>) -> Result<(), CliEr
     }
     let mut list: UsageList = response.parse()?;
     if let Some(name) = name.map(Namespace::as_str) {
-        list.namespaces.retain(|one| one.name == name);
+        list.namespaces.retain(|namespace| namespace.name == name);
         list.count = list.namespaces.len();
         if list.count == 0 {
             return Err(CliError::NotFound(format!("Namespace not found: {name:?}")));
@@ -162,14 +162,14 @@ async fn disk_usage(app: &mut App, name: Option<&Namespace>) -> Result<(), CliEr
         return app.out.value(&serde_json::json!(list));
     }
     let mut table = Table::new(&["NAME", "TOTAL", "DATABASE", "FILES", "MODULES", "RECORDS"]);
-    for one in &list.namespaces {
+    for namespace in &list.namespaces {
         table.row([
-            one.name.clone(),
-            mebibytes(one.total()),
-            mebibytes(one.database_bytes),
-            mebibytes(one.file_bytes),
-            mebibytes(one.module_bytes),
-            mebibytes(one.record_bytes),
+            namespace.name.clone(),
+            mebibytes(namespace.total()),
+            mebibytes(namespace.database_bytes),
+            mebibytes(namespace.file_bytes),
+            mebibytes(namespace.module_bytes),
+            mebibytes(namespace.record_bytes),
         ]);
     }
     if !list.silent.is_empty() {
@@ -188,7 +188,7 @@ fn mebibytes(bytes: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::harness::ran;
+    use crate::harness::run_mocked;
 
     #[tokio::test]
     async fn all_pages_are_printed() {
@@ -204,18 +204,18 @@ mod tests {
         };
         let (first, second) = (page("blog", Some("blog")), page("shop", None));
         let words = ["namespace", "usage", "--month=2026-12", "--by=day", "--csv"];
-        let ran = ran(&words, vec![(200, &first), (200, &second)]).await;
-        let names: Vec<_> = ran
+        let outcome = run_mocked(&words, vec![(200, &first), (200, &second)]).await;
+        let names: Vec<_> = outcome
             .out
             .lines()
             .filter_map(|line| line.split(',').next())
             .collect();
         assert_eq!(names, ["namespace", "blog", "shop"]);
         assert!(
-            ran.asked[1].contains("/2026-12?by=day&after=blog"),
+            outcome.requests[1].contains("/2026-12?by=day&after=blog"),
             "{:?}",
-            ran.asked
+            outcome.requests
         );
-        assert!(ran.err.contains("n2"), "{}", ran.err);
+        assert!(outcome.err.contains("n2"), "{}", outcome.err);
     }
 }

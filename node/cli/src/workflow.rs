@@ -14,12 +14,12 @@ use serde_json::Value;
 use crate::App;
 use crate::client::{CALL_TIMEOUT, Client, Response};
 use crate::error::CliError;
-use crate::function::{addressed, first_line};
+use crate::function::{first_line, parse_versioned_name};
 use crate::input::input;
 use crate::output::{printable, seconds, short_time};
 use crate::table::Table;
 
-/// The pauses of `--wait` double from the first to the second, since a run may take days.
+/// The poll interval of `--wait` doubles up to the maximum, because a run may take days.
 const POLL_FIRST: Duration = Duration::from_millis(50);
 const POLL_MAX: Duration = Duration::from_secs(2);
 
@@ -111,13 +111,13 @@ pub async fn run(app: &mut App, command: WorkflowCommand) -> Result<(), CliError
             data,
             wait,
         } => {
-            let path = ["functions", &addressed(&function)?, "runs"];
+            let path = ["functions", &parse_versioned_name(&function)?, "runs"];
             let query = id.as_deref().map(|id| ("id", id));
             let body = input(&data, WORKFLOW_VALUE_MAX_BYTES)?;
             let response = client
                 .bytes(&path, query.as_slice(), body, CALL_TIMEOUT)
                 .await?;
-            started(app, &client, &response, wait).await
+            report_start(app, &client, &response, wait).await
         }
         WorkflowCommand::List {
             function,
@@ -141,18 +141,18 @@ pub async fn run(app: &mut App, command: WorkflowCommand) -> Result<(), CliError
             let path = ["runs", &id, "signals", &name];
             let body = input(&data, WORKFLOW_VALUE_MAX_BYTES)?;
             let response = client.bytes(&path, &[], body, CALL_TIMEOUT).await?;
-            confirm(app, &response, "Signalled")
+            print_action(app, &response, "Signalled")
         }
         WorkflowCommand::Cancel { id } => {
             let path = ["runs", &id, "cancel"];
             let response = client.bytes(&path, &[], Vec::new(), CALL_TIMEOUT).await?;
-            confirm(app, &response, "Cancelled")
+            print_action(app, &response, "Cancelled")
         }
         WorkflowCommand::Retry { ids, version } => {
             for id in ids {
                 let (path, body) = (["runs", &id, "retry"], RetryRunRequest { version });
                 let response = client.json(Method::POST, &path, &body).await?;
-                confirm(app, &response, "Retrying")?;
+                print_action(app, &response, "Retrying")?;
                 explain_retry(app, &response.parse()?);
             }
             if version.is_none() {
@@ -162,12 +162,12 @@ pub async fn run(app: &mut App, command: WorkflowCommand) -> Result<(), CliError
             Ok(())
         }
         WorkflowCommand::Delete { id } => {
-            confirm(app, &client.delete(&["runs", &id]).await?, "Deleted")
+            print_action(app, &client.delete(&["runs", &id]).await?, "Deleted")
         }
     }
 }
 
-async fn started(
+async fn report_start(
     app: &mut App,
     client: &Client,
     response: &Response,
@@ -243,7 +243,7 @@ fn explain_retry(app: &mut App, retried: &RunRetried) {
     }
 }
 
-fn confirm(app: &mut App, response: &Response, action: &str) -> Result<(), CliError> {
+fn print_action(app: &mut App, response: &Response, action: &str) -> Result<(), CliError> {
     if app.out.json() {
         return app.out.raw(&response.body);
     }

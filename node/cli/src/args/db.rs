@@ -226,7 +226,7 @@ pub struct ImportArgs {
     #[arg(long, requires = "table")]
     pub replace: bool,
     /// Resume an import at statement N, or with --table at line N
-    #[arg(long, value_name = "N", default_value = "1", hide_default_value = true, value_parser = from_one)]
+    #[arg(long, value_name = "N", default_value = "1", hide_default_value = true, value_parser = positive_number)]
     pub from: usize,
     /// Validate the file without importing it
     #[arg(long)]
@@ -286,7 +286,11 @@ fn separator(text: &str) -> Result<char, String> {
     let mut chars = text.chars();
     match (text, chars.next(), chars.next()) {
         ("tab" | "\\t", _, _) => Ok('\t'),
-        (_, Some(one), None) if one.is_ascii() && !matches!(one, '"' | '\r' | '\n') => Ok(one),
+        (_, Some(character), None)
+            if character.is_ascii() && !matches!(character, '"' | '\r' | '\n') =>
+        {
+            Ok(character)
+        }
         _ => Err("expected one character, such as ';', or tab".into()),
     }
 }
@@ -309,7 +313,7 @@ fn encoding(name: &str) -> Result<&'static Encoding, String> {
         .ok_or_else(|| "expected an encoding such as windows-1252, iso-8859-2 or shift_jis".into())
 }
 
-fn from_one(text: &str) -> Result<usize, String> {
+fn positive_number(text: &str) -> Result<usize, String> {
     match text.parse() {
         Ok(0) | Err(_) => Err("expected a number of 1 or more".into()),
         Ok(number) => Ok(number),

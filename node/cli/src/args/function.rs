@@ -243,10 +243,10 @@ pub enum TriggersCommand {
 #[derive(Debug, Args)]
 pub struct DeadLetterFilterArgs {
     /// Only events that failed since this time: 2026-01-31T09:00:00Z, or 2h for the last two hours
-    #[arg(long, value_name = "TIME", value_parser = past)]
+    #[arg(long, value_name = "TIME", value_parser = past_time)]
     pub since: Option<Timestamp>,
     /// Only events that failed before this time
-    #[arg(long, value_name = "TIME", value_parser = past)]
+    #[arg(long, value_name = "TIME", value_parser = past_time)]
     pub until: Option<Timestamp>,
     /// Only events whose error contains this text
     #[arg(long, value_name = "TEXT")]
@@ -254,7 +254,7 @@ pub struct DeadLetterFilterArgs {
 }
 
 /// Parses a timestamp, or a duration before now.
-fn past(text: &str) -> Result<Timestamp, String> {
+fn past_time(text: &str) -> Result<Timestamp, String> {
     let ago = |ago: Duration| {
         let micros = u64::try_from(ago.as_micros()).unwrap_or(u64::MAX);
         Timestamp(Timestamp::now().0.saturating_sub(micros))
@@ -265,9 +265,9 @@ fn past(text: &str) -> Result<Timestamp, String> {
 
 /// `retry` and `discard` require an event id, `--all` or a filter.
 fn dead_letter_selection() -> ArgGroup {
-    let ways = ["event", "all", "since", "until", "error"];
+    let selectors = ["event", "all", "since", "until", "error"];
     ArgGroup::new("which")
-        .args(ways)
+        .args(selectors)
         .required(true)
         .multiple(true)
 }

@@ -105,7 +105,7 @@ pub enum ClusterCommand {
             num_args = 0..=1,
             require_equals = true,
             default_missing_value = "60s",
-            value_parser = waiting_time,
+            value_parser = duration_up_to_a_day,
         )]
         wait: Option<Duration>,
         /// Only check whether this node can be stopped safely; exits with 1 if a group would lose its write quorum
@@ -157,7 +157,7 @@ fn lifetime(text: &str) -> Result<Duration, String> {
     parse_duration(text).ok_or_else(|| "expected a duration such as 12h or 90d".into())
 }
 
-pub(super) fn waiting_time(text: &str) -> Result<Duration, String> {
+pub(super) fn duration_up_to_a_day(text: &str) -> Result<Duration, String> {
     parse_duration(text)
         .filter(|time| *time <= Duration::from_secs(24 * 3600))
         .ok_or_else(|| "expected a duration of at most 24h, such as 500ms, 30s or 2m".into())

@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn a_profile_fills_in_what_the_environment_lacks() {
+    fn profile_fills_in_unset_variables() {
         use AmazonS3ConfigKey::{AccessKeyId, Endpoint, Region, SecretAccessKey};
         let values = |variables: &[(&str, &str)]| {
             let builder = settings(variables).unwrap().builder().unwrap();
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn unusable_settings_are_named() {
+    fn error_names_the_unusable_setting() {
         let profile = ("AWS_PROFILE", "backup");
         let role = [
             ("AWS_ROLE_ARN", "role"),

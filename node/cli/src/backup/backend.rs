@@ -8,34 +8,34 @@ use std::path::{Path, PathBuf};
 use super::bucket::Bucket;
 use crate::error::CliError;
 
-/// How the name of a bucket begins on the command line.
+/// The prefix of a bucket URL.
 const S3: &str = "s3://";
-/// The ending of a file that is being written.
+/// The extension of a file that is still being written.
 const PART: &str = "part";
 
 /// A directory or a bucket.
 pub enum Backend {
-    /// A directory, locked for this command: another one could delete what this one relies on.
+    /// A directory. It is locked, because a concurrent command could delete files that this command needs.
     Directory { dir: PathBuf, _lock: File },
-    /// A bucket. It has no locks, so one command at a time may work there.
+    /// A bucket. It cannot be locked, so the user must not run commands concurrently.
     Bucket(Bucket),
 }
 
 impl Backend {
     /// Opens a directory or bucket. With `create`, makes a directory that is missing.
-    pub fn open(given: &Path, create: bool) -> Result<Self, CliError> {
-        if let Some(bucket) = given.to_str().and_then(|text| text.strip_prefix(S3)) {
+    pub fn open(location: &Path, create: bool) -> Result<Self, CliError> {
+        if let Some(bucket) = location.to_str().and_then(|text| text.strip_prefix(S3)) {
             return Bucket::open(bucket).map(Self::Bucket);
         }
         if create {
-            fs::create_dir_all(given).map_err(CliError::file("cannot create", given))?;
-        } else if !given.is_dir() {
-            let text = format!("there is no directory {}", given.display());
+            fs::create_dir_all(location).map_err(CliError::file("cannot create", location))?;
+        } else if !location.is_dir() {
+            let text = format!("there is no directory {}", location.display());
             return Err(CliError::NotFound(text));
         }
         Ok(Self::Directory {
-            _lock: lock(given)?,
-            dir: given.to_owned(),
+            _lock: lock(location)?,
+            dir: location.to_owned(),
         })
     }
 
@@ -90,26 +90,26 @@ impl Backend {
     }
 
     /// Makes the deletions in a directory durable.
-    pub fn sync(&self, below: &str) -> Result<(), CliError> {
+    pub fn sync(&self, prefix: &str) -> Result<(), CliError> {
         match self {
-            Self::Directory { dir, .. } if dir.join(below).is_dir() => {
-                let synced = File::open(dir.join(below)).and_then(|dir| dir.sync_all());
+            Self::Directory { dir, .. } if dir.join(prefix).is_dir() => {
+                let synced = File::open(dir.join(prefix)).and_then(|dir| dir.sync_all());
                 synced.map_err(CliError::file("cannot sync", dir))
             }
             _ => Ok(()),
         }
     }
 
-    /// The names of all files, with their sizes, whose names begin with this directory's.
-    pub fn list(&self, below: &str) -> Result<Vec<(String, u64)>, CliError> {
+    /// Lists the files under a directory recursively, with their sizes.
+    pub fn list(&self, prefix: &str) -> Result<Vec<(String, u64)>, CliError> {
         match self {
             Self::Directory { dir, .. } => {
                 let mut found = Vec::new();
-                let listed = list(dir, &dir.join(below), &mut found);
+                let listed = list(dir, &dir.join(prefix), &mut found);
                 listed.map_err(CliError::file("cannot read", dir))?;
                 Ok(found)
             }
-            Self::Bucket(bucket) => bucket.list(below),
+            Self::Bucket(bucket) => bucket.list(prefix),
         }
     }
 }
@@ -135,8 +135,8 @@ fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
         fs::create_dir_all(dir)?;
         // The entries of new directories must be durable too, up to the one that existed before.
         // The last ancestor of a relative path is empty, and cannot be opened.
-        for above in std::path::absolute(dir)?.ancestors().skip(1).take(2) {
-            File::open(above)?.sync_all()?;
+        for ancestor in std::path::absolute(dir)?.ancestors().skip(1).take(2) {
+            File::open(ancestor)?.sync_all()?;
         }
     }
     let part = path.with_extension(PART);

@@ -29,14 +29,14 @@ const RETRY: RetryConfig = RetryConfig {
 /// and it never repeats a delete.
 const STALL_ATTEMPTS: u32 = 3;
 
-/// A bucket, and the part of it that begins with a prefix.
+/// A key prefix within a bucket.
 pub struct Bucket {
     store: Arc<dyn ObjectStore>,
     name: String,
     prefix: String,
-    /// The names of all files, listed once: asking for each piece would take a request for each.
+    /// The names of all files. They are listed once, to avoid an existence request per chunk.
     known: Mutex<Option<HashSet<String>>>,
-    /// Requests run here, so that callers may wait for them as they do for a disk.
+    /// A separate runtime for requests, so that callers can block on them as on disk I/O.
     runtime: Option<Runtime>,
 }
 
@@ -67,7 +67,7 @@ fn is_stall(error: &Error) -> bool {
 
 /// Shortens an error to one line with its root cause, such as an untrusted certificate. Of the XML body that S3
 /// services add, only the message is kept.
-fn readable(error: &Error) -> String {
+fn summarize(error: &Error) -> String {
     let mut text = error.to_string();
     let root = causes(error).last().map(ToString::to_string);
     if let Some(root) = root.filter(|root| !text.contains(root.as_str())) {
@@ -88,13 +88,13 @@ impl Bucket {
     ///
     /// # Errors
     /// When the AWS settings are invalid.
-    pub fn open(given: &str) -> Result<Self, CliError> {
+    pub fn open(location: &str) -> Result<Self, CliError> {
         // This fails only when a provider is installed already.
         #[expect(deprecated, reason = "ring lacks post-quantum algorithms")]
         let _ = rustls::crypto::ring::default_provider().install_default();
-        let (bucket, prefix) = given.split_once('/').unwrap_or((given, ""));
+        let (bucket, prefix) = location.split_once('/').unwrap_or((location, ""));
         let failed =
-            |error: &dyn std::fmt::Display| CliError::Failed(format!("s3://{given}: {error}"));
+            |error: &dyn std::fmt::Display| CliError::Failed(format!("s3://{location}: {error}"));
         let settings = AwsSettings::from_env()?;
         let mut builder = settings.builder()?.with_bucket_name(bucket);
         if settings.needs_instance_role() {
@@ -103,9 +103,9 @@ impl Bucket {
                 max_retries: 2,
                 ..RETRY
             };
-            let impatient = builder.clone().with_retry(retry).build();
-            let impatient = impatient.map_err(|error| failed(&error))?;
-            builder = builder.with_credentials(Arc::clone(impatient.credentials()));
+            let fail_fast = builder.clone().with_retry(retry).build();
+            let fail_fast = fail_fast.map_err(|error| failed(&error))?;
+            builder = builder.with_credentials(Arc::clone(fail_fast.credentials()));
         }
         let store = builder
             .with_retry(RETRY)
@@ -135,7 +135,7 @@ impl Bucket {
     }
 
     /// Runs a request on the other runtime and waits for it. A failure is a [`CliError::File`], as for a directory.
-    fn wait<T, F>(
+    fn block_on<T, F>(
         &self,
         action: &'static str,
         name: &str,
@@ -156,14 +156,14 @@ impl Bucket {
             runtime.spawn(async move { to.send(response.await).is_ok() });
             match from.recv().map_err(|error| failed(error.to_string()))? {
                 Err(error) if attempt < STALL_ATTEMPTS && is_stall(&error) => attempt += 1,
-                result => return result.map_err(|error| failed(readable(&error))),
+                result => return result.map_err(|error| failed(summarize(&error))),
             }
         }
     }
 
     /// Reads a file; `None` when it does not exist.
     pub fn read(&self, name: &str) -> Result<Option<Vec<u8>>, CliError> {
-        self.wait("cannot read", name, |store, path| async move {
+        self.block_on("cannot read", name, |store, path| async move {
             match store.get(&path).await {
                 Ok(found) => Ok(Some(found.bytes().await?.to_vec())),
                 Err(Error::NotFound { .. }) => Ok(None),
@@ -185,7 +185,7 @@ impl Bucket {
     /// Writes a file.
     pub fn write(&self, name: &str, bytes: Vec<u8>) -> Result<(), CliError> {
         let payload = object_store::PutPayload::from(bytes);
-        self.wait("cannot write", name, |store, path| {
+        self.block_on("cannot write", name, |store, path| {
             let payload = payload.clone();
             async move { store.put(&path, payload).await }
         })?;
@@ -197,7 +197,7 @@ impl Bucket {
 
     /// Deletes a file.
     pub fn delete(&self, name: &str) -> Result<(), CliError> {
-        self.wait("cannot delete", name, |store, path| async move {
+        self.block_on("cannot delete", name, |store, path| async move {
             store.delete(&path).await
         })?;
         if let Some(known) = &mut *self.known.lock() {
@@ -207,8 +207,8 @@ impl Bucket {
     }
 
     /// The names of all files below a directory, with their sizes.
-    pub fn list(&self, below: &str) -> Result<Vec<(String, u64)>, CliError> {
-        let listed = self.wait("cannot list", below, |store, path| async move {
+    pub fn list(&self, prefix: &str) -> Result<Vec<(String, u64)>, CliError> {
+        let listed = self.block_on("cannot list", prefix, |store, path| async move {
             let objects = store.list(Some(&path));
             objects
                 .map_ok(|object| (object.location, object.size))

@@ -1,18 +1,18 @@
 //! `orama backup forget`: removes a namespace from all backups.
 //!
-//! The manifests change first, each atomically, and only then are the pieces deleted that none of them names. So every
-//! backup is intact wherever the command is interrupted, and running it again finishes the work.
+//! The manifests are rewritten first, each atomically. Only then are unreferenced chunks deleted. Every backup
+//! therefore stays intact if the command is interrupted, and a second run finishes the work.
 
-use super::inspect::needed_pieces;
+use super::inspect::needed_chunks;
 use super::store::Store;
-use super::{brief, contains};
+use super::{contains, format_size};
 use crate::error::CliError;
 use crate::{App, prompt};
 
 /// Runs the command.
 ///
 /// # Errors
-/// When the rest of the backups cannot be read: then nothing is changed.
+/// Fails without changing anything if the remaining backups cannot be read.
 pub async fn run(app: &mut App, store: &Store, force: bool) -> Result<(), CliError> {
     let Some(namespace) = app.global.namespace.clone() else {
         return Err(CliError::Usage(
@@ -22,7 +22,7 @@ pub async fn run(app: &mut App, store: &Store, force: bool) -> Result<(), CliErr
     let unchanged = |error: CliError| {
         error.and("nothing was removed; `orama backup verify` lists all damaged files")
     };
-    let (mut changed, mut deleted, mut stay) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut changed, mut deleted, mut retained) = (Vec::new(), Vec::new(), Vec::new());
     let known = store.backups()?;
     for name in known.clone() {
         let mut manifest = store.manifest(&name).map_err(unchanged)?;
@@ -36,9 +36,9 @@ pub async fn run(app: &mut App, store: &Store, force: bool) -> Result<(), CliErr
             }
             changed.push(name.clone());
         }
-        stay.push((name, manifest));
+        retained.push((name, manifest));
     }
-    let needed = needed_pieces(store, &stay).map_err(unchanged)?;
+    let needed = needed_chunks(store, &retained).map_err(unchanged)?;
     let count = changed.len() + deleted.len();
     let question = match count {
         0 => format!(
@@ -49,7 +49,7 @@ pub async fn run(app: &mut App, store: &Store, force: bool) -> Result<(), CliErr
         ),
     };
     prompt::confirm(app, force, &question).await?;
-    // A bucket has no lock. Rewriting the manifest of a pruned backup would bring it back without its pieces.
+    // A bucket has no lock. Rewriting the manifest of a pruned backup would bring it back without its chunks.
     if store.backups()? != known {
         return Err(CliError::Failed(
             "the backups have changed meanwhile, so nothing was removed; run the command again"
@@ -57,20 +57,20 @@ pub async fn run(app: &mut App, store: &Store, force: bool) -> Result<(), CliErr
         ));
     }
 
-    for (name, manifest) in stay.iter().filter(|(name, _)| changed.contains(name)) {
+    for (name, manifest) in retained.iter().filter(|(name, _)| changed.contains(name)) {
         store.write_manifest(name, manifest)?;
     }
     for name in &deleted {
         store.delete_backup(name)?;
     }
-    let (pieces, bytes) = store.sweep(&needed, &known)?;
-    if count == 0 && pieces == 0 {
+    let (chunks, bytes) = store.sweep(&needed, &known)?;
+    if count == 0 && chunks == 0 {
         return Err(CliError::NotFound(format!(
             "no backup here has a namespace {namespace:?}"
         )));
     }
     if count == 0 {
-        // The name may be a typo, and the pieces left by an interrupted backup.
+        // The name may be a typo, in which case the chunks were left by an interrupted backup.
         app.out.warn(format_args!(
             "no backup has a namespace {namespace:?}; only unreferenced pieces were deleted"
         ));
@@ -85,7 +85,7 @@ pub async fn run(app: &mut App, store: &Store, force: bool) -> Result<(), CliErr
         return app.out.value(&done);
     }
     app.out.line(format!(
-        "Removed {namespace} from {count} backup(s), and deleted {pieces} piece(s), {}.",
-        brief(bytes)
+        "Removed {namespace} from {count} backup(s), and deleted {chunks} piece(s), {}.",
+        format_size(bytes)
     ))
 }

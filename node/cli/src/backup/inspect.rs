@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use orama_proto::backup::{Manifest, NamespaceBackup, PieceId, StoredFile};
 
-use super::pieces::{Content, modules};
+use super::chunks::{Content, modules};
 use super::retention::{Origin, expired};
 use super::store::Store;
-use super::{PLATFORM_DATABASE, brief, contains};
+use super::{PLATFORM_DATABASE, contains, format_size};
 use crate::App;
 use crate::error::CliError;
 use crate::output::short_time;
@@ -53,17 +53,17 @@ pub fn list(app: &mut App, store: &Store) -> Result<(), CliError> {
 /// Runs `orama backup verify`.
 ///
 /// # Errors
-/// When anything is damaged or missing: each such thing is named before.
+/// Fails if any file is damaged or missing, after printing a warning for each.
 pub fn verify(app: &mut App, store: &Store) -> Result<(), CliError> {
     let (mut seen, mut bytes) = (BTreeSet::new(), 0);
-    // A set, because several backups may have the same damaged piece.
-    let mut damages = BTreeSet::new();
+    // A set, because several backups may have the same damaged chunk.
+    let mut problems = BTreeSet::new();
     let mut count = 0;
     for name in store.backups()? {
         let mut manifest = match store.manifest(&name) {
             Ok(manifest) => manifest,
             Err(error) => {
-                damages.insert(error.to_string());
+                problems.insert(error.to_string());
                 continue;
             }
         };
@@ -77,22 +77,22 @@ pub fn verify(app: &mut App, store: &Store) -> Result<(), CliError> {
             }
         }
         count += 1;
-        each_piece(store, &manifest, &mut |found| {
+        visit_chunks(store, &manifest, &mut |found| {
             let read = match found {
                 Ok((id, _)) if !seen.insert(id) => return,
-                Ok((id, of)) => store.get(id, of).map(|piece| piece.len() as u64),
+                Ok((id, owner)) => store.get(id, owner).map(|chunk| chunk.len() as u64),
                 Err(error) => Err(error),
             };
             match read {
-                Ok(piece) => bytes += piece,
-                Err(error) => drop(damages.insert(error.to_string())),
+                Ok(chunk) => bytes += chunk,
+                Err(error) => drop(problems.insert(error.to_string())),
             }
         });
     }
-    for damage in &damages {
-        app.out.warn(damage);
+    for problem in &problems {
+        app.out.warn(problem);
     }
-    if !damages.is_empty() {
+    if !problems.is_empty() {
         return Err(CliError::Failed(
             "the backups are damaged; delete the files listed above and run `orama backup` again to copy the data \
              that the cluster still has"
@@ -104,21 +104,21 @@ pub fn verify(app: &mut App, store: &Store) -> Result<(), CliError> {
             "no backup here has a namespace {only:?}"
         )));
     }
-    let pieces = seen.len();
+    let chunks = seen.len();
     if app.out.json() {
-        let found = serde_json::json!({ "backups": count, "pieces": pieces, "bytes": bytes });
+        let found = serde_json::json!({ "backups": count, "pieces": chunks, "bytes": bytes });
         return app.out.value(&found);
     }
-    let bytes = brief(bytes);
+    let bytes = format_size(bytes);
     app.out.line(format!(
-        "{count} backup(s) are intact: {pieces} pieces, {bytes}."
+        "{count} backup(s) are intact: {chunks} pieces, {bytes}."
     ))
 }
 
 /// Runs `orama backup prune`.
 ///
 /// # Errors
-/// When what stays cannot be read: then nothing is deleted.
+/// Fails without deleting anything if a retained backup cannot be read.
 pub fn prune(
     app: &mut App,
     store: &Store,
@@ -154,14 +154,14 @@ pub fn prune(
             "no backup here was taken with --namespace {name}; without the flag, prune deletes full-cluster backups"
         )));
     }
-    let (mut old, mut stay) = (Vec::new(), Vec::new());
+    let (mut old, mut retained) = (Vec::new(), Vec::new());
     for ((name, manifest), expired) in all
         .into_iter()
         .zip(expired(&origins, keep, only.as_deref()))
     {
         match expired {
             true => old.push(name),
-            false => stay.push((name, manifest)),
+            false => retained.push((name, manifest)),
         }
     }
     let clusters: BTreeSet<_> = origins.iter().filter_map(|origin| origin.cluster).collect();
@@ -172,35 +172,36 @@ pub fn prune(
             clusters.len()
         ));
     }
-    let needed = needed_pieces(store, &stay).map_err(|error| error.and("nothing was deleted"))?;
+    let needed =
+        needed_chunks(store, &retained).map_err(|error| error.and("nothing was deleted"))?;
     for name in &old {
         store.delete_backup(name)?;
     }
-    let (pieces, bytes) = store.sweep(&needed, &known)?;
+    let (chunks, bytes) = store.sweep(&needed, &known)?;
     if app.out.json() {
-        let kept: Vec<&str> = stay.iter().map(|(name, _)| name.as_str()).collect();
+        let kept: Vec<&str> = retained.iter().map(|(name, _)| name.as_str()).collect();
         let done = serde_json::json!({ "deleted": old, "kept": kept, "bytes_freed": bytes });
         return app.out.value(&done);
     }
     app.out.line(format!(
-        "Deleted {} backup(s) and {pieces} piece(s), {}; {} backup(s) kept.",
+        "Deleted {} backup(s) and {chunks} piece(s), {}; {} backup(s) kept.",
         old.len(),
-        brief(bytes),
-        stay.len()
+        format_size(bytes),
+        retained.len()
     ))
 }
 
-/// All pieces of these backups.
+/// All chunks of these backups.
 ///
 /// # Errors
-/// When a piece that names others cannot be read.
-pub(super) fn needed_pieces(
+/// When a chunk that references other chunks cannot be read.
+pub(super) fn needed_chunks(
     store: &Store,
     backups: &[(String, Manifest)],
 ) -> Result<BTreeSet<PieceId>, CliError> {
     let (mut needed, mut result) = (BTreeSet::new(), Ok(()));
     for (_, manifest) in backups {
-        each_piece(store, manifest, &mut |found| match found {
+        visit_chunks(store, manifest, &mut |found| match found {
             Ok((id, _)) => drop(needed.insert(id)),
             Err(error) => result = Err(error),
         });
@@ -208,57 +209,57 @@ pub(super) fn needed_pieces(
     result.map(|()| needed)
 }
 
-/// A piece with its owner, or the error that hides further pieces.
-type PieceOrError<'a> = Result<(PieceId, &'a str), CliError>;
+/// A chunk with its owner, or the error that prevented listing further chunks.
+type ChunkOrError<'a> = Result<(PieceId, &'a str), CliError>;
 
-/// Calls `show` for every piece of a backup. An error in one namespace does not hide the pieces of others.
-fn each_piece(store: &Store, manifest: &Manifest, show: &mut impl FnMut(PieceOrError<'_>)) {
+/// Calls `visit` for every chunk of a backup. An error in one namespace does not hide the chunks of others.
+fn visit_chunks(store: &Store, manifest: &Manifest, visit: &mut impl FnMut(ChunkOrError<'_>)) {
     for id in &manifest.platform_database {
-        show(Ok((*id, PLATFORM_DATABASE)));
+        visit(Ok((*id, PLATFORM_DATABASE)));
     }
-    for (name, pieces) in &manifest.namespaces {
-        let of = format!("namespace {name}");
-        pieces.iter().for_each(|id| show(Ok((*id, &of))));
-        match store.get_record(pieces, &of) {
-            Ok(backup) => pieces_of(store, &backup, &of, show),
-            Err(error) => show(Err(error)),
+    for (name, chunks) in &manifest.namespaces {
+        let owner = format!("namespace {name}");
+        chunks.iter().for_each(|id| visit(Ok((*id, &owner))));
+        match store.get_record(chunks, &owner) {
+            Ok(backup) => visit_namespace(store, &backup, &owner, visit),
+            Err(error) => visit(Err(error)),
         }
     }
 }
 
-fn pieces_of(
+fn visit_namespace(
     store: &Store,
     backup: &NamespaceBackup,
-    of: &str,
-    show: &mut impl FnMut(PieceOrError<'_>),
+    owner: &str,
+    visit: &mut impl FnMut(ChunkOrError<'_>),
 ) {
-    let database = format!("the database of {of}");
+    let database = format!("the database of {owner}");
     backup
         .database
         .iter()
-        .for_each(|id| show(Ok((*id, &database))));
+        .for_each(|id| visit(Ok((*id, &database))));
     for module in modules(backup) {
-        pieces_of_content(store, &module, of, show);
+        visit_content(store, &module, owner, visit);
     }
-    let lists = format!("the files of {of}");
+    let lists = format!("the files of {owner}");
     for list in &backup.files {
-        show(Ok((*list, &lists)));
+        visit(Ok((*list, &lists)));
         match store.get_record::<Vec<StoredFile>>(&[*list], &lists) {
             Ok(files) => files
                 .iter()
-                .for_each(|file| pieces_of_content(store, &Content::file(file), of, show)),
-            Err(error) => show(Err(error)),
+                .for_each(|file| visit_content(store, &Content::file(file), owner, visit)),
+            Err(error) => visit(Err(error)),
         }
     }
 }
 
-fn pieces_of_content(
+fn visit_content(
     store: &Store,
     content: &Content<'_>,
-    of: &str,
-    show: &mut impl FnMut(PieceOrError<'_>),
+    owner: &str,
+    visit: &mut impl FnMut(ChunkOrError<'_>),
 ) {
-    let of = format!("{content} of {of}");
-    let pieces = content.pieces(store.key()).into_iter();
-    pieces.for_each(|id| show(Ok((id, &of))));
+    let owner = format!("{content} of {owner}");
+    let chunks = content.chunks(store.key()).into_iter();
+    chunks.for_each(|id| visit(Ok((id, &owner))));
 }

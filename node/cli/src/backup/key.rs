@@ -1,4 +1,4 @@
-//! The backup key. Three subkeys are derived from it: one names pieces, one encrypts them, and nodes use the third to
+//! The backup key. Three subkeys are derived from it: one names chunks, one encrypts them, and nodes use the third to
 //! wrap their keys. A node therefore never sees the backup key itself.
 
 use std::fmt;
@@ -20,7 +20,7 @@ const NONCE_BYTES: usize = 24;
 /// The first byte of every encrypted file. One destination may hold files of several versions.
 const SEAL_VERSION: u8 = 1;
 
-/// The keys of a backup. `Debug` shows nothing of them.
+/// The subkeys of a backup. `Debug` does not print them.
 pub struct BackupKey {
     names: hmac::Key,
     seal: Zeroizing<[u8; KEY_BYTES]>,
@@ -34,11 +34,11 @@ impl fmt::Debug for BackupKey {
 }
 
 impl BackupKey {
-    /// From `ORAMA_BACKUP_KEY`.
+    /// Reads `ORAMA_BACKUP_KEY`.
     ///
     /// # Errors
-    /// When there is none, or it is no key.
-    pub fn of(vars: &Variables) -> Result<Self, CliError> {
+    /// When the variable is unset or invalid.
+    pub fn from_variables(vars: &Variables) -> Result<Self, CliError> {
         let text = vars.backup_key.as_ref().ok_or_else(|| {
             CliError::Usage(
                 "set ORAMA_BACKUP_KEY to the backup key; `openssl rand -base64 32` generates a new key, which you \
@@ -59,8 +59,8 @@ impl BackupKey {
             return None;
         }
         let root = hmac::Key::new(hmac::HMAC_SHA256, &bytes);
-        let derived = |of: &str| {
-            let tag = hmac::sign(&root, of.as_bytes());
+        let derived = |purpose: &str| {
+            let tag = hmac::sign(&root, purpose.as_bytes());
             let mut key = Zeroizing::new([0; KEY_BYTES]);
             key.copy_from_slice(tag.as_ref());
             key
@@ -80,7 +80,7 @@ impl BackupKey {
     /// The same key as a header value, which `Debug` does not show.
     ///
     /// # Errors
-    /// Never: base64 can stand in any header.
+    /// Never fails in practice, because base64 is valid in a header.
     pub fn header(&self) -> Result<HeaderValue, CliError> {
         let mut value = HeaderValue::from_str(&self.for_nodes())
             .map_err(|error| CliError::Failed(format!("the backup's key: {error}")))?;
@@ -88,7 +88,7 @@ impl BackupKey {
         Ok(value)
     }
 
-    /// The name of a piece: a keyed hash of what identifies it.
+    /// Derives a chunk's name as a keyed hash of `kind` and `parts`.
     pub fn name(&self, kind: &str, parts: &[&[u8]]) -> PieceId {
         let mut context = hmac::Context::with_key(&self.names);
         for part in [kind.as_bytes()].iter().chain(parts) {
@@ -101,18 +101,18 @@ impl BackupKey {
     }
 
     /// Encrypts bytes for a file with this name. They cannot be decrypted under another name.
-    pub fn seal(&self, place: &str, bytes: &[u8]) -> Result<Vec<u8>, CliError> {
+    pub fn seal(&self, file_name: &str, bytes: &[u8]) -> Result<Vec<u8>, CliError> {
         let mut nonce = [0; NONCE_BYTES];
         getrandom::fill(&mut nonce).map_err(|error| {
             CliError::Failed(format!("the system has no random numbers: {error}"))
         })?;
         let payload = Payload {
             msg: bytes,
-            aad: place.as_bytes(),
+            aad: file_name.as_bytes(),
         };
         let sealed = XChaCha20Poly1305::new(&(*self.seal).into())
             .encrypt(&nonce.into(), payload)
-            .map_err(|_| CliError::Failed(format!("{place} cannot be encrypted")))?;
+            .map_err(|_| CliError::Failed(format!("{file_name} cannot be encrypted")))?;
         let mut out = Vec::with_capacity(1 + NONCE_BYTES + sealed.len());
         out.push(SEAL_VERSION);
         out.extend_from_slice(&nonce);
@@ -122,13 +122,13 @@ impl BackupKey {
 
     /// Decrypts bytes that [`Self::seal`] encrypted for this name. Returns `None` when they are damaged or have another
     /// key.
-    pub fn open(&self, place: &str, sealed: &[u8]) -> Option<Vec<u8>> {
+    pub fn open(&self, file_name: &str, sealed: &[u8]) -> Option<Vec<u8>> {
         let (&version, rest) = sealed.split_first()?;
         let (nonce, msg) = rest.split_first_chunk::<NONCE_BYTES>()?;
         if version != SEAL_VERSION {
             return None;
         }
-        let aad = place.as_bytes();
+        let aad = file_name.as_bytes();
         let cipher = XChaCha20Poly1305::new(&(*self.seal).into());
         cipher.decrypt(&(*nonce).into(), Payload { msg, aad }).ok()
     }
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn names_and_wrapping_keys_stay_what_they_are() {
+    fn derived_names_depend_on_key_and_part_boundaries() {
         // Backups of earlier releases have these names.
         let name = key(7).name("module", &[b"a", b"b"]).to_string();
         assert_eq!(name.len(), 64);
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn every_flipped_bit_is_noticed_and_so_is_another_place() {
+    fn decryption_fails_for_flipped_bit_or_other_file_name() {
         let sealed = key(7).seal("a", b"text").unwrap();
         assert_eq!(key(7).open("a", &sealed).unwrap(), b"text");
         assert!(key(7).open("b", &sealed).is_none() && key(8).open("a", &sealed).is_none());
@@ -166,17 +166,19 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_key_is_refused_and_not_repeated() {
+    fn invalid_key_is_rejected_without_being_printed() {
         let vars = |text: &str| Variables {
             backup_key: Some(Zeroizing::new(text.to_owned())),
             ..Variables::default()
         };
-        let error = BackupKey::of(&vars("c2VjcmV0")).unwrap_err().to_string();
+        let error = BackupKey::from_variables(&vars("c2VjcmV0"))
+            .unwrap_err()
+            .to_string();
         assert!(
             error.contains("32 bytes") && !error.contains("c2VjcmV0"),
             "{error}"
         );
-        assert!(BackupKey::of(&Variables::default()).is_err());
+        assert!(BackupKey::from_variables(&Variables::default()).is_err());
         assert_eq!(format!("{:?}", key(7)), "BackupKey");
     }
 }

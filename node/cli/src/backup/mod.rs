@@ -3,10 +3,10 @@
 mod aws_settings;
 mod backend;
 mod bucket;
+mod chunks;
 mod forget;
 mod inspect;
 mod key;
-mod pieces;
 mod restore;
 mod retention;
 mod store;
@@ -101,7 +101,7 @@ pub struct RestoreArgs {
 
 /// Runs `orama backup …`.
 pub async fn run(app: &mut App, args: BackupArgs) -> Result<(), CliError> {
-    let key = BackupKey::of(&app.vars)?;
+    let key = BackupKey::from_variables(&app.vars)?;
     match (args.command, args.dir) {
         (Some(BackupCommand::List { dir }), _) => inspect::list(app, &Store::open(&dir, key)?),
         (Some(BackupCommand::Verify { dir }), _) => inspect::verify(app, &Store::open(&dir, key)?),
@@ -123,7 +123,7 @@ pub async fn run(app: &mut App, args: BackupArgs) -> Result<(), CliError> {
 
 /// Runs `orama restore`.
 pub async fn restore(app: &mut App, args: RestoreArgs) -> Result<(), CliError> {
-    let store = Store::open(&args.dir, BackupKey::of(&app.vars)?)?;
+    let store = Store::open(&args.dir, BackupKey::from_variables(&app.vars)?)?;
     restore::run(app, store, args.from, args.new_name).await
 }
 
@@ -150,7 +150,7 @@ fn contains(manifest: &Manifest, namespace: &str) -> bool {
 }
 
 /// A human-readable size.
-fn brief(bytes: u64) -> String {
+fn format_size(bytes: u64) -> String {
     match bytes {
         0..10_000 => format!("{bytes} bytes"),
         10_000..10_000_000 => format!("{} kB", bytes / 1_000),

@@ -68,7 +68,7 @@ pub async fn run(
     let mut interrupt = Interrupt::new()?;
     // Dropping the future deletes the decrypted database.
     tokio::select! {
-        ended = restore.all(app, &manifest, new_name) => ended?,
+        result = restore.all(app, &manifest, new_name) => result?,
         () = interrupt.next() => {
             return Err(CliError::Interrupted("interrupted; run the command again to resume".into()));
         }
@@ -109,8 +109,8 @@ impl Restore {
         // This comes first, because a backup that runs during the restore of the namespaces must include it.
         if !self.is_single && !manifest.platform_database.is_empty() {
             app.out.progress("Usage and audit log");
-            let pieces = &manifest.platform_database;
-            match restore_platform_database(&self.client, &self.store, pieces).await {
+            let chunks = &manifest.platform_database;
+            match restore_platform_database(&self.client, &self.store, chunks).await {
                 Ok(()) => {}
                 // A retry cannot help, and the namespaces can still be restored.
                 Err(CliError::Api(failure)) if failure.status == 404 => app.out.warn(format_args!(
@@ -124,16 +124,16 @@ impl Restore {
                 }
             }
         }
-        for (old_name, pieces) in &manifest.namespaces {
+        for (old_name, chunks) in &manifest.namespaces {
             let name = new_name.as_ref().unwrap_or(old_name);
             if !self
-                .make_way(app, name, existing.get(name.as_str()))
+                .free_name(app, name, existing.get(name.as_str()))
                 .await?
             {
                 continue;
             }
             app.out.progress(format_args!("{name}"));
-            match self.namespace(app, old_name, pieces, name).await {
+            match self.namespace(app, old_name, chunks, name).await {
                 Ok(()) => self.restored.push(name.clone()),
                 // Nothing else can be restored either.
                 Err(error @ CliError::Unreachable { .. }) => {
@@ -153,11 +153,13 @@ impl Restore {
         let response = self.client.get(&["admin", "namespaces"], &[]).await?;
         let list: NamespaceList = response.parse()?;
         let namespaces = list.namespaces.into_iter();
-        Ok(namespaces.map(|one| (one.name, one.state)).collect())
+        Ok(namespaces
+            .map(|namespace| (namespace.name, namespace.state))
+            .collect())
     }
 
-    /// Deletes what an interrupted restore has left. Returns whether the name is free.
-    async fn make_way(
+    /// Deletes the leftovers of an interrupted restore. Returns whether the name is available.
+    async fn free_name(
         &self,
         app: &mut App,
         name: &Namespace,
@@ -189,13 +191,13 @@ impl Restore {
         &mut self,
         app: &mut App,
         old_name: &Namespace,
-        pieces: &[PieceId],
+        chunks: &[PieceId],
         name: &Namespace,
     ) -> Result<(), CliError> {
         let target = Target::new(&self.client, &self.store, old_name, name);
-        if let Some(key) = target.restore(app, pieces).await? {
+        if let Some(key) = target.restore(app, chunks).await? {
             if !app.out.json() {
-                // Now, because it is shown only once and a later namespace may fail.
+                // Print the key immediately, because it is shown only once and a later namespace may fail.
                 app.out
                     .line(format!("New API key of {name} (shown only now): {key}"))?;
             }

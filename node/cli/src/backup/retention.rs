@@ -2,7 +2,7 @@
 
 use super::store::ClusterId;
 
-/// What a backup was taken from.
+/// The source of a backup.
 pub struct Origin {
     /// `None` for an empty backup, which the backups of any cluster replace.
     pub cluster: Option<ClusterId>,
@@ -52,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn a_backup_is_displaced_only_by_backups_that_replace_it() {
+    fn backup_expires_only_when_newer_backups_cover_it() {
         for (backups, keep, only, expected) in [
             ("1 1a 1 1a 1a", 1, None, &[0, 1][..]),
             ("1 1a 1 1a 1a", 2, None, &[]),

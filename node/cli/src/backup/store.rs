@@ -1,9 +1,10 @@
-//! The files of backups: encrypted pieces of at most 4 MiB, and a manifest for each backup.
+//! The files of backups: encrypted chunks of at most 4 MiB, and a manifest for each backup. Paths and messages
+//! call a chunk a "piece".
 //!
 //! | file | holds |
 //! |---|---|
 //! | `orama-backup` | a known text, which only the right key decrypts |
-//! | `pieces/ab/abcd…` | a piece. Its name follows from its content, so that an existing piece is not written again |
+//! | `pieces/ab/abcd…` | a chunk. Its name follows from its content, so that an existing chunk is not written again |
 //! | `backups/TIME` | a manifest, written after everything that it names |
 
 use std::collections::BTreeSet;
@@ -19,11 +20,11 @@ use super::key::BackupKey;
 use crate::error::CliError;
 use crate::output::short_time;
 
-/// Bytes of a piece before it is encrypted. The last piece of anything may be shorter.
-pub const PIECE_BYTES: usize = 4 << 20;
-const MARK: &str = "orama-backup";
-const MARK_TEXT: &[u8] = b"a backup of Orama";
-const PIECES: &str = "pieces";
+/// The size of a chunk before encryption. An object's last chunk may be shorter.
+pub const CHUNK_BYTES: usize = 4 << 20;
+const KEY_CHECK_FILE: &str = "orama-backup";
+const KEY_CHECK_TEXT: &[u8] = b"a backup of Orama";
+const CHUNKS_DIR: &str = "pieces";
 const BACKUPS: &str = "backups";
 /// Files that may be in a directory before its first backup.
 const OTHER_FILES: [&str; 2] = ["lock", "orama-backup.part"];
@@ -42,44 +43,44 @@ impl Store {
     ///
     /// # Errors
     /// When it has none, or they have another key.
-    pub fn open(at: &Path, key: BackupKey) -> Result<Self, CliError> {
-        let backend = Backend::open(at, false)?;
-        Self { backend, key }.checked(at)
+    pub fn open(location: &Path, key: BackupKey) -> Result<Self, CliError> {
+        let backend = Backend::open(location, false)?;
+        Self { backend, key }.verify_key(location)
     }
 
     /// Opens a directory or bucket for a new backup, and prepares it when it is empty.
     ///
     /// # Errors
     /// When it has other files, or backups with another key.
-    pub fn create(at: &Path, key: BackupKey) -> Result<Self, CliError> {
-        let backend = Backend::open(at, true)?;
-        if !backend.has(MARK)? {
+    pub fn create(location: &Path, key: BackupKey) -> Result<Self, CliError> {
+        let backend = Backend::open(location, true)?;
+        if !backend.has(KEY_CHECK_FILE)? {
             let files = backend.list("")?;
             let mut names = files.iter().map(|(name, _)| name.as_str());
             if let Some(other) = names.find(|name| !OTHER_FILES.contains(name)) {
                 return Err(CliError::Usage(format!(
                     "{} contains other files, such as {other}: backups need a dedicated directory or prefix",
-                    at.display()
+                    location.display()
                 )));
             }
-            backend.write(MARK, key.seal(MARK, MARK_TEXT)?)?;
+            backend.write(KEY_CHECK_FILE, key.seal(KEY_CHECK_FILE, KEY_CHECK_TEXT)?)?;
         }
-        Self { backend, key }.checked(at)
+        Self { backend, key }.verify_key(location)
     }
 
-    fn checked(self, at: &Path) -> Result<Self, CliError> {
-        let Some(sealed) = self.backend.read(MARK)? else {
+    fn verify_key(self, location: &Path) -> Result<Self, CliError> {
+        let Some(sealed) = self.backend.read(KEY_CHECK_FILE)? else {
             return Err(CliError::NotFound(format!(
                 "{} has no backups",
-                at.display()
+                location.display()
             )));
         };
-        match self.key.open(MARK, &sealed) {
-            Some(text) if text == MARK_TEXT => Ok(self),
+        match self.key.open(KEY_CHECK_FILE, &sealed) {
+            Some(text) if text == KEY_CHECK_TEXT => Ok(self),
             _ => Err(CliError::Failed(format!(
                 "the backups in {} were encrypted with a different key than ORAMA_BACKUP_KEY, or {} is damaged",
-                at.display(),
-                self.backend.show(MARK)
+                location.display(),
+                self.backend.show(KEY_CHECK_FILE)
             ))),
         }
     }
@@ -89,38 +90,38 @@ impl Store {
         &self.key
     }
 
-    /// Whether a piece exists. This does not read it.
+    /// Whether a chunk exists. This does not read it.
     pub fn has(&self, id: PieceId) -> Result<bool, CliError> {
-        self.backend.has(&piece(id))
+        self.backend.has(&chunk_path(id))
     }
 
-    /// Writes a piece unless it exists. Returns the number of bytes that were written.
+    /// Writes a chunk unless it exists. Returns the number of bytes that were written.
     pub fn put(&self, id: PieceId, bytes: &[u8]) -> Result<u64, CliError> {
         if self.has(id)? {
             return Ok(0);
         }
-        let name = piece(id);
+        let name = chunk_path(id);
         let sealed = self.key.seal(&name, bytes)?;
         let written = sealed.len() as u64;
         self.backend.write(&name, sealed)?;
         Ok(written)
     }
 
-    /// Writes a piece that is named after its bytes.
+    /// Writes a chunk that is named by the hash of its bytes.
     pub fn put_data(&self, bytes: &[u8]) -> Result<(PieceId, u64), CliError> {
         let id = self.key.name("data", &[bytes]);
         Ok((id, self.put(id, bytes)?))
     }
 
-    /// Reads a piece. `owner` is named in errors.
+    /// Reads a chunk. `owner` is named in errors.
     ///
     /// # Errors
-    /// When the piece is missing or damaged.
+    /// When the chunk is missing or damaged.
     pub fn get(&self, id: PieceId, owner: &str) -> Result<Vec<u8>, CliError> {
-        let name = piece(id);
-        let failed = |what: &str| {
+        let name = chunk_path(id);
+        let failed = |problem: &str| {
             CliError::Failed(format!(
-                "{} is {what}; it belongs to {owner}",
+                "{} is {problem}; it belongs to {owner}",
                 self.backend.show(&name)
             ))
         };
@@ -130,11 +131,11 @@ impl Store {
             .ok_or_else(|| failed("damaged"))
     }
 
-    /// Writes a record as pieces.
+    /// Writes a record as chunks.
     pub fn put_record<T: Serialize>(&self, value: &T) -> Result<(Vec<PieceId>, u64), CliError> {
         let bytes = record::encode(BACKUP_VERSION, value).map_err(unwritable)?;
         let (mut ids, mut written) = (Vec::new(), 0);
-        for part in bytes.chunks(PIECE_BYTES) {
+        for part in bytes.chunks(CHUNK_BYTES) {
             let (id, new) = self.put_data(part)?;
             ids.push(id);
             written += new;
@@ -158,11 +159,11 @@ impl Store {
     /// Writes the manifest, which completes a backup. Returns the backup's name.
     pub fn publish(&self, manifest: &Manifest) -> Result<String, CliError> {
         let time = short_time(manifest.begun_at).replace(':', "-");
-        let taken = self.backups()?;
+        let existing = self.backups()?;
         let further = (2..).map(|n| format!("{time}-{n}"));
         let mut names = std::iter::once(time.clone()).chain(further);
         // The name must sort after the other backups of this second, even if the first of them was pruned.
-        let last = taken.iter().rfind(|name| name.starts_with(&time));
+        let last = existing.iter().rfind(|name| name.starts_with(&time));
         let name = names.find(|name| Some(name) > last).unwrap_or(time);
         self.write_manifest(&name, manifest)?;
         Ok(name)
@@ -209,13 +210,13 @@ impl Store {
 
     /// The cluster that a backup was taken from; `None` when the backup is empty or has lost all its namespaces.
     pub fn cluster_of(&self, manifest: &Manifest) -> Result<Option<ClusterId>, CliError> {
-        'namespaces: for (name, pieces) in &manifest.namespaces {
-            for id in pieces {
+        'namespaces: for (name, chunks) in &manifest.namespaces {
+            for id in chunks {
                 if !self.has(*id)? {
                     continue 'namespaces;
                 }
             }
-            let backup: NamespaceBackup = self.get_record(pieces, &format!("namespace {name}"))?;
+            let backup: NamespaceBackup = self.get_record(chunks, &format!("namespace {name}"))?;
             return Ok(Some(backup.record.key_issuer));
         }
         Ok(None)
@@ -226,7 +227,7 @@ impl Store {
         self.backend.delete(&format!("{BACKUPS}/{name}"))
     }
 
-    /// Deletes all pieces except these, and unfinished files. Returns how many, and their size.
+    /// Deletes unfinished files and all chunks that are not `needed`. Returns their count and total size.
     ///
     /// # Errors
     /// When there is a backup that is not `known`. A bucket has no lock, so one may have been added meanwhile.
@@ -235,10 +236,10 @@ impl Store {
         needed: &BTreeSet<PieceId>,
         known: &[String],
     ) -> Result<(u64, u64), CliError> {
-        // A deleted manifest must not come back after a power cut, when its pieces are gone.
+        // Sync first, so that a power failure cannot bring back a manifest whose chunks are deleted.
         self.backend.sync(BACKUPS)?;
-        let needed: BTreeSet<String> = needed.iter().map(|id| piece(*id)).collect();
-        let mut unused = self.backend.list(PIECES)?;
+        let needed: BTreeSet<String> = needed.iter().map(|id| chunk_path(*id)).collect();
+        let mut unused = self.backend.list(CHUNKS_DIR)?;
         unused.retain(|(name, _)| !needed.contains(name));
         if let Some(new) = self.backups()?.iter().find(|name| !known.contains(name)) {
             return Err(CliError::Failed(format!(
@@ -266,9 +267,9 @@ fn unreadable(owner: &str, error: &RecordError) -> CliError {
     CliError::Failed(format!("this release cannot read {owner}: {error}"))
 }
 
-/// The name of a piece's file.
-fn piece(id: PieceId) -> String {
+/// The name of a chunk's file.
+fn chunk_path(id: PieceId) -> String {
     let name = id.to_string();
     let group = name.get(..2).unwrap_or_default();
-    format!("{PIECES}/{group}/{name}")
+    format!("{CHUNKS_DIR}/{group}/{name}")
 }

@@ -1,7 +1,7 @@
 //! `orama backup DIR`: takes an online backup.
 //!
 //! A namespace's database is copied first, then its metadata, modules and files, so a backup holds everything that the
-//! database refers to. Pieces that are already stored are not requested again, so an interrupted backup resumes where
+//! database refers to. Chunks that are already stored are not requested again, so an interrupted backup resumes where
 //! it stopped.
 
 use std::collections::BTreeMap;
@@ -18,9 +18,9 @@ use orama_proto::{NameError, Namespace, Timestamp, record};
 use reqwest::Method;
 use serde::de::DeserializeOwned;
 
-use super::pieces::{Content, PieceWriter, modules};
+use super::chunks::{ChunkWriter, Content, modules};
 use super::store::Store;
-use super::{KEY_HEADER, PLATFORM_DATABASE, TRANSFER_TIMEOUT, brief};
+use super::{KEY_HEADER, PLATFORM_DATABASE, TRANSFER_TIMEOUT, format_size};
 use crate::App;
 use crate::admin::operator;
 use crate::client::Client;
@@ -64,9 +64,9 @@ pub async fn run(app: &mut App, store: &Store, dir: &Path) -> Result<(), CliErro
             NamespaceState::Active | NamespaceState::Paused => run.with_retries(app, &name).await,
         };
         match copied {
-            Ok(Some((pieces, summary))) => {
+            Ok(Some((chunks, summary))) => {
                 app.out.progress(format_args!("{name}: {summary}"));
-                namespaces.push((name, pieces));
+                namespaces.push((name, chunks));
                 any_copied = true;
             }
             Ok(None) => app.out.warn(format_args!(
@@ -82,10 +82,10 @@ pub async fn run(app: &mut App, store: &Store, dir: &Path) -> Result<(), CliErro
                     .warn(format_args!("{name} was not backed up: {error}"));
                 let last_copy = last_copy(store, |manifest| {
                     let mut namespaces = manifest.namespaces.into_iter();
-                    namespaces.find_map(|(known, pieces)| (known == name).then_some(pieces))
+                    namespaces.find_map(|(known, chunks)| (known == name).then_some(chunks))
                 })?;
                 failed.push(name.clone());
-                namespaces.extend(last_copy.map(|pieces| (name, pieces)));
+                namespaces.extend(last_copy.map(|chunks| (name, chunks)));
             }
         }
     }
@@ -98,14 +98,14 @@ pub async fn run(app: &mut App, store: &Store, dir: &Path) -> Result<(), CliErro
     let (mut platform_database, mut platform_error) = (Vec::new(), None);
     if cluster_keys.is_some() {
         match run.platform_database().await {
-            Ok(pieces) => platform_database = pieces,
+            Ok(chunks) => platform_database = chunks,
             Err(error @ (CliError::Unreachable { .. } | CliError::File { .. })) => {
                 return Err(error);
             }
             Err(error) => {
                 platform_error = Some(error);
                 platform_database = last_copy(store, |manifest| {
-                    Some(manifest.platform_database).filter(|pieces| !pieces.is_empty())
+                    Some(manifest.platform_database).filter(|chunks| !chunks.is_empty())
                 })?
                 .unwrap_or_default();
             }
@@ -123,7 +123,7 @@ pub async fn run(app: &mut App, store: &Store, dir: &Path) -> Result<(), CliErro
     if failed.is_empty()
         && platform_error.is_none()
         && manifest.cluster_keys.is_some()
-        && let Err(error) = note_in_cluster(&client, begun_at).await
+        && let Err(error) = record_in_cluster(&client, begun_at).await
     {
         app.out.warn(format_args!(
             "the backup is complete, but could not be recorded in the cluster's metrics: {error}"
@@ -138,8 +138,8 @@ pub async fn run(app: &mut App, store: &Store, dir: &Path) -> Result<(), CliErro
         app.out.line(format!(
             "Backup {name} of {count} namespace(s) is in {}: {} read, {} new.",
             dir.display(),
-            brief(read),
-            brief(written)
+            format_size(read),
+            format_size(written)
         ))?;
     }
     if let Some(error) = platform_error {
@@ -155,8 +155,8 @@ pub async fn run(app: &mut App, store: &Store, dir: &Path) -> Result<(), CliErro
     }
 }
 
-/// Tells the cluster of a complete backup, whose age is a metric then.
-async fn note_in_cluster(client: &Client, begun_at: Timestamp) -> Result<(), CliError> {
+/// Records a complete backup in the cluster, which exports its age as a metric.
+async fn record_in_cluster(client: &Client, begun_at: Timestamp) -> Result<(), CliError> {
     let (group, key) = LAST_BACKUP;
     let group = group.to_string();
     let path = ["admin", "cluster", "groups", &group, "registers", key];
@@ -190,14 +190,14 @@ fn not_yet_restored(
     Ok(Vec::new())
 }
 
-/// The pieces that `find` returns for the newest of the earlier backups that has any.
+/// Searches earlier backups, newest first, and returns the first chunks that `find` selects.
 fn last_copy(
     store: &Store,
     find: impl Fn(Manifest) -> Option<Vec<PieceId>>,
 ) -> Result<Option<Vec<PieceId>>, CliError> {
     for backup in store.backups()?.iter().rev() {
-        if let Some(pieces) = find(store.manifest(backup)?) {
-            return Ok(Some(pieces));
+        if let Some(chunks) = find(store.manifest(backup)?) {
+            return Ok(Some(chunks));
         }
     }
     Ok(None)
@@ -209,12 +209,12 @@ async fn namespaces(client: &Client) -> Result<BTreeMap<Namespace, NamespaceStat
     let parsed = list
         .namespaces
         .iter()
-        .map(|one| Ok((Namespace::parse(&one.name)?, one.state)));
+        .map(|namespace| Ok((Namespace::parse(&namespace.name)?, namespace.state)));
     let parsed: Result<_, NameError> = parsed.collect();
     parsed.map_err(|error| CliError::Failed(error.to_string()))
 }
 
-/// A backup that is being made.
+/// A backup in progress.
 struct BackupRun<'a> {
     client: &'a Client,
     store: &'a Store,
@@ -224,7 +224,7 @@ struct BackupRun<'a> {
     written: u64,
 }
 
-fn is_gone(error: &CliError) -> bool {
+fn is_not_found(error: &CliError) -> bool {
     matches!(error, CliError::Api(failure) if failure.status == 404)
 }
 
@@ -250,8 +250,8 @@ impl BackupRun<'_> {
                         .progress(format_args!("{name}: {error}; trying again"));
                     tokio::time::sleep(RETRY_DELAY).await;
                 }
-                // The namespace, or a module whose version was deleted since it was listed.
-                Err(error) if is_gone(&error) => {
+                // Either the namespace or one of its function versions was deleted after it was listed.
+                Err(error) if is_not_found(&error) => {
                     if !namespaces(self.client).await?.contains_key(name) {
                         return Ok(None);
                     }
@@ -262,21 +262,21 @@ impl BackupRun<'_> {
         self.namespace(name).await.map(Some)
     }
 
-    /// Backs up the platform's database. Returns no pieces if the cluster is too old to have one.
+    /// Backs up the platform's database. Returns no chunks if the cluster is too old to have one.
     async fn platform_database(&mut self) -> Result<Vec<PieceId>, CliError> {
         let mut attempt = 1;
         loop {
-            let mut pieces = PieceWriter::new(self.store);
+            let mut chunks = ChunkWriter::new(self.store);
             match self
-                .download(&["admin", "backup", "platform"], &mut pieces)
+                .download(&["admin", "backup", "platform"], &mut chunks)
                 .await
             {
                 Ok(_) => {
-                    let (pieces, new) = pieces.end()?;
+                    let (chunks, new) = chunks.end()?;
                     self.written += new;
-                    return Ok(pieces);
+                    return Ok(chunks);
                 }
-                Err(error) if is_gone(&error) => return Ok(Vec::new()),
+                Err(error) if is_not_found(&error) => return Ok(Vec::new()),
                 Err(error) if is_temporary(&error) && attempt < ATTEMPTS => attempt += 1,
                 Err(error) => return Err(error),
             }
@@ -284,16 +284,16 @@ impl BackupRun<'_> {
         }
     }
 
-    /// Returns the pieces with the namespace's description, and a human-readable summary.
+    /// Returns the chunks with the namespace's description, and a human-readable summary.
     async fn namespace(&mut self, name: &Namespace) -> Result<(Vec<PieceId>, String), CliError> {
-        let of = ["admin", "backup", "namespaces", name.as_str()];
-        let mut database = PieceWriter::new(self.store);
-        let path = [&of[..], &["database"]].concat();
+        let base_path = ["admin", "backup", "namespaces", name.as_str()];
+        let mut database = ChunkWriter::new(self.store);
+        let path = [&base_path[..], &["database"]].concat();
         let database_bytes = self.download(&path, &mut database).await?;
         let (database, new) = database.end()?;
         self.written += new;
         let backup = NamespaceBackup {
-            record: self.record::<NamespaceRecord>(&of).await?,
+            record: self.record::<NamespaceRecord>(&base_path).await?,
             database,
             database_bytes,
             files: Vec::new(),
@@ -304,22 +304,22 @@ impl BackupRun<'_> {
             self.content(&["admin", "backup", "modules", cid], module)
                 .await?;
         }
-        let (files, count) = self.files(&of).await?;
+        let (files, count) = self.files(&base_path).await?;
         let functions = backup.record.functions.len();
-        let (pieces, new) = self
+        let (chunks, new) = self
             .store
             .put_record(&NamespaceBackup { files, ..backup })?;
         self.written += new;
         let summary = format!(
             "{functions} function(s), a database of {}, {count} file(s)",
-            brief(database_bytes)
+            format_size(database_bytes)
         );
-        Ok((pieces, summary))
+        Ok((chunks, summary))
     }
 
     /// Backs up the files of a namespace. Files that are deleted meanwhile are left out.
-    async fn files(&mut self, of: &[&str]) -> Result<(Vec<PieceId>, usize), CliError> {
-        let path = [of, &["files"]].concat();
+    async fn files(&mut self, base_path: &[&str]) -> Result<(Vec<PieceId>, usize), CliError> {
+        let path = [base_path, &["files"]].concat();
         let (mut after, mut lists, mut count) = (String::new(), Vec::new(), 0);
         loop {
             let response = self.client.get(&path, &[("after", &after)]).await?;
@@ -339,7 +339,7 @@ impl BackupRun<'_> {
                 };
                 let path = [&path[..], &[&file.cid]].concat();
                 match self.content(&path, &Content::file(&file)).await {
-                    Err(error) if is_gone(&error) => {}
+                    Err(error) if is_not_found(&error) => {}
                     result => {
                         result?;
                         stored.push(file);
@@ -347,9 +347,9 @@ impl BackupRun<'_> {
                 }
             }
             count += stored.len();
-            let (pieces, new) = self.store.put_record(&stored)?;
+            let (chunks, new) = self.store.put_record(&stored)?;
             self.written += new;
-            lists.extend(pieces);
+            lists.extend(chunks);
             if !more {
                 return Ok((lists, count));
             }
@@ -360,13 +360,13 @@ impl BackupRun<'_> {
         if content.is_in(self.store)? {
             return Ok(());
         }
-        let mut pieces = PieceWriter::of(self.store, content);
-        self.download(path, &mut pieces).await?;
-        self.written += pieces.end()?.1;
+        let mut chunks = ChunkWriter::for_content(self.store, content);
+        self.download(path, &mut chunks).await?;
+        self.written += chunks.end()?.1;
         Ok(())
     }
 
-    async fn download(&mut self, path: &[&str], to: &mut PieceWriter<'_>) -> Result<u64, CliError> {
+    async fn download(&mut self, path: &[&str], to: &mut ChunkWriter<'_>) -> Result<u64, CliError> {
         let name = Path::new("the backup");
         let bytes = self
             .client

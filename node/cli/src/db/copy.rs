@@ -5,7 +5,7 @@
 
 use reqwest::Method;
 
-use super::csv_import::{quoted, rows_of};
+use super::csv_import::{query_rows, quoted};
 use super::export::{EXPORT_TIMEOUT, temporary};
 use super::import;
 use crate::App;
@@ -19,14 +19,14 @@ use crate::target::{Target, Variables};
 /// A namespace of an environment.
 struct Database {
     client: Client,
-    /// The gateway and the namespace, for messages and to tell two of them apart.
+    /// The gateway and the namespace. Used in messages, and to compare source and destination.
     name: String,
 }
 
 impl Database {
-    /// Finds `ENVIRONMENT` or `ENVIRONMENT/NAMESPACE` with the credential that is stored for it. Those in the
-    /// process's environment are for one gateway, and could be the wrong one.
-    fn of(app: &App, given: &str) -> Result<Self, CliError> {
+    /// Resolves `ENVIRONMENT` or `ENVIRONMENT/NAMESPACE` with its stored credential. Environment variables are ignored,
+    /// because their credential may belong to the other gateway.
+    fn resolve(app: &App, given: &str) -> Result<Self, CliError> {
         let (environment, namespace) = match given.split_once('/') {
             Some((environment, namespace)) => (environment, Some(namespace.to_owned())),
             None => (given, None),
@@ -45,12 +45,12 @@ impl Database {
 
 /// A table or a view.
 #[derive(serde::Deserialize)]
-struct Existing {
+struct SchemaObject {
     kind: String,
     name: String,
 }
 
-const EXISTING: &str = "SELECT type AS kind, name FROM sqlite_schema WHERE type IN ('table', 'view') \
+const LIST_OBJECTS: &str = "SELECT type AS kind, name FROM sqlite_schema WHERE type IN ('table', 'view') \
     AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\' AND name NOT LIKE '\\_orama\\_%' ESCAPE '\\' ORDER BY type DESC, name";
 
 pub(super) async fn run(
@@ -58,14 +58,17 @@ pub(super) async fn run(
     args: CopyArgs,
     interrupt: &mut Interrupt,
 ) -> Result<(), CliError> {
-    let (from, to) = (Database::of(app, &args.from)?, Database::of(app, &args.to)?);
+    let (from, to) = (
+        Database::resolve(app, &args.from)?,
+        Database::resolve(app, &args.to)?,
+    );
     if from.name == to.name {
         return Err(CliError::Usage(format!(
             "--from and --to are the same: {}",
             from.name
         )));
     }
-    let existing: Vec<Existing> = rows_of(&to.client, EXISTING, &[]).await?;
+    let existing: Vec<SchemaObject> = query_rows(&to.client, LIST_OBJECTS, &[]).await?;
     if !existing.is_empty() {
         let question = format!(
             "Drop the {} table(s) and view(s) of {} and replace them with a copy of {}?",
@@ -84,8 +87,8 @@ pub(super) async fn run(
         }
     }
     drop(file);
-    for one in &existing {
-        drop_one(&to.client, one).await?;
+    for object in &existing {
+        drop_object(&to.client, object).await?;
     }
     let import = ImportArgs {
         file: copy.0.clone(),
@@ -95,9 +98,9 @@ pub(super) async fn run(
     import::run(app, &to.client, import, interrupt).await
 }
 
-/// Drops a table or a view, whatever refers to it.
-async fn drop_one(client: &Client, one: &Existing) -> Result<(), CliError> {
-    let drop = format!("DROP {} IF EXISTS {}", one.kind, quoted(&one.name));
+/// Drops a table or a view, even if foreign keys refer to it.
+async fn drop_object(client: &Client, object: &SchemaObject) -> Result<(), CliError> {
+    let drop = format!("DROP {} IF EXISTS {}", object.kind, quoted(&object.name));
     let statements = ["PRAGMA foreign_keys=OFF", &drop];
     let body = serde_json::json!({"statements": statements});
     let path = ["rqlite", "transaction"];

@@ -8,8 +8,8 @@ use crate::csv_cell::{csv_cell, is_formula};
 use crate::error::CliError;
 use crate::output::{Output, printable};
 
-/// Lines are written together when they have this many bytes.
-const WRITTEN_BYTES: usize = 64 << 10;
+/// Buffered lines are flushed at this size.
+const FLUSH_BYTES: usize = 64 << 10;
 
 /// Writes a line of column names and the rows, which may come in parts. On a terminal, control characters are escaped.
 #[derive(Default)]
@@ -67,7 +67,7 @@ impl CsvWriter {
                 }
             }
             line.push_str("\r\n");
-            if line.len() >= WRITTEN_BYTES {
+            if line.len() >= FLUSH_BYTES {
                 out.raw(line.as_bytes())?;
                 line.clear();
             }
@@ -92,14 +92,14 @@ fn field(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::harness::Shared;
+    use crate::harness::SharedBuffer;
 
     fn csv(json: &str) -> String {
         written(json, |out| out)
     }
 
     fn written(json: &str, on: impl FnOnce(Output) -> Output) -> String {
-        let (out, err) = (Shared::default(), Shared::default());
+        let (out, err) = (SharedBuffer::default(), SharedBuffer::default());
         let rows: Items<'_> = serde_json::from_str(json).unwrap();
         let mut output = on(Output::to(false, out.clone(), err));
         CsvWriter::new(true).write(&mut output, &rows).unwrap();
@@ -107,10 +107,10 @@ mod tests {
     }
 
     #[test]
-    fn text_is_no_formula_unless_it_is_written_verbatim() {
+    fn formulas_are_escaped_unless_verbatim() {
         let json =
             r#"{"columns":["=a","b"],"items":[{"=a":"@SUM(1)","b":-5},{"=a":"x;=1","b":"-5"}]}"#;
-        let (out, err) = (Shared::default(), Shared::default());
+        let (out, err) = (SharedBuffer::default(), SharedBuffer::default());
         let mut output = Output::to(false, out.clone(), err.clone());
         let rows = serde_json::from_str(json).unwrap();
         CsvWriter::new(false).write(&mut output, &rows).unwrap();
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_are_quoted_where_they_must_be() {
+    fn fields_are_quoted_only_when_needed() {
         let long = "x".repeat(5000);
         let json = format!(
             r#"{{"items":[{{"a,b":1,"c":"say \"hi\"\n","d":null}},{{"a,b":1.50,"c":"","d":"{long}"}}],"columns":["a,b","c","d"]}}"#
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn no_value_is_not_an_empty_text() {
+    fn null_differs_from_empty_string() {
         let one = csv(r#"{"items":[{"a":null},{"a":""},{"a":"\""},{"a":null},{"a":0}]}"#);
         assert_eq!(one, "a\r\n\r\n\"\"\r\n\"\"\"\"\r\n\r\n0\r\n");
         let texts = |texts: &[Option<&str>]| -> Vec<_> {
@@ -194,14 +194,14 @@ mod tests {
     }
 
     #[test]
-    fn terminals_are_not_moved() {
+    fn control_characters_are_escaped_on_a_terminal() {
         let json = r#"{"items":[{"a\u009b":"\u001b[2J,\r\n\tx","b":[{"c":"\u202e"}],"d":null}]}"#;
         let json = json.replace("\\u202e", "\u{202e}");
         assert_eq!(
             written(&json, Output::on_terminal),
             "a\\u{9b},b,d\r\n\"\\u{1b}[2J,\\r\n\tx\",\"[{\"\"c\"\":\"\"\\u{202e}\"\"}]\",\r\n"
         );
-        // A file has every character.
+        // Output to a file is not escaped.
         assert!(csv(&json).contains("\"\u{1b}[2J,\r\n\tx\""));
     }
 }

@@ -23,7 +23,7 @@ use crate::error::CliError;
 use crate::interrupt::Interrupt;
 use crate::prompt::file_bytes;
 
-/// Largest file, which is read as a whole.
+/// The size limit of a file, which is read into memory.
 const FILE_MAX_BYTES: usize = 1 << 30;
 /// The row limit of an atomic import into an existing table. More rows take too long for one transaction.
 const ATOMIC_ROWS_MAX: usize = 500_000;
@@ -38,24 +38,25 @@ pub(super) async fn run(
     table: &str,
     interrupt: &mut Interrupt,
 ) -> Result<(), CliError> {
-    let wrong = |wrong| CliError::Failed(format!("{}: {wrong}; {NOTHING}", args.file.display()));
+    let invalid =
+        |invalid| CliError::Failed(format!("{}: {invalid}; {NOTHING}", args.file.display()));
     let file = args.file.clone();
-    let reading = CsvOptions {
+    let options = CsvOptions {
         encoding: args.encoding,
         separator: args.separator,
         null: args.null.clone(),
         from: args.from,
     };
     progress::reading(app, &args.file);
-    let looked = blocking(move || {
+    let parsed = blocking(move || {
         let bytes = file_bytes(&file, FILE_MAX_BYTES)?;
-        Ok(CsvFile::of(bytes, reading))
+        Ok(CsvFile::parse(bytes, options))
     });
-    let sheet = tokio::select! {
-        looked = looked => looked??.map_err(wrong)?,
+    let csv_file = tokio::select! {
+        parsed = parsed => parsed??.map_err(invalid)?,
         () = interrupt.next() => return Err(CliError::Interrupted("interrupted".into()).and(NOTHING)),
     };
-    let known: Vec<TableColumn> = rows_of(
+    let known: Vec<TableColumn> = query_rows(
         client,
         "SELECT name, type, \"notnull\" FROM pragma_table_info(?)",
         &[table],
@@ -68,34 +69,34 @@ pub(super) async fn run(
         )));
     }
     let columns = match exists {
-        true => sheet.columns_of(&known).map_err(wrong)?,
-        false => sheet.own_columns(&args.types).map_err(wrong)?,
+        true => csv_file.match_columns(&known).map_err(invalid)?,
+        false => csv_file.infer_columns(&args.types).map_err(invalid)?,
     };
     if !exists {
-        say_types(app, &sheet, &columns);
+        warn_about_types(app, &csv_file, &columns);
     }
-    if sheet.empty_rows > 0 {
+    if csv_file.empty_rows > 0 {
         app.out.warn(format_args!(
             "{} row(s) have no value in any column",
-            sheet.empty_rows
+            csv_file.empty_rows
         ));
     }
-    if let Some(line) = sheet.leading_space {
+    if let Some(line) = csv_file.leading_space {
         app.out.warn(format_args!(
             "line {line}: a cell begins with a space, which text columns keep; to drop such spaces, put one after \
              every separator of the header"
         ));
     }
     if !args.dry_run {
-        let transfer = Transfer::new(client, &sheet, table, exists, &columns);
-        let many = args.chunked || args.from > 1 || sheet.rows > ATOMIC_ROWS_MAX;
-        if (exists && many) || !import_atomically(app, &transfer, interrupt).await? {
+        let transfer = Transfer::new(client, &csv_file, table, exists, &columns);
+        let is_chunked = args.chunked || args.from > 1 || csv_file.rows > ATOMIC_ROWS_MAX;
+        if (exists && is_chunked) || !import_atomically(app, &transfer, interrupt).await? {
             transfer.in_chunks(app, interrupt).await?;
         }
     }
     report(
         app,
-        &sheet,
+        &csv_file,
         table,
         (!exists).then_some(&columns),
         args.dry_run,
@@ -116,7 +117,7 @@ async fn import_atomically(
     let Err(error) = done else { return Ok(true) };
     match transfer.remove().await {
         RemovalResult::Arrived => Ok(true),
-        RemovalResult::Yes if transfer.is_too_much(&error) => {
+        RemovalResult::Yes if transfer.is_too_large(&error) => {
             app.out.warn(
                 "too many rows for one transaction: importing in chunks, each committed separately",
             );
@@ -130,13 +131,13 @@ async fn import_atomically(
     }
 }
 
-/// Says which types the columns of a new table get, where another one may be meant.
-fn say_types(app: &mut App, sheet: &CsvFile, columns: &[Column]) {
+/// Warns about inferred column types that the user may not intend.
+fn warn_about_types(app: &mut App, csv_file: &CsvFile, columns: &[Column]) {
     let has_type = |name: &str, declared: &str| {
         let mut columns = columns.iter();
         columns.any(|column| column.name == name && column.declared == declared)
     };
-    for (name, cell) in sheet.ambiguous_decimals() {
+    for (name, cell) in csv_file.ambiguous_decimals() {
         if has_type(name, "REAL") {
             app.out.warn(format_args!(
                 "in column {name:?}, {:?} on line {} is read as a decimal number; if it has a thousands separator, save the file without those",
@@ -144,10 +145,10 @@ fn say_types(app: &mut App, sheet: &CsvFile, columns: &[Column]) {
             ));
         }
     }
-    for (name, exception) in sheet.exceptions() {
+    for (name, outlier) in csv_file.outliers() {
         if has_type(name, "TEXT") {
-            let (line, text) = (exception.line, &exception.text);
-            let advice = match exception.is_ambiguous {
+            let (line, text) = (outlier.line, &outlier.text);
+            let advice = match outlier.is_ambiguous {
                 true => "if that is a number, save the file without thousands separators".into(),
                 false => format!("--null {text:?} imports such cells as NULL"),
             };
@@ -158,24 +159,24 @@ fn say_types(app: &mut App, sheet: &CsvFile, columns: &[Column]) {
     }
 }
 
-/// Reports what was done, or would be. `made` has the columns of a new table.
+/// Prints the result of an import or a dry run. `new_columns` holds the columns if the table is new.
 fn report(
     app: &mut App,
-    sheet: &CsvFile,
+    csv_file: &CsvFile,
     table: &str,
-    made: Option<&Vec<Column>>,
+    new_columns: Option<&Vec<Column>>,
     dry_run: bool,
 ) -> Result<(), CliError> {
-    let rows = sheet.rows;
+    let rows = csv_file.rows;
     if app.out.json() {
-        let mut answer =
-            serde_json::json!({"table": table, "rows": rows, "created": made.is_some()});
-        if dry_run && let Some(answer) = answer.as_object_mut() {
-            answer.insert("dry_run".into(), true.into());
+        let mut response =
+            serde_json::json!({"table": table, "rows": rows, "created": new_columns.is_some()});
+        if dry_run && let Some(response) = response.as_object_mut() {
+            response.insert("dry_run".into(), true.into());
         }
-        return app.out.value(&answer);
+        return app.out.value(&response);
     }
-    if let Some(columns) = made {
+    if let Some(columns) = new_columns {
         let columns: Vec<String> = columns.iter().map(Column::definition).collect();
         let verb = if dry_run { "Would create" } else { "Created" };
         let table = staged::quoted(table);
@@ -190,8 +191,8 @@ fn report(
     }
 }
 
-/// Runs a query of the command's own.
-pub(super) async fn rows_of<T: DeserializeOwned>(
+/// Runs an internal query and parses its rows.
+pub(super) async fn query_rows<T: DeserializeOwned>(
     client: &Client,
     sql: &str,
     texts: &[&str],
@@ -202,8 +203,8 @@ pub(super) async fn rows_of<T: DeserializeOwned>(
     }
     let mut statement = Statement::plain(sql);
     statement.args = Some(values::array(&serde_json::json!(texts).to_string())?);
-    let answer = query(client, &statement, &ReadArgs::default()).await?;
-    Ok(answer.parse::<Response<T>>()?.items)
+    let response = query(client, &statement, &ReadArgs::default()).await?;
+    Ok(response.parse::<Response<T>>()?.items)
 }
 
 #[cfg(test)]

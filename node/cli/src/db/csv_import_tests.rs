@@ -1,23 +1,23 @@
-//! How files are read as tables, and what happens to rows when the import is interrupted.
+//! Tests of CSV parsing and of interrupted imports.
 
 use encoding_rs::WINDOWS_1252;
 
 use super::file::{CsvError, CsvFile};
 use super::*;
 use crate::args::ColumnType;
-use crate::harness::{Finished, ran};
+use crate::harness::{CommandOutcome, run_mocked};
 
-fn sheet(text: &str) -> Result<CsvFile, CsvError> {
-    CsvFile::of(text.as_bytes().to_vec(), CsvOptions::default())
+fn csv(text: &str) -> Result<CsvFile, CsvError> {
+    CsvFile::parse(text.as_bytes().to_vec(), CsvOptions::default())
 }
 
-fn made(text: &str) -> String {
-    let columns = sheet(text).unwrap().own_columns(&[]).unwrap();
+fn inferred_columns(text: &str) -> String {
+    let columns = csv(text).unwrap().infer_columns(&[]).unwrap();
     let columns: Vec<String> = columns.iter().map(Column::definition).collect();
     columns.join(", ")
 }
 
-fn known(columns: &[(&str, &str)]) -> Vec<TableColumn> {
+fn table_columns(columns: &[(&str, &str)]) -> Vec<TableColumn> {
     let column = |(name, declared): &(&str, &str)| TableColumn {
         name: (*name).to_owned(),
         declared: (*declared).to_owned(),
@@ -27,7 +27,7 @@ fn known(columns: &[(&str, &str)]) -> Vec<TableColumn> {
 }
 
 #[test]
-fn columns_come_from_the_first_line_and_their_cells() {
+fn columns_are_inferred_from_header_and_cells() {
     for (text, columns) in [
         (
             "id,name,zip\n1,Ada,01234\n2,,99999\n",
@@ -37,10 +37,10 @@ fn columns_come_from_the_first_line_and_their_cells() {
             "\n  \n id ;\"a;\"\"b\"\"\"\r\n1,5;2.5\r\n\r\n",
             r#""id" REAL, "a;""b""" REAL"#,
         ),
-        // A column that has neither a name nor a value is none.
+        // A column without a name and without values is ignored.
         ("a,b,,\n1,2,,\n3,4,,\n", r#""a" INTEGER, "b" INTEGER"#),
         ("a,b\n1,2,\n", r#""a" INTEGER, "b" INTEGER"#),
-        // Quotes with nothing in them are a text where others are there for a reason.
+        // `""` is an empty string if the file quotes only where necessary.
         ("a,b\n1,\"\"\n2,3\n", r#""a" INTEGER, "b" TEXT"#),
         (
             "\"a\",\"b\"\n\"1\",\"\"\n\"2\",\"3\"\n",
@@ -48,7 +48,7 @@ fn columns_come_from_the_first_line_and_their_cells() {
         ),
         ("a\n", r#""a" TEXT"#),
     ] {
-        assert_eq!(made(text), columns, "{text:?}");
+        assert_eq!(inferred_columns(text), columns, "{text:?}");
     }
 }
 
@@ -64,17 +64,17 @@ fn spaces_are_padding_if_the_header_has_one_after_every_separator() {
         ("town,code\nBath, 0117\n", Some(" 0117"), Some(2)),
         ("town,\" code\"\nBath,\" 0117\"\n", Some(" 0117"), None),
     ] {
-        let sheet = sheet(text).unwrap();
-        let columns = sheet.own_columns(&[]).unwrap();
-        let (_, row) = sheet.rows(&columns).next().unwrap().unwrap();
+        let csv = csv(text).unwrap();
+        let columns = csv.infer_columns(&[]).unwrap();
+        let (_, row) = csv.rows(&columns).next().unwrap().unwrap();
         let code = code.map_or(Null, |code| Text(code.into()));
         assert_eq!(row, [Text("Bath".into()), code], "{text:?}");
-        assert_eq!(sheet.leading_space, warning, "{text:?}");
+        assert_eq!(csv.leading_space, warning, "{text:?}");
     }
 }
 
 #[test]
-fn what_does_not_fit_is_named_by_its_line() {
+fn malformed_csv_error_names_the_line() {
     for (text, words) in [
         ("", "has no header"),
         (",,\n1,2,3", "has no header"),
@@ -87,22 +87,22 @@ fn what_does_not_fit_is_named_by_its_line() {
         ("a,b\n1,\"2\n3,4\n", "line 2: a quoted cell"),
         ("PK\u{3}\u{4} and so on", "workbook"),
     ] {
-        let wrong = sheet(text).unwrap_err().to_string();
-        assert!(wrong.contains(words), "{text:?}: {wrong}");
+        let invalid = csv(text).unwrap_err().to_string();
+        assert!(invalid.contains(words), "{text:?}: {invalid}");
     }
     let old = b"a\ncaf\xe9\n".to_vec();
-    let wrong = CsvFile::of(old.clone(), CsvOptions::default())
+    let invalid = CsvFile::parse(old.clone(), CsvOptions::default())
         .unwrap_err()
         .to_string();
     assert!(
-        wrong.contains("line 2") && wrong.contains("--encoding"),
-        "{wrong}"
+        invalid.contains("line 2") && invalid.contains("--encoding"),
+        "{invalid}"
     );
     let windows = CsvOptions {
         encoding: Some(WINDOWS_1252),
         ..CsvOptions::default()
     };
-    assert_eq!(CsvFile::of(old, windows).unwrap().rows, 1);
+    assert_eq!(CsvFile::parse(old, windows).unwrap().rows, 1);
 }
 
 #[test]
@@ -115,32 +115,35 @@ fn types_can_be_chosen() {
         };
         of.iter().map(chosen).collect()
     };
-    let reading = CsvOptions {
+    let options = CsvOptions {
         null: Some("NA".into()),
         ..CsvOptions::default()
     };
-    let sheet = CsvFile::of(text.as_bytes().to_vec(), reading).unwrap();
-    let columns = sheet.own_columns(&types(&[("ZIP", "TEXT")])).unwrap();
+    let csv = CsvFile::parse(text.as_bytes().to_vec(), options).unwrap();
+    let columns = csv.infer_columns(&types(&[("ZIP", "TEXT")])).unwrap();
     let declared: Vec<&str> = columns.iter().map(|c| c.declared.as_str()).collect();
     assert_eq!(declared, ["INTEGER", "TEXT", "REAL"]);
-    for (wrong, words) in [
+    for (invalid, words) in [
         (
             ("amount", "INTEGER"),
             "line 3: \"1.5\" is not a whole number",
         ),
         (("price", "REAL"), "\"price\", which line 1 does not have"),
     ] {
-        let error = sheet.own_columns(&types(&[wrong])).unwrap_err().to_string();
+        let error = csv
+            .infer_columns(&types(&[invalid]))
+            .unwrap_err()
+            .to_string();
         assert!(error.contains(words), "{error}");
     }
 }
 
 #[test]
 fn a_table_that_exists_keeps_its_columns() {
-    let table = known(&[("name", "TEXT"), ("Age", "INTEGER"), ("born", "")]);
-    let sheet_of = |text| sheet(text).unwrap();
-    let people = sheet_of("age,NAME\n7,007\n,\n");
-    let columns = people.columns_of(&table).unwrap();
+    let table = table_columns(&[("name", "TEXT"), ("Age", "INTEGER"), ("born", "")]);
+    let parse = |text| csv(text).unwrap();
+    let people = parse("age,NAME\n7,007\n,\n");
+    let columns = people.match_columns(&table).unwrap();
     let names: Vec<&str> = columns.iter().map(|c| c.name.as_str()).collect();
     assert_eq!(names, ["Age", "name"]);
     assert_eq!(people.empty_rows, 1);
@@ -154,14 +157,14 @@ fn a_table_that_exists_keeps_its_columns() {
             "line 3: \"n/a\" is not a whole number",
         ),
     ] {
-        let wrong = sheet_of(text).columns_of(&table).unwrap_err().to_string();
-        assert!(wrong.contains(words), "{wrong}");
+        let invalid = parse(text).match_columns(&table).unwrap_err().to_string();
+        assert!(invalid.contains(words), "{invalid}");
     }
 }
 
 const OK: (u16, &str) = (200, r#"{"rows_affected":0}"#);
 const NO_TABLE: (u16, &str) = (200, r#"{"items":[]}"#);
-const GONE: (u16, &str) = (
+const NO_STAGING_TABLE: (u16, &str) = (
     400,
     r#"{"ok":false,"error":{"code":"VALIDATION_FAILED","message":"no such table: orama_import_t","retryable":false}}"#,
 );
@@ -170,12 +173,12 @@ const LOST: (u16, &str) = (
     r#"{"error":{"code":"UNAVAILABLE","message":"lost","retryable":false}}"#,
 );
 
-async fn import(answers: Vec<(u16, &str)>) -> Finished {
+async fn import(responses: Vec<(u16, &str)>) -> CommandOutcome {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("a.csv");
     std::fs::write(&file, "a,b\n1,x\n2,y\n").unwrap();
     let path = file.display().to_string();
-    ran(&["db", "import", &path, "--table", "t"], answers).await
+    run_mocked(&["db", "import", &path, "--table", "t"], responses).await
 }
 
 #[test]
@@ -185,43 +188,43 @@ fn decimals_that_may_be_thousands_are_reported_in_files_with_semicolons() {
         ("a;b\n1.200,5;1\n1.200;2\n", &[]),
         ("a,b\n950,1\n1.200,2\n", &[]),
     ] {
-        let file = sheet(text).unwrap();
+        let file = csv(text).unwrap();
         let cells = file.ambiguous_decimals().map(|(_, cell)| cell.text);
         assert_eq!(Vec::from_iter(cells), expected, "{text}");
     }
 }
 
 #[tokio::test]
-async fn rows_arrive_together() {
+async fn new_table_is_staged_and_then_renamed() {
     let done = import(vec![NO_TABLE, OK, OK, OK]).await;
     done.result.unwrap();
     assert_eq!(
         done.out,
         "Created table \"t\"(\"a\" INTEGER, \"b\" TEXT). --types COLUMN=TYPE chooses another type.\nImported 2 row(s).\n"
     );
-    let last = done.asked.last().unwrap();
+    let last = done.requests.last().unwrap();
     let rename = r#"{"sql":"ALTER TABLE \"orama_import_t\" RENAME TO \"t\""}"#;
     assert!(last.ends_with(rename), "{last}");
     assert!(
-        done.asked[2].contains(r#""args":["1","x","2","y"]"#),
+        done.requests[2].contains(r#""args":["1","x","2","y"]"#),
         "{}",
-        done.asked[2]
+        done.requests[2]
     );
 }
 
 #[tokio::test]
-async fn what_became_of_rows_is_found_out_when_an_answer_is_lost() {
-    // They had arrived: the table of their own was taken away.
-    let arrived = import(vec![NO_TABLE, OK, OK, LOST, GONE]).await;
-    arrived.result.unwrap();
-    assert!(arrived.out.contains("Imported 2"), "{}", arrived.out);
-    // They had not, and will not.
-    for answers in [
+async fn outcome_is_determined_after_a_lost_response() {
+    // The staging table no longer exists, so the rows were committed.
+    let committed = import(vec![NO_TABLE, OK, OK, LOST, NO_STAGING_TABLE]).await;
+    committed.result.unwrap();
+    assert!(committed.out.contains("Imported 2"), "{}", committed.out);
+    // The rows were not committed.
+    for responses in [
         vec![NO_TABLE, OK, OK, LOST, OK],
         vec![NO_TABLE, OK, LOST, OK],
-        vec![NO_TABLE, OK, LOST, GONE],
+        vec![NO_TABLE, OK, LOST, NO_STAGING_TABLE],
     ] {
-        let failed = import(answers).await;
+        let failed = import(responses).await;
         let error = failed.result.unwrap_err().to_string();
         assert!(error.contains("lost; nothing was imported"), "{error}");
     }
@@ -234,17 +237,17 @@ async fn what_became_of_rows_is_found_out_when_an_answer_is_lost() {
 }
 
 #[tokio::test]
-async fn another_import_is_not_disturbed() {
+async fn concurrent_import_keeps_its_staging_table() {
     let exists = r#"{"error":{"code":"VALIDATION_FAILED","message":"table \"orama_import_t\" already exists"}}"#;
-    let refused = import(vec![NO_TABLE, (400, exists)]).await;
-    let hint = refused.result.unwrap_err().hint().unwrap();
+    let rejected = import(vec![NO_TABLE, (400, exists)]).await;
+    let hint = rejected.result.unwrap_err().hint().unwrap();
     assert!(hint.contains("DROP TABLE"), "{hint}");
-    assert_eq!(refused.asked.len(), 2);
+    assert_eq!(rejected.requests.len(), 2);
 }
 
 #[tokio::test]
-async fn options_belong_to_their_files() {
-    for (words, told) in [
+async fn table_option_must_match_the_file_type() {
+    for (words, expected) in [
         (
             &["a.sql", "--table", "t"][..],
             "--table is only for CSV files",
@@ -255,8 +258,8 @@ async fn options_belong_to_their_files() {
             .into_iter()
             .chain(words.iter().copied())
             .collect();
-        let error = ran(&line, Vec::new()).await.result.unwrap_err();
+        let error = run_mocked(&line, Vec::new()).await.result.unwrap_err();
         assert_eq!(error.exit(), Some(crate::error::Exit::Usage));
-        assert!(error.to_string().contains(told), "{error}");
+        assert!(error.to_string().contains(expected), "{error}");
     }
 }

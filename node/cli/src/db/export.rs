@@ -28,8 +28,8 @@ pub(super) async fn run(
     at: Option<Timestamp>,
     interrupt: &mut Interrupt,
 ) -> Result<(), CliError> {
-    let kind = Kind::of(file)?;
-    let target = Target::of(file, force, "backup.db")?.private();
+    let kind = Kind::from_extension(file)?;
+    let target = Target::check(file, force, "backup.db")?.private();
     // Dropping the download removes the partial file.
     let bytes = tokio::select! {
         bytes = write(client, kind, at, &target) => bytes?,
@@ -50,10 +50,10 @@ pub(super) async fn run(
         .line(format!("Wrote {} ({bytes} bytes).", file.display()))
 }
 
-/// A file for a copy of a database that is used and thrown away.
-pub(super) fn temporary(ending: &str) -> Result<(PartialFile, File), CliError> {
-    let target = Target::of(&std::env::temp_dir().join("orama-copy"), true, "")?;
-    PartialFile::create(&target.private(), ending)
+/// Creates a temporary file for a copy of a database.
+pub(super) fn temporary(extension: &str) -> Result<(PartialFile, File), CliError> {
+    let target = Target::check(&std::env::temp_dir().join("orama-copy"), true, "")?;
+    PartialFile::create(&target.private(), extension)
 }
 
 /// Returns the length of the file.

@@ -14,10 +14,10 @@ use crate::table::{GAP, line, widths};
 /// Longest value that is shown, also without a terminal.
 pub(super) const CELL_MAX: usize = 1_000;
 /// Columns are not made narrower than this.
-const NARROW: usize = 8;
+const COLUMN_MIN: usize = 8;
 const NULL: &str = "NULL";
 /// Marks a value that was shortened.
-const MORE: char = '…';
+const ELLIPSIS: char = '…';
 
 /// Rows that are ready to be shown.
 pub(super) struct Grid {
@@ -58,7 +58,7 @@ impl Grid {
             numbers.fill(false);
         }
         Self {
-            columns: columns.iter().map(|name| plain(name)).collect(),
+            columns: columns.iter().map(|name| single_line(name)).collect(),
             numbers,
             rows: shown_rows,
         }
@@ -82,7 +82,7 @@ impl Grid {
 
     fn line(&self, cells: &[String], widths: &[usize]) -> String {
         let cells = cells.iter().zip(widths).zip(&self.numbers);
-        line(cells.map(|((cell, width), number)| (cut(cell, *width), *width, *number)))
+        line(cells.map(|((cell, width), number)| (truncate(cell, *width), *width, *number)))
     }
 }
 
@@ -95,7 +95,7 @@ fn fit(widths: &mut [usize], total: usize) {
         return;
     }
     // The largest width that fits; used() grows with it.
-    let (mut low, mut high) = (NARROW.min(widest), widest);
+    let (mut low, mut high) = (COLUMN_MIN.min(widest), widest);
     while low < high {
         let middle = low + (high - low).div_ceil(2);
         if used(middle) <= room {
@@ -110,7 +110,7 @@ fn fit(widths: &mut [usize], total: usize) {
 }
 
 /// Shortens a text to this width on the screen.
-fn cut(text: &str, width: usize) -> String {
+fn truncate(text: &str, width: usize) -> String {
     if text.width() <= width {
         return text.to_owned();
     }
@@ -123,7 +123,7 @@ fn cut(text: &str, width: usize) -> String {
         }
         shown.push(c);
     }
-    shown.push(MORE);
+    shown.push(ELLIPSIS);
     shown
 }
 
@@ -133,26 +133,26 @@ fn shown(value: &RawValue) -> (String, bool) {
     match json.as_bytes().first() {
         Some(b'n') => (NULL.into(), true),
         Some(b'"') => match serde_json::from_str::<Text<'_>>(json) {
-            // With quotes, as SQL writes it, what would be taken for no value at all.
+            // Quote a string that could be mistaken for NULL.
             Ok(Text(text)) if text.trim_matches('\'') == NULL => {
                 (format!("'{}'", text.replace('\'', "''")), false)
             }
-            Ok(Text(text)) => (plain(&text), false),
-            Err(_) => (plain(json), false),
+            Ok(Text(text)) => (single_line(&text), false),
+            Err(_) => (single_line(json), false),
         },
-        _ => (plain(json), true),
+        _ => (single_line(json), true),
     }
 }
 
 /// Puts a text on one line, removes control characters, and shortens it.
-fn plain(text: &str) -> String {
+fn single_line(text: &str) -> String {
     let mut shown = String::new();
     let mut used = 0;
     for c in text.chars() {
-        // Marks that combine have no width, and there may be any number of them.
+        // Combining marks have no width, but must count towards the limit.
         used += c.width().unwrap_or(0).max(1);
         if used > CELL_MAX {
-            shown.push(MORE);
+            shown.push(ELLIPSIS);
             break;
         }
         if is_misleading(c) {
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn columns_keep_their_order_and_numbers_stand_right() {
+    fn columns_keep_their_order_and_numbers_align_right() {
         let json = r#"{"items":[{"z":1,"a":"x\ny","n":null},{"z":9223372036854775807,"a":null,"n":1.0}],
             "columns":["z","a","n"]}"#;
         assert_eq!(
@@ -200,7 +200,7 @@ mod tests {
                 "9223372036854775807  NULL   1.0",
             ]
         );
-        // Without the columns said, those of the first row.
+        // Without a column list, the first row supplies the columns.
         assert_eq!(
             lines(r#"{"items":[{"b":"1","a":2}]}"#, None),
             ["b  a", "-  -", "1  2"]
@@ -223,11 +223,11 @@ mod tests {
         for line in &shown {
             assert!(line.width() <= 40, "{line}");
         }
-        // The short column stays whole, the long one says that there is more.
+        // Only the long column is truncated.
         assert!(shown[2].ends_with(&"x".repeat(12)), "{shown:?}");
         assert!(shown[2].contains('…'), "{shown:?}");
         assert!(!lines(&json, None)[2].contains('…'));
-        // Many columns: no narrower than can be read.
+        // Columns keep a minimum width, even if the table then overflows.
         let many: Vec<String> = (0..20)
             .map(|n| format!("\"c{n}\":\"{}\"", "y".repeat(30)))
             .collect();
@@ -239,18 +239,18 @@ mod tests {
     }
 
     #[test]
-    fn terminal_controls_are_not_obeyed() {
+    fn control_characters_are_escaped() {
         let shown = lines(r#"{"items":[{"a\u202eb":"\u001b[2J"}]}"#, None);
         assert_eq!(shown[0], "a\\u{202e}b");
         assert_eq!(shown[2], "\\u{1b}[2J");
-        // Not even a line end makes a line of its own.
+        // A newline in a value does not start a new line.
         let shown = lines(r#"{"items":[{"a":"x\n1  root\t\u2028y"}]}"#, None);
         assert_eq!(shown.len(), 3);
         assert_eq!(shown[2], "x\\n1  root\\t\\u{2028}y");
     }
 
     #[test]
-    fn no_value_is_not_the_text_null() {
+    fn null_differs_from_the_string_null() {
         let json = r#"{"items":[{"a":null},{"a":"NULL"},{"a":"'NULL'"},{"a":"null"},{"a":""}]}"#;
         assert_eq!(
             lines(json, None)[2..],

@@ -44,7 +44,12 @@ pub(super) async fn list(app: &mut App, client: &Client, limit: usize) -> Result
             ChangeKind::Restore => ("restore", String::new()),
         };
         let words: Vec<&str> = change.statement.split_whitespace().collect();
-        table.row([exact(change.at), kind.to_owned(), rows, words.join(" ")]);
+        table.row([
+            exact_time(change.at),
+            kind.to_owned(),
+            rows,
+            words.join(" "),
+        ]);
     }
     app.out
         .table(&table, "No large changes or schema changes.")?;
@@ -56,7 +61,7 @@ pub(super) async fn list(app: &mut App, client: &Client, limit: usize) -> Result
     app.out.line(format!(
         "\nHistory reaches back to {} ({kib} KiB).\n\
          To return to the moment before a change: {orama} db restore --at TIME [--table NAME]",
-        exact(since)
+        exact_time(since)
     ))
 }
 
@@ -65,14 +70,14 @@ pub(super) async fn restore(
     client: &Client,
     args: DbRestoreArgs,
 ) -> Result<(), CliError> {
-    let what = described(&args.tables);
-    let (at, target) = (exact(args.at), app.target()?);
-    let place = match target.namespace() {
+    let subject = describe_tables(&args.tables);
+    let (at, target) = (exact_time(args.at), app.target()?);
+    let location = match target.namespace() {
         Ok(namespace) => format!("{namespace} at {}", target.key()),
         Err(_) => target.key(),
     };
     app.out.warn(format_args!(
-        "a restore reverts every change to {what} since {at}. Passwords and sessions that your application stores \
+        "a restore reverts every change to {subject} since {at}. Passwords and sessions that your application stores \
          there go back too: old passwords and revoked sessions become valid again."
     ));
     let body = DatabaseRestoreRequest {
@@ -80,7 +85,7 @@ pub(super) async fn restore(
         tables: Some(args.tables).filter(|tables| !tables.is_empty()),
     };
     let dropped = preview(app, client, &body).await?;
-    let question = format!("Restore {what} of {place} to {at}?");
+    let question = format!("Restore {subject} of {location} to {at}?");
     prompt::confirm_unless(app, args.yes, "--yes", &question).await?;
 
     let (path, orama) = (["rqlite", "history", "restore"], app.orama());
@@ -95,7 +100,7 @@ pub(super) async fn restore(
         return app.out.raw(&response.body);
     }
     let restored: DatabaseRestored = response.parse()?;
-    let mut undo = format!("{orama} db restore --at {}", exact(restored.undo_at));
+    let mut undo = format!("{orama} db restore --at {}", exact_time(restored.undo_at));
     for table in &restored.tables {
         undo.push_str(&table_flag(table));
     }
@@ -103,17 +108,17 @@ pub(super) async fn restore(
     kept.retain(|table| !dropped.contains(&table.to_ascii_lowercase()));
     if !kept.is_empty() || restored.tables.is_empty() {
         app.out
-            .line(format!("Restored {} to {at}.", described(&kept)))?;
+            .line(format!("Restored {} to {at}.", describe_tables(&kept)))?;
     }
     if !dropped.is_empty() {
-        let dropped = described(&dropped);
+        let dropped = describe_tables(&dropped);
         app.out
             .line(format!("Dropped {dropped}, which did not exist at {at}."))?;
     }
     app.out.line(format!("To undo this: {undo}"))
 }
 
-fn described(tables: &[String]) -> String {
+fn describe_tables(tables: &[String]) -> String {
     match tables {
         [] => "the database".to_owned(),
         [table] => format!("table {}", printable(table)),
@@ -142,10 +147,10 @@ async fn preview(
     if !preview.dropped.is_empty() {
         let mut warning = format!(
             "this drops {}, which did not exist at that time",
-            described(&preview.dropped)
+            describe_tables(&preview.dropped)
         );
         if !preview.missing.is_empty() {
-            let missing = described(&preview.missing);
+            let missing = describe_tables(&preview.missing);
             warning += &format!(". After a rename, add the old name; gone since then: {missing}");
         }
         app.out.warn(warning);
@@ -158,7 +163,7 @@ async fn preview(
             .collect();
         app.out.warn(format_args!(
             "a delete may have cascaded to {}; to restore those rows too, add{flags}",
-            described(&preview.cascaded)
+            describe_tables(&preview.cascaded)
         ));
     }
     Ok(preview.dropped)
@@ -189,18 +194,18 @@ pub(super) async fn download(
     to: &mut File,
     name: &Path,
 ) -> Result<u64, CliError> {
-    let Some(at) = at.map(exact) else {
+    let Some(at) = at.map(exact_time) else {
         let path = ["rqlite", "export"];
         return client.download(&path, to, name, EXPORT_TIMEOUT).await;
     };
     let (path, query) = (["rqlite", "history", "export"], [("at", at.as_str())]);
     client
-        .download_where(&path, &query, to, name, EXPORT_TIMEOUT)
+        .download_with_query(&path, &query, to, name, EXPORT_TIMEOUT)
         .await
 }
 
 /// RFC 3339, always with six decimals.
-fn exact(at: Timestamp) -> String {
+fn exact_time(at: Timestamp) -> String {
     let seconds = short_time(at);
     format!("{}.{:06}Z", seconds.trim_end_matches('Z'), at.0 % 1_000_000)
 }

@@ -1,11 +1,11 @@
-//! Command-level tests of point-in-time recovery. `tests/tests/databases/recovery/` has those with real nodes.
+//! Command-level tests of point-in-time recovery. Tests with real nodes are in `tests/tests/databases/recovery/`.
 
 use clap::Parser;
 use serde_json::json;
 
 use super::*;
 use crate::args::{Cli, Command, DbCommand};
-use crate::harness::ran;
+use crate::harness::run_mocked;
 
 const AT: &str = "2026-01-31T18:00:00.120000Z";
 
@@ -19,8 +19,11 @@ fn parsed(at: &str) -> Result<Timestamp, String> {
 }
 
 #[test]
-fn a_time_has_a_zone_or_is_an_age() {
-    assert_eq!(exact(parsed("2026-01-31T19:00:00.12+01:00").unwrap()), AT);
+fn restore_time_needs_a_zone_or_a_unit() {
+    assert_eq!(
+        exact_time(parsed("2026-01-31T19:00:00.12+01:00").unwrap()),
+        AT
+    );
     let (before, ago, after) = (Timestamp::now(), parsed("10m").unwrap(), Timestamp::now());
     assert!((before.0..=after.0).contains(&(ago.0 + 600_000_000)));
     for local in ["2026-01-31T18:00:00", "2026-01-31 18:00:00.5", "2026-01-31"] {
@@ -40,7 +43,7 @@ proptest::proptest! {
     #[test]
     fn a_printed_time_is_read_back_exactly(micros in 0..253_402_300_800_000_000_u64) {
         let at = Timestamp(micros);
-        proptest::prop_assert_eq!(parsed(&exact(at)), Ok(at));
+        proptest::prop_assert_eq!(parsed(&exact_time(at)), Ok(at));
     }
 }
 
@@ -49,7 +52,7 @@ async fn a_statement_is_one_line_without_control_characters() {
     let statement = "DELETE FROM\n  \"a\u{1b}[2J\u{202e}\"";
     let change = json!({"at": AT, "kind": "rows", "rows_affected": 7, "statement": statement});
     let body = json!({"since": AT, "bytes": 1, "changes": [change, change]}).to_string();
-    let shown = ran(&["db", "history", "--limit=1"], vec![(200, &body)]).await;
+    let shown = run_mocked(&["db", "history", "--limit=1"], vec![(200, &body)]).await;
     shown.result.unwrap();
     let lines: Vec<&str> = shown.out.lines().collect();
     let expected = format!(r#"{AT}  rows    7     DELETE FROM "a\u{{1b}}[2J\u{{202e}}""#);
@@ -64,7 +67,7 @@ async fn the_undo_command_names_the_gateway_and_quotes_tables() {
     let words = ["db", "restore", "--at", AT, "--table=a", &flag, "--yes"];
     let body = json!({"at": AT, "tables": ["a", name], "undo_at": AT}).to_string();
     let preview = (200, r#"{"dropped":[],"cascaded":[],"missing":[]}"#);
-    let done = ran(&words, vec![preview, (200, &body)]).await;
+    let done = run_mocked(&words, vec![preview, (200, &body)]).await;
     done.result.unwrap();
     let undo = format!(" db restore --at {AT} --table a --table='-it'\\''s $HOME'\n");
     assert!(done.out.ends_with(&undo), "{}", done.out);
@@ -72,7 +75,7 @@ async fn the_undo_command_names_the_gateway_and_quotes_tables() {
 
     for retryable in [true, false] {
         let body = json!({"error": {"message": "no", "retryable": retryable}}).to_string();
-        let failed = ran(&words, vec![preview, (503, &body)]).await;
+        let failed = run_mocked(&words, vec![preview, (503, &body)]).await;
         let error = failed.result.unwrap_err().to_string();
         assert_eq!(error.contains("db history"), !retryable, "{error}");
     }

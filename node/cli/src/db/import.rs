@@ -12,7 +12,7 @@ use std::path::Path;
 use encoding_rs::Encoding;
 use tokio::sync::mpsc;
 
-pub(super) use self::batch::{Batch, Keys, StatementPosition, encoded};
+pub(super) use self::batch::{Batch, ForeignKeys, StatementPosition, encoded};
 pub(super) use self::source::Kind;
 use self::source::{FileSummary, OneTable, ReadError, Source};
 use super::progress::{self, Progress};
@@ -26,10 +26,10 @@ use crate::interrupt::Interrupt;
 /// The endpoint for a tenant's transactions.
 const TRANSACTION: [&str; 2] = ["rqlite", "transaction"];
 /// Transactions that are read in advance.
-const AHEAD: usize = 2;
+const READ_AHEAD: usize = 2;
 
-/// SQLite's error for a row that refers to a missing one.
-pub(super) const KEY_FAILED: &str = "FOREIGN KEY";
+/// Part of SQLite's message for a foreign key violation.
+pub(super) const FOREIGN_KEY_FAILED: &str = "FOREIGN KEY";
 const KEYS_ADVICE: &str = "if rows refer to later rows, begin the file with `PRAGMA foreign_keys=OFF;`, as \
     sqlite3's .dump does";
 const EXISTS_ADVICE: &str = "to import one table of an SQLite file, add --table NAME; with --replace, it replaces the \
@@ -41,7 +41,7 @@ pub(super) async fn run(
     args: ImportArgs,
     interrupt: &mut Interrupt,
 ) -> Result<(), CliError> {
-    match (&args.table, Kind::of(&args.file)) {
+    match (&args.table, Kind::from_extension(&args.file)) {
         (Some(_), Err(_)) if args.replace => {
             return Err(CliError::Usage("--replace is only for SQLite files".into()));
         }
@@ -75,46 +75,46 @@ pub(super) async fn run(
     let (path, encoding) = (args.file.clone(), args.encoding);
     let replace = args.replace;
     let table = args.table.clone().map(|name| OneTable { name, replace });
-    let looked = blocking(move || open_and_check(&path, encoding, table));
-    let (source, found) = tokio::select! {
-        looked = looked => looked??,
+    let opened = blocking(move || open_and_check(&path, encoding, table));
+    let (source, summary) = tokio::select! {
+        opened = opened => opened??,
         () = interrupt.next() => {
             return Err(CliError::Interrupted("interrupted; nothing was imported".into()));
         }
     };
-    if found.framed > 0 {
+    if summary.skipped > 0 {
         app.out.warn(format_args!(
             "{} statement(s) such as BEGIN and COMMIT are skipped: an import has its own transactions",
-            found.framed
+            summary.skipped
         ));
     }
-    if args.from > found.statements.max(1) {
+    if args.from > summary.statements.max(1) {
         return Err(CliError::Usage(format!(
             "--from {}: {} has {} statement(s)",
             args.from,
             args.file.display(),
-            found.statements
+            summary.statements
         )));
     }
     if args.dry_run {
-        return report(app, found, 0, 0, true);
+        return report(app, summary, 0, 0, true);
     }
     // Only a chunked import leaves something to resume.
     if args.replace && !args.chunked && args.from <= 1 {
-        let transactions = replace::run(app, client, source, found.statements, interrupt).await?;
-        look_at_keys(app, client).await;
-        return report(app, found, found.statements, transactions, false);
+        let transactions = replace::run(app, client, source, summary.statements, interrupt).await?;
+        check_foreign_keys(app, client).await;
+        return report(app, summary, summary.statements, transactions, false);
     }
-    let mut import = Import::new(client, &TRANSACTION, found);
+    let mut import = Import::new(client, &TRANSACTION, summary);
     import.from = args.from;
-    import.all(app, &args.file, source, interrupt).await?;
+    import.send_all(app, &args.file, source, interrupt).await?;
     if import.unchecked {
-        look_at_keys(app, client).await;
+        check_foreign_keys(app, client).await;
     }
-    report(app, found, import.statements, import.transactions, false)
+    report(app, summary, import.statements, import.transactions, false)
 }
 
-/// Imports a whole file through another endpoint than a tenant's.
+/// Imports a whole file through `endpoint` instead of the tenant's transaction endpoint.
 pub(crate) async fn import_through(
     app: &mut App,
     client: &Client,
@@ -122,22 +122,22 @@ pub(crate) async fn import_through(
     endpoint: &[&str],
 ) -> Result<(), CliError> {
     let path = file.to_owned();
-    let (source, found) = blocking(move || open_and_check(&path, None, None)).await??;
-    let mut import = Import::new(client, endpoint, found);
+    let (source, summary) = blocking(move || open_and_check(&path, None, None)).await??;
+    let mut import = Import::new(client, endpoint, summary);
     import
-        .all(app, file, source, &mut Interrupt::Elsewhere)
+        .send_all(app, file, source, &mut Interrupt::Elsewhere)
         .await
 }
 
 /// Reads a file of SQL as one transaction. Blocks.
-pub(super) fn whole(file: &Path) -> Result<Batch, CliError> {
+pub(super) fn read_transaction(file: &Path) -> Result<Batch, CliError> {
     let source = Source::open(file, None, None)?;
-    let refused = |stop| CliError::Failed(format!("{}: {stop}", file.display()));
-    source.read_whole().map_err(refused)
+    let rejected = |stop| CliError::Failed(format!("{}: {stop}", file.display()));
+    source.read_whole().map_err(rejected)
 }
 
-/// The same for a text, without converting its line ends.
-pub(super) fn whole_verbatim(text: String) -> Option<Batch> {
+/// Reads SQL text as one transaction, without converting its line ends.
+pub(super) fn read_transaction_verbatim(text: String) -> Option<Batch> {
     Source::Sql(text).read_whole().ok()
 }
 
@@ -153,10 +153,10 @@ fn open_and_check(
         CliError::Failed(why) => nothing(&why),
         other => other,
     })?;
-    let found = source
+    let summary = source
         .check()
         .map_err(|stop| nothing(&format_args!("{}: {stop}", file.display())))?;
-    Ok((source, found))
+    Ok((source, summary))
 }
 
 /// Runs slow work on another thread, so that an interrupt is noticed meanwhile.
@@ -168,10 +168,10 @@ pub(super) async fn blocking<T: Send + 'static>(
         .map_err(|e| CliError::Failed(format!("reading the file failed: {e}")))
 }
 
-/// Reports rows that refer to missing ones after everything has been sent.
-async fn look_at_keys(app: &mut App, client: &Client) {
+/// Warns about foreign key violations after the import.
+async fn check_foreign_keys(app: &mut App, client: &Client) {
     #[derive(serde::Deserialize)]
-    struct Counted {
+    struct CountResponse {
         items: [Count; 1],
     }
     #[derive(serde::Deserialize)]
@@ -181,10 +181,10 @@ async fn look_at_keys(app: &mut App, client: &Client) {
     let statement = Statement::plain("SELECT count(*) AS n FROM pragma_foreign_key_check");
     let counted = query(client, &statement, &ReadArgs::default())
         .await
-        .and_then(|answer| answer.parse::<Counted>());
+        .and_then(|response| response.parse::<CountResponse>());
     match counted {
-        Ok(Counted { items: [Count { n: 0 }] }) => {}
-        Ok(Counted { items: [Count { n }] }) => app.out.warn(format_args!(
+        Ok(CountResponse { items: [Count { n: 0 }] }) => {}
+        Ok(CountResponse { items: [Count { n }] }) => app.out.warn(format_args!(
             "{n} row(s) violate a foreign key; `orama db query 'PRAGMA foreign_key_check'` lists them"
         )),
         Err(error) => app.out.warn(format_args!(
@@ -195,25 +195,25 @@ async fn look_at_keys(app: &mut App, client: &Client) {
 
 fn report(
     app: &mut App,
-    found: FileSummary,
+    summary: FileSummary,
     statements: usize,
     transactions: usize,
     dry_run: bool,
 ) -> Result<(), CliError> {
     if app.out.json() {
-        let mut answer = serde_json::json!({
-            "statements": if dry_run { found.statements } else { statements },
+        let mut response = serde_json::json!({
+            "statements": if dry_run { summary.statements } else { statements },
             "transactions": transactions,
         });
-        if dry_run && let Some(answer) = answer.as_object_mut() {
-            answer.insert("dry_run".into(), true.into());
+        if dry_run && let Some(response) = response.as_object_mut() {
+            response.insert("dry_run".into(), true.into());
         }
-        return app.out.value(&answer);
+        return app.out.value(&response);
     }
     if dry_run {
         return app.out.line(format!(
             "{} statement(s) could be sent; nothing was imported.",
-            found.statements
+            summary.statements
         ));
     }
     app.out.line(format!(
@@ -236,17 +236,17 @@ struct Import<'a> {
     last: Option<StatementPosition>,
     /// Whether foreign keys were off in any transaction.
     unchecked: bool,
-    /// Whether to begin no further transaction.
+    /// Whether to stop after the current transaction.
     stop: bool,
 }
 
 impl<'a> Import<'a> {
-    fn new(client: &'a Client, endpoint: &'a [&'a str], found: FileSummary) -> Self {
+    fn new(client: &'a Client, endpoint: &'a [&'a str], summary: FileSummary) -> Self {
         Self {
             client,
             endpoint,
             from: 1,
-            total: found.statements,
+            total: summary.statements,
             statements: 0,
             transactions: 0,
             last: None,
@@ -255,17 +255,17 @@ impl<'a> Import<'a> {
         }
     }
 
-    async fn all(
+    async fn send_all(
         &mut self,
         app: &mut App,
         file: &Path,
         source: Source,
         interrupt: &mut Interrupt,
     ) -> Result<(), CliError> {
-        let (to, mut batches) = mpsc::channel(AHEAD);
+        let (sender, mut batches) = mpsc::channel(READ_AHEAD);
         let from = self.from;
         let mut progress = Progress::begin(app, "statements", self.total);
-        let reading = tokio::task::spawn_blocking(move || source.read(from, &to));
+        let reading = tokio::task::spawn_blocking(move || source.read(from, &sender));
         loop {
             let batch = tokio::select! {
                 batch = batches.recv(), if !self.stop => batch,
@@ -274,7 +274,7 @@ impl<'a> Import<'a> {
                     continue;
                 }
                 else => {
-                    return Err(CliError::Interrupted(format!("interrupted{}", self.so_far())));
+                    return Err(CliError::Interrupted(format!("interrupted{}", self.resume_advice())));
                 }
             };
             let Some(batch) = batch else { break };
@@ -287,7 +287,7 @@ impl<'a> Import<'a> {
             Ok(Err(error)) => Err(CliError::Failed(format!(
                 "{}: {error}{}",
                 file.display(),
-                self.so_far()
+                self.resume_advice()
             ))),
             Err(e) => Err(CliError::Failed(format!("reading the file failed: {e}"))),
         }
@@ -299,11 +299,12 @@ impl<'a> Import<'a> {
         batch: Batch,
         interrupt: &mut Interrupt,
     ) -> Result<(), CliError> {
-        let places = batch.places.clone();
-        let Some(last) = places.last() else {
+        let positions = batch.positions.clone();
+        let Some(last) = positions.last() else {
             return Ok(());
         };
-        let (own_ops, keys, statements) = (batch.own_ops(), batch.keys, batch.statements);
+        let (leading_pragmas, keys, statements) =
+            (batch.leading_pragmas(), batch.keys, batch.statements);
         let body = batch.into_body();
         let request = self
             .client
@@ -322,7 +323,7 @@ impl<'a> Import<'a> {
             }
         };
         if let Err(error) = sent {
-            return Err(self.ended(error, own_ops, keys, &places));
+            return Err(self.explain_failure(error, leading_pragmas, keys, &positions));
         }
         self.statements += statements;
         self.transactions += 1;
@@ -333,53 +334,55 @@ impl<'a> Import<'a> {
         Ok(())
     }
 
-    /// The error with what has been committed, and what is wrong in the last transaction.
-    fn ended(
+    /// Adds to an error which statement failed and which statements are committed.
+    fn explain_failure(
         &self,
         error: CliError,
-        own_ops: usize,
-        keys: Keys,
-        places: &[StatementPosition],
+        leading_pragmas: usize,
+        keys: ForeignKeys,
+        positions: &[StatementPosition],
     ) -> CliError {
-        let (Some(first), Some(last)) = (places.first(), places.last()) else {
+        let (Some(first), Some(last)) = (positions.first(), positions.last()) else {
             return error;
         };
         let known = matches!(&error, CliError::Api(failure) if failure.changed_nothing());
-        let so_far = self.so_far();
-        let of_it = if known {
-            format!("nothing from {first} to {last} was committed{so_far}")
+        let resume_advice = self.resume_advice();
+        let outcome = if known {
+            format!("nothing from {first} to {last} was committed{resume_advice}")
         } else {
             format!(
                 "it is unknown whether {first} to {last} were committed: check, then resume with --from {} or \
                  --from {}{}",
                 first.number,
                 last.number + 1,
-                self.before()
+                self.committed_summary()
             )
         };
         match error {
             CliError::Api(mut failure) => {
-                let place = failure
+                let position = failure
                     .failed_index
-                    .and_then(|index| places.get(index.checked_sub(own_ops)?));
-                let place = match place {
-                    Some(place) => place.to_string(),
+                    .and_then(|index| positions.get(index.checked_sub(leading_pragmas)?));
+                let position = match position {
+                    Some(position) => position.to_string(),
                     None => format!("{first} to {last}"),
                 };
                 failure.advice = match &failure.message {
-                    text if !keys.off && text.contains(KEY_FAILED) => Some(KEYS_ADVICE.to_owned()),
+                    text if !keys.off && text.contains(FOREIGN_KEY_FAILED) => {
+                        Some(KEYS_ADVICE.to_owned())
+                    }
                     text if text.contains("table") && text.contains("already exists") => {
                         Some(EXISTS_ADVICE.to_owned())
                     }
                     _ => None,
                 };
-                CliError::Api(failure).at(place).and(of_it)
+                CliError::Api(failure).at(position).and(outcome)
             }
-            other => other.and(of_it),
+            other => other.and(outcome),
         }
     }
 
-    fn before(&self) -> String {
+    fn committed_summary(&self) -> String {
         match self.last {
             None => "; nothing was imported before".into(),
             Some(last) => format!(
@@ -389,10 +392,14 @@ impl<'a> Import<'a> {
         }
     }
 
-    fn so_far(&self) -> String {
+    fn resume_advice(&self) -> String {
         match self.last {
-            None => self.before(),
-            Some(last) => format!("{}: resume with --from {}", self.before(), last.number + 1),
+            None => self.committed_summary(),
+            Some(last) => format!(
+                "{}: resume with --from {}",
+                self.committed_summary(),
+                last.number + 1
+            ),
         }
     }
 }

@@ -1,26 +1,26 @@
-//! How a file is divided into transactions, and the messages when one fails.
+//! Tests of how a file is split into transactions, and of the error messages.
 
 use orama_proto::limits::SQL_STATEMENT_MAX_BYTES;
 
 use super::*;
-use crate::harness::ran;
+use crate::harness::run_mocked;
 
 #[test]
-fn endings_say_what_a_file_holds() {
+fn extension_selects_the_format() {
     for (file, kind) in [
         ("a.SQL", Kind::Sql),
         ("a.b.db", Kind::Database),
         ("a.sqlite3", Kind::Database),
     ] {
-        assert_eq!(Kind::of(Path::new(file)).unwrap(), kind);
+        assert_eq!(Kind::from_extension(Path::new(file)).unwrap(), kind);
     }
     for file in ["a", "a.csv", ".sql"] {
-        assert!(Kind::of(Path::new(file)).is_err(), "{file}");
+        assert!(Kind::from_extension(Path::new(file)).is_err(), "{file}");
     }
 }
 
 #[tokio::test]
-async fn a_file_is_sent_in_transactions_and_frames_are_left_out() {
+async fn import_is_batched_and_skips_begin_and_commit() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("a.sql");
     let mut text = String::from("PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\n");
@@ -32,26 +32,29 @@ async fn a_file_is_sent_in_transactions_and_frames_are_left_out() {
     let ok = r#"{"status":"ok"}"#;
     let path = file.display().to_string();
     let lost = r#"{"items":[{"n":2}],"columns":["n"]}"#;
-    let answers = vec![(200, ok), (200, ok), (200, lost)];
-    let ran = ran(&["db", "import", &path], answers).await;
-    ran.result.unwrap();
-    assert_eq!(ran.out, "Imported 150 statement(s) in 2 transaction(s).\n");
-    assert!(ran.err.contains("2 statement(s)"), "{}", ran.err);
-    assert!(
-        ran.err.contains("2 row(s) violate a foreign key"),
-        "{}",
-        ran.err
+    let responses = vec![(200, ok), (200, ok), (200, lost)];
+    let outcome = run_mocked(&["db", "import", &path], responses).await;
+    outcome.result.unwrap();
+    assert_eq!(
+        outcome.out,
+        "Imported 150 statement(s) in 2 transaction(s).\n"
     );
-    assert_eq!(ran.asked.len(), 3);
-    assert_eq!(ran.asked[0].matches("INSERT").count(), 99);
-    for asked in &ran.asked[..2] {
-        let body = asked.split("\r\n\r\n").nth(1).unwrap();
+    assert!(outcome.err.contains("2 statement(s)"), "{}", outcome.err);
+    assert!(
+        outcome.err.contains("2 row(s) violate a foreign key"),
+        "{}",
+        outcome.err
+    );
+    assert_eq!(outcome.requests.len(), 3);
+    assert_eq!(outcome.requests[0].matches("INSERT").count(), 99);
+    for request in &outcome.requests[..2] {
+        let body = request.split("\r\n\r\n").nth(1).unwrap();
         assert!(
             body.starts_with(r#"{"ops":[{"kind":"exec","sql":"PRAGMA foreign_keys=OFF"},{"#),
             "{body}"
         );
     }
-    assert!(!ran.asked.concat().contains("BEGIN"));
+    assert!(!outcome.requests.concat().contains("BEGIN"));
 }
 
 #[tokio::test]
@@ -64,25 +67,25 @@ async fn foreign_keys_are_enforced_where_the_file_says_so() {
     std::fs::write(&file, text).unwrap();
     let ok = r#"{"status":"ok"}"#;
     let none = r#"{"items":[{"n":0}]}"#;
-    let answers = vec![(200, ok), (200, ok), (200, none)];
-    let done = ran(&["db", "import", &path], answers).await;
+    let responses = vec![(200, ok), (200, ok), (200, none)];
+    let done = run_mocked(&["db", "import", &path], responses).await;
     done.result.unwrap();
-    assert_eq!(done.asked.len(), 3);
-    assert!(!done.asked[0].contains("PRAGMA"), "{}", done.asked[0]);
-    // What follows them is in the same transaction, and held to them again.
+    assert_eq!(done.requests.len(), 3);
+    assert!(!done.requests[0].contains("PRAGMA"), "{}", done.requests[0]);
+    // Statements after `foreign_keys = ON` stay in the same transaction and are checked again.
     let sent = [
         "foreign_keys=OFF",
         "VALUES(1)",
         "foreign_keys=ON",
         "VALUES(2)",
     ];
-    let places = sent.map(|part| done.asked[1].find(part).unwrap());
-    assert!(places.is_sorted(), "{}", done.asked[1]);
+    let positions = sent.map(|part| done.requests[1].find(part).unwrap());
+    assert!(positions.is_sorted(), "{}", done.requests[1]);
     assert!(done.out.contains("3 statement(s) in 2 transaction(s)"));
     assert!(!done.err.contains("violate"), "{}", done.err);
-    // The statement that failed is the one after the one that is not of the file.
+    // The failed index counts the leading pragma, which is not a statement of the file.
     let rollback = r#"{"status":"rollback","failed_index":1,"error":"no such table: t","code":"VALIDATION_FAILED"}"#;
-    let failed = ran(&["db", "import", &path], vec![(200, ok), (400, rollback)]).await;
+    let failed = run_mocked(&["db", "import", &path], vec![(200, ok), (400, rollback)]).await;
     let error = failed.result.unwrap_err().to_string();
     assert!(error.contains("line 3: no such table: t"), "{error}");
 }
@@ -94,18 +97,18 @@ async fn long_values_are_sent_as_arguments() {
     let path = file.display().to_string();
     let long = "it''s ".repeat(SQL_STATEMENT_MAX_BYTES / 4);
     std::fs::write(&file, format!("INSERT INTO t VALUES(1,'{long}');")).unwrap();
-    let done = ran(&["db", "import", &path], vec![(200, r#"{"status":"ok"}"#)]).await;
+    let done = run_mocked(&["db", "import", &path], vec![(200, r#"{"status":"ok"}"#)]).await;
     done.result.unwrap();
-    let asked = &done.asked[0];
+    let request = &done.requests[0];
     assert!(
-        asked.contains(r#""sql":"INSERT INTO t VALUES(1,?)","args":["it's it's "#),
+        request.contains(r#""sql":"INSERT INTO t VALUES(1,?)","args":["it's it's "#),
         "{}",
-        &asked[..500]
+        &request[..500]
     );
 }
 
 #[tokio::test]
-async fn what_is_no_database_is_refused() {
+async fn content_that_does_not_match_the_extension_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     for (name, bytes, why) in [
         ("a.db", &b""[..], "it is empty"),
@@ -119,8 +122,8 @@ async fn what_is_no_database_is_refused() {
         let file = dir.path().join(name);
         std::fs::write(&file, bytes).unwrap();
         let path = file.display().to_string();
-        let refused = ran(&["db", "import", &path], Vec::new()).await;
-        let error = refused.result.unwrap_err().to_string();
+        let rejected = run_mocked(&["db", "import", &path], Vec::new()).await;
+        let error = rejected.result.unwrap_err().to_string();
         assert!(
             error.contains(why) && error.ends_with("nothing was imported"),
             "{error}"
@@ -129,13 +132,13 @@ async fn what_is_no_database_is_refused() {
 }
 
 #[tokio::test]
-async fn a_failure_names_the_line_and_what_is_in() {
+async fn error_names_the_line_and_the_committed_statements() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("a.sql");
     let path = file.display().to_string();
     std::fs::write(&file, "INSERT INTO t VALUES(1);\n".repeat(103)).unwrap();
     let rollback = r#"{"status":"rollback","failed_index":1,"error":"UNIQUE constraint failed: t.a","code":"CONSTRAINT_VIOLATION"}"#;
-    let failed = ran(
+    let failed = run_mocked(
         &["db", "import", &path],
         vec![(200, r#"{"status":"ok"}"#), (409, rollback)],
     )
@@ -149,8 +152,8 @@ async fn a_failure_names_the_line_and_what_is_in() {
     ] {
         assert!(error.contains(part), "{error}");
     }
-    // Nobody knows after a lost answer.
-    let lost = ran(&["db", "import", &path], vec![(503, "{}")]).await;
+    // After a lost response, the outcome is unknown.
+    let lost = run_mocked(&["db", "import", &path], vec![(503, "{}")]).await;
     let error = lost.result.unwrap_err().to_string();
     assert!(
         error.contains(
@@ -159,19 +162,19 @@ async fn a_failure_names_the_line_and_what_is_in() {
         ),
         "{error}"
     );
-    // What is too long is found before anything is sent.
+    // An oversized statement is rejected before anything is sent.
     let long = format!(
         "SELECT 1;\n\nSELECT '{}';",
         "x".repeat(SQL_STATEMENT_MAX_BYTES)
     );
     std::fs::write(&file, long).unwrap();
-    let refused = ran(&["db", "import", &path], Vec::new()).await;
-    let error = refused.result.unwrap_err().to_string();
+    let rejected = run_mocked(&["db", "import", &path], Vec::new()).await;
+    let error = rejected.result.unwrap_err().to_string();
     assert!(
         error.contains("a.sql: line 3: ") && error.ends_with("nothing was imported"),
         "{error}"
     );
     std::fs::write(&file, b"SELECT '\xff'").unwrap();
-    let refused = ran(&["db", "import", &path], Vec::new()).await;
-    assert!(refused.result.unwrap_err().to_string().contains("byte 8"));
+    let rejected = run_mocked(&["db", "import", &path], Vec::new()).await;
+    assert!(rejected.result.unwrap_err().to_string().contains("byte 8"));
 }

@@ -14,15 +14,15 @@ use crate::client::Client;
 use crate::error::CliError;
 use crate::interrupt::Interrupt;
 
-/// Parts of the rows that are read in advance.
-const AHEAD: usize = 4;
+/// How many batches of rows are read in advance.
+const READ_AHEAD: usize = 4;
 
 /// Whether a query was rejected because its result is too large.
 pub(super) fn is_too_long(error: &CliError) -> bool {
     matches!(error, CliError::Api(failure) if failure.status == 413)
 }
 
-/// Writes all rows as CSV, as they come.
+/// Streams all rows as CSV.
 pub(super) async fn write(
     app: &mut App,
     client: &Client,
@@ -48,7 +48,7 @@ pub(super) async fn write(
         args,
         own: false,
     };
-    let (parts, mut received) = mpsc::channel::<Rows>(AHEAD);
+    let (parts, mut received) = mpsc::channel::<Rows>(READ_AHEAD);
     let file = copy.0.clone();
     let reading = blocking(move || {
         query_file(&file, &query, |rows| {

@@ -12,7 +12,9 @@ use ring::digest::{SHA256, digest};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::import::{Batch, StatementPosition, blocking, encoded, whole, whole_verbatim};
+use super::import::{
+    Batch, StatementPosition, blocking, encoded, read_transaction, read_transaction_verbatim,
+};
 use super::{STATEMENT_TIMEOUT, Statement, query};
 use crate::App;
 use crate::args::{MigrateArgs, ReadArgs};
@@ -20,8 +22,8 @@ use crate::client::Client;
 use crate::error::CliError;
 use crate::text::into_text;
 
-const MAKE_TABLE: &str = "CREATE TABLE IF NOT EXISTS orama_migrations(name TEXT PRIMARY KEY, digest TEXT NOT NULL, applied_at TEXT NOT NULL DEFAULT CURRENT_TIMESTAMP)";
-const KNOWN: &str = "SELECT name, digest FROM orama_migrations";
+const CREATE_TABLE: &str = "CREATE TABLE IF NOT EXISTS orama_migrations(name TEXT PRIMARY KEY, digest TEXT NOT NULL, applied_at TEXT NOT NULL DEFAULT CURRENT_TIMESTAMP)";
+const LIST_APPLIED: &str = "SELECT name, digest FROM orama_migrations";
 const NO_TABLE: &str = "no such table: orama_migrations";
 /// The suffix of down migrations, which are ignored.
 const DOWN: &str = ".down.sql";
@@ -41,7 +43,7 @@ const OTHER_TOOLS: [(&str, &str); 3] = [
     ),
 ];
 
-/// A file of the directory.
+/// A migration file.
 struct Migration {
     name: String,
     path: PathBuf,
@@ -49,7 +51,7 @@ struct Migration {
 
 impl Migration {
     /// Whether another tool has recorded its name, its path or the hash of its text.
-    fn is_among(&self, records: &BTreeSet<String>) -> Result<bool, CliError> {
+    fn is_recorded_in(&self, records: &BTreeSet<String>) -> Result<bool, CliError> {
         if records.is_empty() {
             return Ok(false);
         }
@@ -63,8 +65,8 @@ impl Migration {
     }
 }
 
-/// What a run has done, or would do.
-pub(crate) struct Migrated {
+/// The result of a run or a dry run.
+pub(crate) struct MigrationReport {
     /// The migrations that were pending.
     pub(crate) names: Vec<String>,
     /// The number of migrations that were already applied.
@@ -73,7 +75,7 @@ pub(crate) struct Migrated {
 
 pub(super) async fn run(app: &mut App, client: &Client, args: MigrateArgs) -> Result<(), CliError> {
     let dry_run = args.dry_run;
-    let Migrated { names, before } = migrate(app, client, args).await?;
+    let MigrationReport { names, before } = migrate(app, client, args).await?;
     if app.out.json() {
         let done = if dry_run { "pending" } else { "applied" };
         return app.out.value(&json!({ done: names, "before": before }));
@@ -92,7 +94,7 @@ pub(crate) async fn migrate(
     app: &mut App,
     client: &Client,
     args: MigrateArgs,
-) -> Result<Migrated, CliError> {
+) -> Result<MigrationReport, CliError> {
     let dir = args.dir;
     let all = blocking(move || find(&dir)).await??;
     let known = known(client).await?;
@@ -104,25 +106,25 @@ pub(crate) async fn migrate(
     let (mut pending, mut before) = (Vec::new(), known.len());
     for migration in all {
         let path = migration.path.clone();
-        if !known.contains_key(&migration.name) && migration.is_among(&imported)? {
+        if !known.contains_key(&migration.name) && migration.is_recorded_in(&imported)? {
             before += 1;
             continue;
         }
-        // All are read first: a mistake in the last one is told before the first one is made.
+        // Read all files first, so that an invalid file is reported before any migration is applied.
         let Some(recorded) = known.get(&migration.name).cloned() else {
-            let batch = blocking(move || whole(&path)).await??;
+            let batch = blocking(move || read_transaction(&path)).await??;
             let digest = digest_of(&batch);
             pending.push((migration, batch, digest));
             continue;
         };
         match blocking(move || compare(&path, &recorded)).await?? {
-            Applied::Same => {}
-            Applied::Partly => app.out.warn(format_args!(
+            DigestMatch::Same => {}
+            DigestMatch::Partly => app.out.warn(format_args!(
                 "{} is recorded as applied, but a comment hid some or all of its statements (CR line ends, or /* \
                  without an end): put the statements that did not run in a new migration",
                 migration.name
             )),
-            Applied::Changed => {
+            DigestMatch::Changed => {
                 return Err(CliError::Failed(format!(
                     "{} has changed since it was applied: put the change in a new migration; nothing was changed",
                     migration.name
@@ -136,11 +138,11 @@ pub(crate) async fn migrate(
             apply(app, client, &migration, batch, &digest).await?;
         }
     }
-    Ok(Migrated { names, before })
+    Ok(MigrationReport { names, before })
 }
 
 /// How a file compares with the digest that was recorded for it.
-enum Applied {
+enum DigestMatch {
     Same,
     /// The file is the same, but a release before 0.2.11 took some of its statements for a comment.
     Partly,
@@ -148,30 +150,32 @@ enum Applied {
 }
 
 /// Compares a file with its recorded digest. Blocks.
-fn compare(path: &Path, recorded: &str) -> Result<Applied, CliError> {
-    let current = whole(path);
+fn compare(path: &Path, recorded: &str) -> Result<DigestMatch, CliError> {
+    let current = read_transaction(path);
     if current
         .as_ref()
         .is_ok_and(|batch| digest_of(batch) == recorded)
     {
-        return Ok(Applied::Same);
+        return Ok(DigestMatch::Same);
     }
     // Earlier releases did not convert CR, and git may have converted between LF and CRLF since.
     let bytes = std::fs::read(path).map_err(CliError::file("cannot read", path))?;
     let Ok(text) = into_text(bytes, UTF_8) else {
-        return current.map(|_| Applied::Changed);
+        return current.map(|_| DigestMatch::Changed);
     };
     let lf = text.replace("\r\n", "\n");
     let mut versions = [text, lf.replace('\n', "\r\n"), lf]
         .into_iter()
-        .filter_map(whole_verbatim);
+        .filter_map(read_transaction_verbatim);
     let Some(applied) = versions.find(|batch| digest_of(batch) == recorded) else {
-        return current.map(|_| Applied::Changed);
+        return current.map(|_| DigestMatch::Changed);
     };
     let without_line_ends = |batch: &Batch| batch.json().replace("\\r", "").replace("\\n", "");
     Ok(match current {
-        Ok(current) if without_line_ends(&current) == without_line_ends(&applied) => Applied::Same,
-        _ => Applied::Partly,
+        Ok(current) if without_line_ends(&current) == without_line_ends(&applied) => {
+            DigestMatch::Same
+        }
+        _ => DigestMatch::Partly,
     })
 }
 
@@ -182,11 +186,11 @@ async fn apply(
     mut batch: Batch,
     digest: &str,
 ) -> Result<(), CliError> {
-    let (places, own) = (batch.places.clone(), batch.own_ops());
-    let note = "INSERT INTO orama_migrations(name, digest) VALUES(?, ?)";
+    let (positions, pragmas) = (batch.positions.clone(), batch.leading_pragmas());
+    let record = "INSERT INTO orama_migrations(name, digest) VALUES(?, ?)";
     for (sql, args) in [
-        (MAKE_TABLE, vec![]),
-        (note, vec![&migration.name[..], digest]),
+        (CREATE_TABLE, vec![]),
+        (record, vec![&migration.name[..], digest]),
     ] {
         let (json, bytes) = encoded(&op(sql, &args));
         batch.push(&json, bytes, StatementPosition::default());
@@ -206,7 +210,13 @@ async fn apply(
             .and_then(|known| known.get(&migration.name))
             != Some(&digest.to_owned())
         {
-            return Err(explained(error, migration, &places, own, done.is_ok()));
+            return Err(explain_failure(
+                error,
+                migration,
+                &positions,
+                pragmas,
+                done.is_ok(),
+            ));
         }
     }
     if app.out.json() {
@@ -224,12 +234,12 @@ fn op(sql: &str, args: &[&str]) -> SqlOp {
     }
 }
 
-/// The error with the line that is wrong, and what has become of the migration.
-fn explained(
+/// Adds the failing line and the migration's outcome to an error.
+fn explain_failure(
     error: CliError,
     migration: &Migration,
-    places: &[StatementPosition],
-    own: usize,
+    positions: &[StatementPosition],
+    pragmas: usize,
     is_known: bool,
 ) -> CliError {
     let name = &migration.name;
@@ -237,9 +247,9 @@ fn explained(
         CliError::Api(failure) => failure.failed_index,
         _ => None,
     };
-    let place = failed.and_then(|index| places.get(index.checked_sub(own)?));
-    let at = match place {
-        Some(place) => format!("{name}, {place}"),
+    let position = failed.and_then(|index| positions.get(index.checked_sub(pragmas)?));
+    let at = match position {
+        Some(position) => format!("{name}, {position}"),
         None => name.clone(),
     };
     error.at(at).and(match is_known {
@@ -282,9 +292,15 @@ async fn applied_by_other_tools(client: &Client) -> Result<BTreeSet<String>, Cli
 
 /// The applied migrations with their digests.
 async fn known(client: &Client) -> Result<BTreeMap<String, String>, CliError> {
-    match query(client, &Statement::plain(KNOWN), &ReadArgs::default()).await {
-        Ok(answer) => {
-            let rows = answer.parse::<Rows>()?.items.into_iter();
+    match query(
+        client,
+        &Statement::plain(LIST_APPLIED),
+        &ReadArgs::default(),
+    )
+    .await
+    {
+        Ok(response) => {
+            let rows = response.parse::<Rows>()?.items.into_iter();
             Ok(rows.map(|row| (row.name, row.digest)).collect())
         }
         Err(CliError::Api(failure)) if failure.message.contains(NO_TABLE) => Ok(BTreeMap::new()),
@@ -340,7 +356,7 @@ fn sha256(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use crate::harness::ran;
+    use crate::harness::run_mocked;
 
     const NONE_YET: (u16, &str) = (
         400,
@@ -350,7 +366,7 @@ mod tests {
     const OK: (u16, &str) = (200, r#"{"status":"ok"}"#);
 
     #[tokio::test]
-    async fn each_file_is_one_transaction_that_notes_it() {
+    async fn each_migration_is_applied_and_recorded_in_one_transaction() {
         let dir = tempfile::tempdir().unwrap();
         let many: String = (0..150)
             .map(|n| format!("INSERT INTO t VALUES({n});\n"))
@@ -362,7 +378,7 @@ mod tests {
         let prisma = "PRAGMA defer_foreign_keys=ON;\nPRAGMA foreign_keys=OFF;\nDROP TABLE t;\nPRAGMA foreign_keys=ON;\n";
         std::fs::write(dir.path().join("003_prisma/migration.sql"), prisma).unwrap();
         let path = dir.path().to_str().unwrap();
-        let done = ran(
+        let done = run_mocked(
             &["db", "migrate", path],
             vec![NONE_YET, NO_ROWS, OK, OK, OK],
         )
@@ -372,30 +388,30 @@ mod tests {
             done.out,
             "Applied 001_t.sql\nApplied 002_rows.sql\nApplied 003_prisma\n"
         );
-        assert_eq!(done.asked[3].matches("INSERT INTO t ").count(), 150);
-        assert!(done.asked[3].contains(r#""args":["002_rows.sql""#));
-        let body = done.asked[4].split("\r\n\r\n").nth(1).unwrap();
+        assert_eq!(done.requests[3].matches("INSERT INTO t ").count(), 150);
+        assert!(done.requests[3].contains(r#""args":["002_rows.sql""#));
+        let body = done.requests[4].split("\r\n\r\n").nth(1).unwrap();
         let keys = r#"{"ops":[{"kind":"exec","sql":"PRAGMA defer_foreign_keys=ON"},{"kind":"exec","sql":"PRAGMA foreign_keys=OFF"},{"#;
         assert!(body.starts_with(keys), "{body}");
     }
 
     #[tokio::test]
-    async fn foreign_keys_are_as_the_file_says_from_its_first_statement() {
+    async fn foreign_key_pragmas_apply_from_the_first_statement() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().to_str().unwrap();
         let deferred = "PRAGMA defer_foreign_keys=ON;\nINSERT INTO child VALUES(1);\nINSERT INTO parent VALUES(1);\n";
         std::fs::write(dir.path().join("1.sql"), deferred).unwrap();
-        let done = ran(&["db", "migrate", path], vec![NONE_YET, NO_ROWS, OK]).await;
+        let done = run_mocked(&["db", "migrate", path], vec![NONE_YET, NO_ROWS, OK]).await;
         done.result.unwrap();
-        let body = done.asked[2].split("\r\n\r\n").nth(1).unwrap();
+        let body = done.requests[2].split("\r\n\r\n").nth(1).unwrap();
         let first = r#"{"ops":[{"kind":"exec","sql":"PRAGMA defer_foreign_keys=ON"},{"kind":"exec","sql":"INSERT"#;
         assert!(body.starts_with(first), "{body}");
-        // What turns them on again must not be left out for want of room.
+        // The pragma that re-enables foreign keys must not be dropped when the batch is full.
         let rows = "INSERT INTO t VALUES(1);\n".repeat(1_997);
         let full = format!("PRAGMA foreign_keys=OFF;\n{rows}PRAGMA foreign_keys=ON;\nSELECT 1;\n");
         std::fs::write(dir.path().join("1.sql"), full).unwrap();
-        let refused = ran(&["db", "migrate", path], vec![NONE_YET, NO_ROWS]).await;
-        let error = refused.result.unwrap_err().to_string();
+        let rejected = run_mocked(&["db", "migrate", path], vec![NONE_YET, NO_ROWS]).await;
+        let error = rejected.result.unwrap_err().to_string();
         assert!(error.contains("split the file"), "{error}");
     }
 
@@ -421,7 +437,7 @@ mod tests {
         ] {
             std::fs::write(dir.path().join("1.sql"), text).unwrap();
             let known = format!(r#"{{"items":[{{"name":"1.sql","digest":"{digest}"}}]}}"#);
-            let done = ran(&["db", "migrate", path], vec![(200, &known)]).await;
+            let done = run_mocked(&["db", "migrate", path], vec![(200, &known)]).await;
             assert!(
                 done.out.contains("Nothing to do"),
                 "{text:?}: {:?}",
@@ -432,12 +448,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_file_that_was_changed_or_is_wrong_changes_nothing() {
+    async fn modified_or_invalid_migration_changes_nothing() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("1.sql"), "CREATE TABLE t(n);").unwrap();
         let path = dir.path().to_str().unwrap();
         let other = (200, r#"{"items":[{"name":"1.sql","digest":"00"}]}"#);
-        let changed = ran(&["db", "migrate", path], vec![other]).await;
+        let changed = run_mocked(&["db", "migrate", path], vec![other]).await;
         let error = changed.result.unwrap_err().to_string();
         assert!(
             error.contains("put the change in a new migration"),
@@ -447,7 +463,7 @@ mod tests {
             409,
             r#"{"status":"rollback","failed_index":0,"error":"near \"TABEL\"","code":"VALIDATION_FAILED"}"#,
         );
-        let wrong = ran(
+        let wrong = run_mocked(
             &["db", "migrate", path],
             vec![NONE_YET, NO_ROWS, failed, NONE_YET],
         )
@@ -457,12 +473,12 @@ mod tests {
             error.contains("1.sql, line 1") && error.contains("1.sql was rolled back"),
             "{error}"
         );
-        // One that another run has made meanwhile is done.
-        let asked = ran(
+        // A dry run lists the migration as pending.
+        let dry_run = run_mocked(
             &["db", "migrate", path, "--dry-run"],
             vec![NONE_YET, NO_ROWS],
         )
         .await;
-        assert_eq!(asked.out, "To be applied: 1.sql\n");
+        assert_eq!(dry_run.out, "To be applied: 1.sql\n");
     }
 }

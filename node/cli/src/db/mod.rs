@@ -59,37 +59,37 @@ pub async fn run(app: &mut App, command: DbCommand) -> Result<(), CliError> {
             verbatim,
             at,
         } => {
-            let statement = Statement::of(statement)?;
+            let statement = Statement::from_args(statement)?;
             let began = Instant::now();
             let mut writer = csv::CsvWriter::new(verbatim);
-            let answer = match at {
+            let response = match at {
                 Some(at) => history::query(&client, &statement, at).await,
                 None => query(&client, &statement, &read).await,
             };
-            let answer = match answer {
+            let response = match response {
                 Err(error) if csv && large_csv::is_too_long(&error) => {
                     let interrupt = &mut Interrupt::new()?;
                     return large_csv::write(app, &client, statement, at, writer, interrupt).await;
                 }
-                answer => answer.map_err(advised)?,
+                response => response.map_err(with_exec_hint)?,
             };
             if app.out.json() {
-                return app.out.raw(&answer.body);
+                return app.out.raw(&response.body);
             }
             if csv {
-                let rows: response::Items<'_> = answer.parse_borrowed()?;
+                let rows: response::Items<'_> = response.parse_borrowed()?;
                 return writer.write(&mut app.out, &rows);
             }
-            show_rows(&mut app.out, &answer, Some(began.elapsed()))
+            show_rows(&mut app.out, &response, Some(began.elapsed()))
         }
         DbCommand::Exec { statement } => {
-            let statement = Statement::of(statement)?;
+            let statement = Statement::from_args(statement)?;
             let began = Instant::now();
-            let answer = exec(&client, &statement).await?;
+            let response = exec(&client, &statement).await?;
             if app.out.json() {
-                return app.out.raw(&answer.body);
+                return app.out.raw(&response.body);
             }
-            show_effect(&mut app.out, &answer, Some(began.elapsed()))
+            show_effect(&mut app.out, &response, Some(began.elapsed()))
         }
         DbCommand::Scrub { yes } => scrub::run(app, &client, yes).await,
         DbCommand::Shell { read } => shell::run(app, &client, read).await,
@@ -121,7 +121,7 @@ impl Statement {
     }
 
     /// Reads a statement from the command line.
-    fn of(given: StatementArgs) -> Result<Self, CliError> {
+    fn from_args(given: StatementArgs) -> Result<Self, CliError> {
         let sql = if given.sql == "-" {
             let bytes = stdin_bytes(SQL_STATEMENT_MAX_BYTES)?;
             let text = text::into_text(bytes, encoding_rs::UTF_8)
@@ -133,7 +133,7 @@ impl Statement {
         let args = match given.args {
             Some(text) => Some(values::array(&text)?),
             None if given.values.is_empty() => None,
-            None => Some(values::of_words(&given.values)?),
+            None => Some(values::from_words(&given.values)?),
         };
         Ok(Self { sql, args })
     }
@@ -204,7 +204,7 @@ async fn exec_unchecked(client: &Client, statement: &Statement) -> Result<Respon
         return_results: bool,
     }
     #[derive(serde::Deserialize)]
-    struct Done {
+    struct TransactionResponse {
         results: [Box<RawValue>; 2],
     }
     let off = Statement::plain("PRAGMA foreign_keys=OFF");
@@ -217,12 +217,12 @@ async fn exec_unchecked(client: &Client, statement: &Statement) -> Result<Respon
         return_results: true,
     };
     let path = ["rqlite", "transaction"];
-    let mut answer = client
+    let mut response = client
         .json_within(Method::POST, &path, &body, STATEMENT_TIMEOUT)
         .await?;
-    let [_, done] = answer.parse::<Done>()?.results;
-    answer.body = done.get().as_bytes().to_vec().into();
-    Ok(answer)
+    let [_, done] = response.parse::<TransactionResponse>()?.results;
+    response.body = done.get().as_bytes().to_vec().into();
+    Ok(response)
 }
 
 /// Whether the gateway rejected a query because it writes.
@@ -231,8 +231,8 @@ fn writes(error: &CliError) -> bool {
         && (failure.message.contains(EXEC) || failure.message.starts_with(CHANGES)))
 }
 
-/// Adds the right command to an error.
-fn advised(mut error: CliError) -> CliError {
+/// Suggests `orama db exec` if a query was rejected because it writes.
+fn with_exec_hint(mut error: CliError) -> CliError {
     if writes(&error)
         && let CliError::Api(failure) = &mut error
     {
@@ -241,8 +241,12 @@ fn advised(mut error: CliError) -> CliError {
     error
 }
 
-fn show_rows(out: &mut Output, answer: &Response, took: Option<Duration>) -> Result<(), CliError> {
-    let rows: response::Items<'_> = answer.parse_borrowed()?;
+fn show_rows(
+    out: &mut Output,
+    response: &Response,
+    took: Option<Duration>,
+) -> Result<(), CliError> {
+    let rows: response::Items<'_> = response.parse_borrowed()?;
     let grid = grid::Grid::of(rows.columns, &rows.items);
     for line in grid.render(grid::terminal_width()) {
         out.line(line)?;
@@ -256,10 +260,10 @@ fn show_rows(out: &mut Output, answer: &Response, took: Option<Duration>) -> Res
 
 fn show_effect(
     out: &mut Output,
-    answer: &Response,
+    response: &Response,
     took: Option<Duration>,
 ) -> Result<(), CliError> {
-    let done: response::Effect<'_> = answer.parse_borrowed()?;
+    let done: response::Effect<'_> = response.parse_borrowed()?;
     if let Some(rows) = &done.rows
         && !rows.is_empty()
     {

@@ -7,35 +7,35 @@ use crate::App;
 /// The pause between two lines.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Imports of up to this many rows or statements are too quick to announce.
-const FEW: usize = 10_000;
+const ANNOUNCE_ABOVE: usize = 10_000;
 
 /// The progress of an import.
 pub(super) struct Progress {
-    /// What is counted.
+    /// The unit of `total`, such as `rows`.
     unit: &'static str,
     total: usize,
-    said: Instant,
+    reported_at: Instant,
 }
 
 impl Progress {
-    /// The import begins to send so many.
+    /// Starts reporting an import of `total` units.
     pub(super) fn begin(app: &mut App, unit: &'static str, total: usize) -> Self {
-        if total > FEW && !app.out.json() {
+        if total > ANNOUNCE_ABOVE && !app.out.json() {
             app.out.progress(format_args!("Sending {total} {unit}."));
         }
         Self {
             unit,
             total,
-            said: Instant::now(),
+            reported_at: Instant::now(),
         }
     }
 
-    /// So many have been sent.
+    /// Reports that `sent` units have been sent.
     pub(super) fn reached(&mut self, app: &mut App, sent: usize) {
-        if self.said.elapsed() < INTERVAL || app.out.json() {
+        if self.reported_at.elapsed() < INTERVAL || app.out.json() {
             return;
         }
-        self.said = Instant::now();
+        self.reported_at = Instant::now();
         let percent = sent.saturating_mul(100) / self.total.max(1);
         app.out.progress(format_args!(
             "{sent} of {} {} ({percent} %)",
@@ -44,7 +44,7 @@ impl Progress {
     }
 }
 
-/// A file is about to be read, which takes a while if it is large.
+/// Announces that a large file is being read.
 pub(super) fn reading(app: &mut App, file: &std::path::Path) {
     /// Smaller files are read too quickly to announce.
     const SMALL_MIB: u64 = 16;

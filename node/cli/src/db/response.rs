@@ -13,8 +13,8 @@ pub(super) struct Row<'a>(pub(super) Vec<(Cow<'a, str>, &'a RawValue)>);
 impl<'a> Row<'a> {
     /// The value of a column, which is usually at the same index.
     pub(super) fn value(&self, index: usize, name: &str) -> Option<&'a RawValue> {
-        let at_place = self.0.get(index).filter(|(key, _)| key == name);
-        let found = at_place.or_else(|| self.0.iter().find(|(key, _)| key == name));
+        let at_index = self.0.get(index).filter(|(key, _)| key == name);
+        let found = at_index.or_else(|| self.0.iter().find(|(key, _)| key == name));
         found.map(|(_, value)| *value)
     }
 }

@@ -14,12 +14,12 @@ const TIMEOUT: Duration = Duration::from_secs(330);
 
 pub(super) async fn run(app: &mut App, client: &Client, yes: bool) -> Result<(), CliError> {
     let target = app.target()?;
-    let place = match target.namespace() {
+    let location = match target.namespace() {
         Ok(namespace) => format!("{namespace} at {}", target.key()),
         Err(_) => target.key(),
     };
     let question = format!(
-        "Erase the deleted rows and the history of the database of {place}? It can then no longer be restored to an \
+        "Erase the deleted rows and the history of the database of {location}? It can then no longer be restored to an \
          earlier time."
     );
     prompt::confirm_unless(app, yes, "--yes", &question).await?;

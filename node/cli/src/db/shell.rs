@@ -36,8 +36,8 @@ const SCHEMA: &str = "SELECT sql FROM sqlite_master WHERE sql IS NOT NULL \
     AND tbl_name NOT LIKE 'sqlite\\_%' ESCAPE '\\' AND tbl_name NOT LIKE '\\_orama\\_%' ESCAPE '\\'";
 
 /// # Errors
-/// When the input cannot be read; on a terminal nothing else, because whoever
-/// types has seen what failed. Otherwise the first failure, with its line.
+/// When the input cannot be read. A script also fails with its first error and that error's line. An interactive shell
+/// only prints such errors.
 pub(super) async fn run(app: &mut App, client: &Client, read: ReadArgs) -> Result<(), CliError> {
     let terminal = std::io::stdin().is_terminal();
     let mut shell = Shell::new(read, terminal);
@@ -64,7 +64,7 @@ struct Shell {
     timer: bool,
     /// Whether foreign keys are checked. As in `sqlite3`, `PRAGMA foreign_keys` sets this for the statements
     /// after it. The shell has to remember it, because the gateway has no connection that could.
-    keys: bool,
+    foreign_keys: bool,
     lines: SqlLines,
 }
 
@@ -74,7 +74,7 @@ impl Shell {
             read,
             terminal,
             timer: terminal,
-            keys: true,
+            foreign_keys: true,
             lines: SqlLines::new(SQL_STATEMENT_MAX_BYTES),
         }
     }
@@ -89,7 +89,7 @@ impl Shell {
         loop {
             if self.terminal {
                 let open = !self.lines.is_blank();
-                app.out.ask(if open { "   ...> " } else { "orama> " });
+                app.out.prompt(if open { "   ...> " } else { "orama> " });
             }
             match input.next().await {
                 Ok(Event::Line(line)) => {
@@ -107,7 +107,7 @@ impl Shell {
                     }
                 }
                 Ok(Event::End) => break,
-                Err(error) => return Err(error.at(place(self.lines.taken() + 1))),
+                Err(error) => return Err(error.at(line_label(self.lines.taken() + 1))),
             }
         }
         if self.terminal {
@@ -128,7 +128,7 @@ impl Shell {
             Err(line) => Err(CliError::Failed(
                 "the statement or comment that begins here is unterminated; it was not run".into(),
             )
-            .at(place(line))),
+            .at(line_label(line))),
         }
     }
 
@@ -145,7 +145,7 @@ impl Shell {
             self.lines.push("");
             return match self.command(app, client, input, line.trim()).await {
                 Ok(next) => Ok(next),
-                Err(error) => self.failed(app, error, at).map(|()| ShellState::Line),
+                Err(error) => self.handle_error(app, error, at).map(|()| ShellState::Line),
             };
         }
         for found in self.lines.push(line) {
@@ -163,7 +163,7 @@ impl Shell {
                     let error = CliError::Failed(format!(
                         "the statement is longer than the limit of {SQL_STATEMENT_MAX_BYTES} bytes; {then}"
                     ));
-                    self.failed(app, error, line)?;
+                    self.handle_error(app, error, line)?;
                 }
             }
         }
@@ -183,19 +183,19 @@ impl Shell {
         let given = words.next();
         // Single words are accepted in upper and lower case.
         let word = given.map(str::to_ascii_lowercase);
-        let wrong = || {
+        let unknown_command = || {
             Err(CliError::Usage(format!(
                 "{line:?} is not a shell command; `.help` lists the commands"
             )))
         };
         if words.next().is_some() {
-            return wrong();
+            return unknown_command();
         }
         match (command.as_str(), word.as_deref()) {
             (".quit" | ".exit", None) => return Ok(ShellState::End),
             (".help", None) => app.out.line(HELP)?,
             (".tables", None) => {
-                self.waited(app, client, input, &Statement::plain(TABLES))
+                self.execute_interruptibly(app, client, input, &Statement::plain(TABLES))
                     .await?;
             }
             (".schema", _) => self.schema(app, client, given).await?,
@@ -208,7 +208,7 @@ impl Shell {
                 let level = self.read.level.as_deref().unwrap_or("linearizable");
                 app.out.line(level)?;
             }
-            _ => return wrong(),
+            _ => return unknown_command(),
         }
         Ok(ShellState::Line)
     }
@@ -228,25 +228,25 @@ impl Shell {
             )?);
         }
         statement.sql.push_str(" ORDER BY tbl_name, rowid");
-        let answer = query(client, &statement, &self.read).await?;
+        let response = query(client, &statement, &self.read).await?;
         if app.out.json() {
-            return app.out.raw(&answer.body);
+            return app.out.raw(&response.body);
         }
         #[derive(serde::Deserialize)]
-        struct Made {
-            items: Vec<One>,
+        struct SchemaRows {
+            items: Vec<SchemaRow>,
         }
         #[derive(serde::Deserialize)]
-        struct One {
+        struct SchemaRow {
             sql: String,
         }
-        let made = answer.parse::<Made>()?.items;
-        if let (Some(table), true) = (table, made.is_empty()) {
+        let rows = response.parse::<SchemaRows>()?.items;
+        if let (Some(table), true) = (table, rows.is_empty()) {
             return Err(CliError::Failed(format!("there is no table {table}")));
         }
-        for one in made {
+        for row in rows {
             app.out
-                .line(format!("{};", crate::output::printable(&one.sql)))?;
+                .line(format!("{};", crate::output::printable(&row.sql)))?;
         }
         Ok(())
     }
@@ -261,7 +261,7 @@ impl Shell {
         line: usize,
     ) -> Result<(), CliError> {
         if let Some(KeyPragma::Enforce(on)) = KeyPragma::of(&statement.sql) {
-            self.keys = on;
+            self.foreign_keys = on;
             if !on {
                 if self.terminal {
                     app.out
@@ -270,14 +270,17 @@ impl Shell {
                 return Ok(());
             }
         }
-        match self.waited(app, client, input, statement).await {
+        match self
+            .execute_interruptibly(app, client, input, statement)
+            .await
+        {
             Ok(()) => Ok(()),
-            Err(error) => self.failed(app, error, line),
+            Err(error) => self.handle_error(app, error, line),
         }
     }
 
     /// Runs a statement until it ends or is interrupted.
-    async fn waited(
+    async fn execute_interruptibly(
         &self,
         app: &mut App,
         client: &Client,
@@ -304,42 +307,42 @@ impl Shell {
             match query(client, statement, &self.read).await {
                 // `WITH … INSERT` looks like a query but writes.
                 Err(error) if writes(&error) => {}
-                answer => {
-                    let answer = answer?;
+                response => {
+                    let response = response?;
                     if app.out.json() {
-                        return app.out.raw(&answer.body);
+                        return app.out.raw(&response.body);
                     }
                     let took = self.timer.then(|| began.elapsed());
-                    return show_rows(&mut app.out, &answer, took);
+                    return show_rows(&mut app.out, &response, took);
                 }
             }
         }
-        let answer = match self.keys {
+        let response = match self.foreign_keys {
             true => exec(client, statement).await?,
             false => exec_unchecked(client, statement).await?,
         };
         if app.out.json() {
-            return app.out.raw(&answer.body);
+            return app.out.raw(&response.body);
         }
         let took = self.timer.then(|| began.elapsed());
-        show_effect(&mut app.out, &answer, took)
+        show_effect(&mut app.out, &response, took)
     }
 
     /// Shows an error on a terminal, or ends a script with it.
-    fn failed(&self, app: &mut App, error: CliError, line: usize) -> Result<(), CliError> {
-        // The reader of stdout has gone, so the shell ends.
+    fn handle_error(&self, app: &mut App, error: CliError, line: usize) -> Result<(), CliError> {
+        // Stdout is closed, so the shell ends.
         if matches!(error, CliError::StdoutClosed) {
             return Err(error);
         }
         if !self.terminal {
-            return Err(error.at(place(line)));
+            return Err(error.at(line_label(line)));
         }
         app.out.failure(&error);
         Ok(())
     }
 }
 
-fn place(line: usize) -> String {
+fn line_label(line: usize) -> String {
     format!("line {line}")
 }
 

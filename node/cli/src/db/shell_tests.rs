@@ -1,4 +1,4 @@
-//! Tests of how lines become statements, and statements requests.
+//! Tests of how the shell splits its input into statements and sends them.
 
 use super::*;
 use crate::args::GlobalArgs;
@@ -7,45 +7,49 @@ use crate::files::Home;
 use crate::harness;
 use crate::scripted::ScriptedGateway;
 
-struct Finished {
+struct CommandOutcome {
     result: Result<(), CliError>,
     out: String,
     err: String,
-    asked: Vec<String>,
+    requests: Vec<String>,
 }
 
 /// Runs a script.
-async fn ran(lines: &[&str], answers: Vec<(u16, &str)>) -> Finished {
+async fn run_script(lines: &[&str], responses: Vec<(u16, &str)>) -> CommandOutcome {
     let lines = lines.iter().map(|l| Event::Line((*l).to_owned())).collect();
-    with(false, lines, answers).await
+    run_shell(false, lines, responses).await
 }
 
-async fn with(terminal: bool, events: Vec<Event>, answers: Vec<(u16, &str)>) -> Finished {
-    let answers = answers
+async fn run_shell(
+    terminal: bool,
+    events: Vec<Event>,
+    responses: Vec<(u16, &str)>,
+) -> CommandOutcome {
+    let responses = responses
         .into_iter()
         .map(|(status, body)| (status, body.to_owned()));
-    let server = ScriptedGateway::start(answers.collect()).await;
+    let server = ScriptedGateway::start(responses.collect()).await;
     let dir = tempfile::tempdir().unwrap();
     let (mut app, out, err) = harness::app(Home::at(dir.path()), GlobalArgs::default());
     let client = Client::new(reqwest::Url::parse(&server.url).unwrap(), None).unwrap();
     let mut shell = Shell::new(ReadArgs::default(), terminal);
     shell.timer = false;
     let result = shell
-        .run(&mut app, &client, Input::Given(events.into()))
+        .run(&mut app, &client, Input::Scripted(events.into()))
         .await;
-    Finished {
+    CommandOutcome {
         result,
         out: out.text(),
         err: err.text(),
-        asked: server.requests(),
+        requests: server.requests(),
     }
 }
 
 #[tokio::test]
-async fn reads_are_queries_and_the_rest_is_executed() {
+async fn reads_use_query_and_writes_use_exec() {
     let done = r#"{"rows_affected":1,"last_insert_id":5,"execution_state":"ok"}"#;
-    let refused = r#"{"ok":false,"error":{"code":"VALIDATION_FAILED","message":"the statement writes; use /v1/rqlite/exec","retryable":false}}"#;
-    let ran = ran(
+    let rejected = r#"{"ok":false,"error":{"code":"VALIDATION_FAILED","message":"the statement writes; use /v1/rqlite/exec","retryable":false}}"#;
+    let outcome = run_script(
         &[
             "-- first",
             "select 1 AS a;",
@@ -57,19 +61,19 @@ async fn reads_are_queries_and_the_rest_is_executed() {
         vec![
             (200, r#"{"items":[{"a":1}],"count":1,"columns":["a"]}"#),
             (200, done),
-            (400, refused),
+            (400, rejected),
             (200, done),
             (200, r#"{"items":[],"count":0,"columns":["column1"]}"#),
         ],
     )
     .await;
-    ran.result.unwrap();
+    outcome.result.unwrap();
     assert_eq!(
-        ran.out,
+        outcome.out,
         "a\n-\n1\n(1 row)\n(1 row affected, last insert id 5)\n(1 row affected, last insert id 5)\ncolumn1\n-------\n(0 rows)\n"
     );
-    let paths: Vec<&str> = ran
-        .asked
+    let paths: Vec<&str> = outcome
+        .requests
         .iter()
         .map(|r| r.split_whitespace().nth(1).unwrap())
         .collect();
@@ -77,7 +81,7 @@ async fn reads_are_queries_and_the_rest_is_executed() {
         paths,
         ["query", "exec", "query", "exec", "query"].map(|p| format!("/v1/rqlite/{p}"))
     );
-    assert!(ran.asked[4].ends_with(r#"{"sql":"VALUES(2)","level":"none"}"#));
+    assert!(outcome.requests[4].ends_with(r#"{"sql":"VALUES(2)","level":"none"}"#));
 }
 
 const NO_TABLE: &str = r#"{"ok":false,"error":{"code":"VALIDATION_FAILED","message":"no such table: t","retryable":false}}"#;
@@ -86,28 +90,28 @@ const NO_TABLE: &str = r#"{"ok":false,"error":{"code":"VALIDATION_FAILED","messa
 async fn a_script_ends_with_its_first_failure() {
     let script = ["-- first", "SELECT 1; SELECT *", "FROM t;", "SELECT 2;"];
     let one = r#"{"items":[{"1":1}]}"#;
-    let failed = ran(&script, vec![(200, one), (400, NO_TABLE)]).await;
+    let failed = run_script(&script, vec![(200, one), (400, NO_TABLE)]).await;
     let error = failed.result.unwrap_err();
     assert_eq!(error.exit(), Some(Exit::Error));
     let error = error.to_string();
     assert!(error.contains("line 2: no such table: t"), "{error}");
-    assert_eq!(failed.asked.len(), 2);
+    assert_eq!(failed.requests.len(), 2);
     assert!(failed.out.contains("(1 row)"), "{}", failed.out);
-    for (script, place) in [
+    for (script, prefix) in [
         (&["", ".nonsense", "SELECT 2;"][..], "line 2: "),
         (&[".level sometimes"], "line 1: "),
         (&["-- a", "", "SELECT '1;", "SELECT 2;"], "line 3: "),
         (&["/* a"], "line 1: "),
     ] {
-        let failed = ran(script, Vec::new()).await;
+        let failed = run_script(script, Vec::new()).await;
         let error = failed.result.unwrap_err().to_string();
-        assert!(error.starts_with(place), "{script:?}: {error}");
-        assert!(failed.asked.is_empty());
+        assert!(error.starts_with(prefix), "{script:?}: {error}");
+        assert!(failed.requests.is_empty());
     }
 }
 
 #[tokio::test]
-async fn foreign_keys_are_off_for_the_statements_after_it() {
+async fn foreign_keys_pragma_applies_to_later_statements() {
     let script = [
         "PRAGMA defer_foreign_keys=ON;",
         "PRAGMA foreign_keys=OFF;--> statement-breakpoint",
@@ -120,7 +124,7 @@ async fn foreign_keys_are_off_for_the_statements_after_it() {
     let done = r#"{"rows_affected":0,"last_insert_id":0,"execution_state":"ok"}"#;
     let both = r#"{"status":"ok","results":[{"rows_affected":0,"last_insert_id":0},{"rows_affected":3,"last_insert_id":0}]}"#;
     let one = r#"{"items":[{"1":1}]}"#;
-    let answers = vec![
+    let responses = vec![
         (400, writes),
         (200, done),
         (200, both),
@@ -129,17 +133,25 @@ async fn foreign_keys_are_off_for_the_statements_after_it() {
         (200, done),
         (200, done),
     ];
-    let ran = ran(&script, answers).await;
-    ran.result.unwrap();
-    assert!(ran.out.contains("(3 rows affected)"), "{}", ran.out);
-    let off: Vec<bool> = ran.asked.iter().map(|r| r.contains("=OFF")).collect();
+    let outcome = run_script(&script, responses).await;
+    outcome.result.unwrap();
+    assert!(outcome.out.contains("(3 rows affected)"), "{}", outcome.out);
+    let off: Vec<bool> = outcome
+        .requests
+        .iter()
+        .map(|r| r.contains("=OFF"))
+        .collect();
     assert_eq!(off, [false, false, true, false, false, false, false]);
     let body = r#"{"ops":[{"kind":"exec","sql":"PRAGMA foreign_keys=OFF"},{"kind":"exec","sql":"DROP TABLE t"}],"return_results":true}"#;
-    assert!(ran.asked[2].ends_with(body), "{}", ran.asked[2]);
+    assert!(
+        outcome.requests[2].ends_with(body),
+        "{}",
+        outcome.requests[2]
+    );
 }
 
 #[tokio::test]
-async fn whoever_types_goes_on_after_a_failure() {
+async fn interactive_shell_continues_after_an_error() {
     let typed = [
         "SELECT * FROM t;",
         ".nonsense",
@@ -148,17 +160,17 @@ async fn whoever_types_goes_on_after_a_failure() {
         "SELECT 2;",
     ];
     let typed = typed.map(|line| Event::Line(line.to_owned())).into();
-    let answers = vec![(400, NO_TABLE), (200, r#"{"items":[{"1":1}]}"#)];
-    let shown = with(true, typed, answers).await;
+    let responses = vec![(400, NO_TABLE), (200, r#"{"items":[{"1":1}]}"#)];
+    let shown = run_shell(true, typed, responses).await;
     shown.result.unwrap();
-    assert_eq!(shown.asked.len(), 2);
+    assert_eq!(shown.requests.len(), 2);
     assert!(shown.err.contains("no such table: t"), "{}", shown.err);
     assert!(shown.err.contains(".nonsense"), "{}", shown.err);
     assert!(shown.out.contains("(1 row)"), "{}", shown.out);
 }
 
 #[tokio::test]
-async fn an_interrupt_gives_up_what_is_open() {
+async fn interrupt_abandons_the_current_statement() {
     let line = |text: &str| Event::Line(text.to_owned());
     let events = vec![
         line("DELETE FROM t"),
@@ -168,20 +180,20 @@ async fn an_interrupt_gives_up_what_is_open() {
         Event::Interrupt,
         line("DROP TABLE t"),
     ];
-    let shown = with(true, events, Vec::new()).await;
+    let shown = run_shell(true, events, Vec::new()).await;
     shown.result.unwrap();
     assert_eq!(shown.out, "linearizable\n");
-    for told in [
+    for expected in [
         "unknown whether it was committed",
         "unfinished statement was not run",
     ] {
-        assert!(shown.err.contains(told), "{}", shown.err);
+        assert!(shown.err.contains(expected), "{}", shown.err);
     }
 }
 
 #[tokio::test]
 async fn commands_show_tables_and_schema() {
-    let ran = ran(
+    let outcome = run_script(
         &[
             ".tables",
             ".schema \"T\"",
@@ -200,18 +212,20 @@ async fn commands_show_tables_and_schema() {
         ],
     )
     .await;
-    ran.result.unwrap();
+    outcome.result.unwrap();
     assert!(
-        ran.out.contains("name  type\n----  -----\nt     table\n"),
+        outcome
+            .out
+            .contains("name  type\n----  -----\nt     table\n"),
         "{}",
-        ran.out
+        outcome.out
     );
-    assert!(ran.out.contains("CREATE TABLE t(a);\n"));
-    assert!(ran.out.contains(".quit") && ran.out.contains("linearizable\n"));
-    assert!(ran.out.ends_with(" ms)\n"), "{}", ran.out);
+    assert!(outcome.out.contains("CREATE TABLE t(a);\n"));
+    assert!(outcome.out.contains(".quit") && outcome.out.contains("linearizable\n"));
+    assert!(outcome.out.ends_with(" ms)\n"), "{}", outcome.out);
     assert!(
-        ran.asked[1].ends_with(r#","args":["T"]}"#),
+        outcome.requests[1].ends_with(r#","args":["T"]}"#),
         "{}",
-        ran.asked[1]
+        outcome.requests[1]
     );
 }

@@ -8,23 +8,23 @@ use crate::error::CliError;
 use crate::table::Table;
 
 pub(super) async fn run(app: &mut App, client: &Client, limit: usize) -> Result<(), CliError> {
-    let answer = client.get(&["rqlite", "statements"], &[]).await?;
+    let response = client.get(&["rqlite", "statements"], &[]).await?;
     if app.out.json() {
-        return app.out.raw(&answer.body);
+        return app.out.raw(&response.body);
     }
-    let list: StatementList = answer.parse()?;
+    let list: StatementList = response.parse()?;
     let mut table = Table::new(&["RUNS", "TOTAL", "MEAN", "LONGEST", "SCANNED", "STATEMENT"]);
-    for one in list.statements.iter().take(limit) {
+    for statement in list.statements.iter().take(limit) {
         table.row([
-            one.runs.to_string(),
-            format!("{:.0} ms", one.total_ms),
-            format!("{:.2} ms", one.mean_ms),
-            format!("{:.1} ms", one.longest_ms),
-            match one.scanned_rows {
+            statement.runs.to_string(),
+            format!("{:.0} ms", statement.total_ms),
+            format!("{:.2} ms", statement.mean_ms),
+            format!("{:.1} ms", statement.longest_ms),
+            match statement.scanned_rows {
                 0 => String::new(),
                 rows => rows.to_string(),
             },
-            one.sql.clone(),
+            statement.sql.clone(),
         ]);
     }
     app.out
@@ -33,7 +33,7 @@ pub(super) async fn run(app: &mut App, client: &Client, limit: usize) -> Result<
         .statements
         .iter()
         .take(limit)
-        .any(|one| one.scanned_rows > 0)
+        .any(|statement| statement.scanned_rows > 0)
     {
         true => app
             .out

@@ -4,7 +4,7 @@ use clap::Parser;
 
 use crate::args::Cli;
 use crate::error::Exit;
-use crate::harness::ran;
+use crate::harness::run_mocked;
 
 #[test]
 fn command_lines_parse() {
@@ -31,16 +31,16 @@ fn command_lines_parse() {
     ] {
         assert!(parsed(line).is_err(), "{line}");
     }
-    // What is taken together keeps the words of the command itself.
+    // Flattened argument groups do not replace the command's own description.
     let help = Cli::try_parse_from(["orama", "db", "query", "--help"]).unwrap_err();
     let help = help.to_string();
     assert!(help.starts_with("Run a read-only statement"), "{help}");
 }
 
 #[tokio::test]
-async fn a_query_is_a_table_or_the_body() {
+async fn query_prints_a_table_or_raw_json() {
     let body = r#"{"items":[{"id":1,"t":"x"},{"id":2,"t":null}],"count":2,"columns":["id","t"]}"#;
-    let shown = ran(
+    let shown = run_mocked(
         &[
             "db",
             "query",
@@ -60,22 +60,22 @@ async fn a_query_is_a_table_or_the_body() {
     let lines: Vec<&str> = shown.out.lines().collect();
     assert_eq!(lines[..4], ["id  t", "--  ----", " 1  x", " 2  NULL"]);
     assert!(lines[4].starts_with("(2 rows, "), "{}", lines[4]);
-    assert!(shown.asked[0].starts_with("POST /v1/rqlite/query "));
+    assert!(shown.requests[0].starts_with("POST /v1/rqlite/query "));
     assert!(
-        shown.asked[0].ends_with(
+        shown.requests[0].ends_with(
             r#"{"sql":"SELECT ?, ?, ?","level":"none","freshness":"2s","args":[7,-1.5,null]}"#
         ),
         "{}",
-        shown.asked[0]
+        shown.requests[0]
     );
-    let raw = ran(&["db", "query", "SELECT 1", "--json"], vec![(200, body)]).await;
+    let raw = run_mocked(&["db", "query", "SELECT 1", "--json"], vec![(200, body)]).await;
     assert_eq!(raw.out, format!("{body}\n"));
 }
 
 #[tokio::test]
-async fn an_effect_is_a_sentence_and_returned_rows() {
+async fn exec_prints_returned_rows_and_affected_count() {
     let done = r#"{"rows_affected":2,"last_insert_id":9,"execution_state":"ok","rows":[{"id":8},{"id":9}]}"#;
-    let shown = ran(
+    let shown = run_mocked(
         &["db", "exec", "INSERT …", "--args", "[9223372036854775807]"],
         vec![(200, done)],
     )
@@ -88,20 +88,20 @@ async fn an_effect_is_a_sentence_and_returned_rows() {
         "{}",
         shown.out
     );
-    assert!(shown.asked[0].ends_with(r#""args":[9223372036854775807]}"#));
+    assert!(shown.requests[0].ends_with(r#""args":[9223372036854775807]}"#));
 }
 
 #[tokio::test]
-async fn errors_are_the_gateways() {
+async fn gateway_errors_are_passed_through() {
     let body = r#"{"ok":false,"error":{"code":"CONFLICT","message":"UNIQUE constraint failed: t.a","retryable":false}}"#;
-    let failed = ran(&["db", "exec", "INSERT"], vec![(409, body)]).await;
+    let failed = run_mocked(&["db", "exec", "INSERT"], vec![(409, body)]).await;
     let error = failed.result.unwrap_err();
     assert_eq!(error.exit(), Some(Exit::Error));
     assert!(error.to_string().contains("t.a"));
     let body = r#"{"ok":false,"error":{"code":"VALIDATION_FAILED","message":"this changes the database: use /v1/rqlite/exec","retryable":false}}"#;
-    let writes = ran(&["db", "query", "INSERT"], vec![(400, body)]).await;
+    let writes = run_mocked(&["db", "query", "INSERT"], vec![(400, body)]).await;
     let hint = writes.result.unwrap_err().hint().unwrap();
     assert!(hint.contains("orama db exec"), "{hint}");
-    let wrong = ran(&["db", "query", "S", "--args", "{}"], Vec::new()).await;
+    let wrong = run_mocked(&["db", "query", "S", "--args", "{}"], Vec::new()).await;
     assert_eq!(wrong.result.unwrap_err().exit(), Some(Exit::Usage));
 }

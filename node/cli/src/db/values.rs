@@ -21,7 +21,7 @@ pub(super) fn array(text: &str) -> Result<Box<RawValue>, CliError> {
 }
 
 /// Converts the words after the statement to a JSON array.
-pub(super) fn of_words(words: &[String]) -> Result<Box<RawValue>, CliError> {
+pub(super) fn from_words(words: &[String]) -> Result<Box<RawValue>, CliError> {
     let mut values = Vec::with_capacity(words.len());
     for (index, word) in words.iter().enumerate() {
         values.push(value(word).map_err(|why| {
@@ -40,7 +40,7 @@ pub(super) fn parsed(array: &RawValue) -> Result<Vec<SqlValue>, CliError> {
         Value::Null => Some(SqlValue::Null),
         Value::Bool(flag) => Some(SqlValue::Integer(i64::from(*flag))),
         Value::Number(number) => match number.as_i64() {
-            Some(whole) => Some(SqlValue::Integer(whole)),
+            Some(integer) => Some(SqlValue::Integer(integer)),
             None => number.as_f64().map(SqlValue::Real),
         },
         Value::String(text) => Some(SqlValue::Text(text.clone())),
@@ -79,7 +79,7 @@ fn value(word: &str) -> Result<String, &'static str> {
     if word.parse::<i64>().is_ok_and(|n| n.to_string() == word) {
         return Ok(word.to_owned());
     }
-    // `inf` and `NaN` print as themselves too, and are no JSON.
+    // `inf` and `NaN` also round-trip, but are not valid JSON.
     let real = word
         .parse::<f64>()
         .is_ok_and(|n| n.is_finite() && format!("{n:?}") == word);
@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_have_their_types() {
+    fn arguments_are_typed_by_their_syntax() {
         for (word, json) in [
             ("7", "7"),
             ("-7", "-7"),
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_not_print_back_is_text() {
+    fn non_canonical_numbers_are_text() {
         for word in [
             "01234",
             "+4912345",
@@ -168,11 +168,11 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_blob_is_named() {
-        let all = of_words(&["1".into(), "a".into()]).unwrap();
+    fn invalid_blob_error_names_the_argument() {
+        let all = from_words(&["1".into(), "a".into()]).unwrap();
         assert_eq!(all.get(), "[1,\"a\"]");
         for wrong in ["x'0'", "X'0g'", "x'é'"] {
-            let error = of_words(&["1".into(), wrong.into()]).unwrap_err();
+            let error = from_words(&["1".into(), wrong.into()]).unwrap_err();
             assert!(matches!(error, CliError::Usage(_)));
             assert!(
                 error
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn json_goes_as_it_is() {
+    fn json_arguments_are_sent_unchanged() {
         let exact = "[18446744073709551616, 1.0]";
         assert_eq!(array(exact).unwrap().get(), exact);
         for wrong in ["", "{}", "7", "[NaN]", "[1] 2"] {

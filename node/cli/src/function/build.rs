@@ -23,7 +23,7 @@ use tokio::process::Command;
 
 pub use self::build_lock::BuildLock;
 use self::golang::{Compiler, warn_of_unused_socket_handlers};
-pub use self::inputs::Record;
+pub use self::inputs::BuildRecord;
 use self::inputs::{Inputs, LastBuild};
 use self::process_group::ProcessGroup;
 use super::super::App;
@@ -34,15 +34,15 @@ use super::super::prompt::file_bytes;
 use super::project::{Project, WASM, check_wasm};
 use super::toolchain::{Finder, Tool};
 
-/// Most bytes of a built module. This is more than can be deployed, so that a module that is too large is still
-/// built and reported.
+/// The size limit of a built module. It exceeds the deploy limit, so that an oversized module is still built and
+/// reported.
 const BUILT_MAX_BYTES: usize = 16 * WASM_MAX_BYTES;
 
 /// An empty custom section at the end of each module that is built here. A module without it was made by hand,
 /// or by an earlier release.
 pub const MARK: &[u8] = b"\0\x0c\x0borama.build";
 
-pub struct Built {
+pub struct BuildOutput {
     pub path: PathBuf,
     pub bytes: usize,
     tool: &'static str,
@@ -56,7 +56,7 @@ pub async fn run(app: &mut App, dir: &Path, interrupt: &mut Interrupt) -> Result
     let project = Project::open(dir, environment.as_deref())?;
     let finder = Finder::from_env(app.home.path());
     let tool = finder.choose(&project)?;
-    let _lock = BuildLock::of(&project, &mut app.out).await;
+    let _lock = BuildLock::acquire(&project, &mut app.out).await;
     let built = tokio::select! {
         biased;
         () = interrupt.next() => Err(CliError::Interrupted("interrupted; nothing was built".into())),
@@ -77,7 +77,7 @@ pub async fn run(app: &mut App, dir: &Path, interrupt: &mut Interrupt) -> Result
     app.out.line(&built)
 }
 
-impl Display for Built {
+impl Display for BuildOutput {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let (path, bytes) = (self.path.display(), self.bytes);
         match self.fresh {
@@ -99,8 +99,8 @@ impl Drop for PartFile {
     }
 }
 
-/// Builds a project with a tool, unless its module is up to date. Dropping the future ends the compiler. `home`
-/// is the directory of the command line's own files. The caller holds the [`BuildLock`] of the project.
+/// Builds a project, unless its module is up to date. Dropping the future stops the compiler. `home` is the CLI's home
+/// directory. The caller holds the project's [`BuildLock`].
 ///
 /// # Errors
 /// The compiler's own messages are already on stderr.
@@ -109,12 +109,11 @@ pub async fn build(
     tool: &Tool,
     home: &Path,
     out: &mut Output,
-) -> Result<Built, CliError> {
+) -> Result<BuildOutput, CliError> {
     let begun = Instant::now();
-    // The module carries the time its build began: a source saved while the
-    // compiler ran is newer than the module.
-    let clock = SystemTime::now();
-    let built = |bytes, fresh| Built {
+    // The module gets the build's start time, so that a source saved during the build is newer than the module.
+    let started_at = SystemTime::now();
+    let built = |bytes, fresh| BuildOutput {
         path: project.wasm(),
         bytes,
         tool: tool.name(),
@@ -122,20 +121,20 @@ pub async fn build(
         fresh,
     };
     warn_of_unused_socket_handlers(project, out);
-    let record = Record::of(project, home);
-    let mut inputs = match Compiler::of(tool) {
+    let record = BuildRecord::for_project(project, home);
+    let mut inputs = match Compiler::for_tool(tool) {
         Some(compiler) => compiler.inputs(project).await,
         None => None,
     };
     if let Some(inputs) = &inputs
-        && let Some(bytes) = already_built(project, inputs, &record, clock)
+        && let Some(bytes) = already_built(project, inputs, &record, started_at)
     {
         return Ok(built(bytes, true));
     }
-    // `.` says little; the name it stands for does.
+    // An absolute path is more informative than `.`.
     let shown = fs::canonicalize(&project.dir).unwrap_or_else(|_| project.dir.clone());
     out.progress(format_args!("Building {}...", shown.display()));
-    // Beside the target, so that the rename is atomic. TinyGo wants the ending.
+    // The file is next to the target, so that the rename is atomic. TinyGo requires the extension.
     let part_name = format!(".function-{}.part.wasm", std::process::id());
     let PartFile(part) = &PartFile(project.dir.join(&part_name));
     let mut fresh = false;
@@ -152,11 +151,11 @@ pub async fn build(
         }
         Tool::Cargo(program) => {
             out.progress(format_args!("  with cargo ({})", program.display()));
-            let made = cargo::build(project, program, part, &record).await?;
-            (inputs, fresh) = (made.inputs, made.fresh);
+            let output = cargo::build(project, program, part, &record).await?;
+            (inputs, fresh) = (output.inputs, output.fresh);
         }
         Tool::Script(entry) => script::build(project, entry, part, out).await?,
-        Tool::Command(line) => by_command(project, line, &part_name, out).await?,
+        Tool::Command(line) => run_build_command(project, line, &part_name, out).await?,
     }
     let mut bytes = file_bytes(part, BUILT_MAX_BYTES)?;
     check_wasm(part, &bytes)?;
@@ -165,14 +164,14 @@ pub async fn build(
         .open(part)
         .map_err(CliError::file("cannot open", part))?;
     file.write_all(MARK)
-        .and_then(|()| file.set_modified(clock))
+        .and_then(|()| file.set_modified(started_at))
         .map_err(CliError::file("cannot change", part))?;
     bytes.extend(MARK);
     let wasm = project.wasm();
     fresh &= file_bytes(&wasm, BUILT_MAX_BYTES).is_ok_and(|old| old == bytes);
     fs::rename(part, &wasm).map_err(CliError::file("cannot write", &wasm))?;
     match inputs {
-        Some(inputs) => record.keep(&LastBuild {
+        Some(inputs) => record.save(&LastBuild {
             inputs,
             module: ContentId::of(&bytes),
         }),
@@ -197,33 +196,32 @@ pub async fn build(
 fn already_built(
     project: &Project,
     inputs: &Inputs,
-    record: &Record,
-    clock: SystemTime,
+    record: &BuildRecord,
+    started_at: SystemTime,
 ) -> Option<usize> {
-    let (past, _) = record.last()?;
+    let (last_build, _) = record.last()?;
     let module = file_bytes(&project.wasm(), BUILT_MAX_BYTES).ok()?;
-    if past.inputs != *inputs || past.module != ContentId::of(&module) {
+    if last_build.inputs != *inputs || last_build.module != ContentId::of(&module) {
         return None;
     }
-    // Without a compiler, only times can be compared.
+    // Update the modification time, which is all that a machine without a compiler can compare.
     let file = fs::File::open(project.wasm()).ok()?;
-    file.set_modified(clock).ok()?;
+    file.set_modified(started_at).ok()?;
     Some(module.len())
 }
 
-/// Files and directories outside of the project that its module is made from, as far as its compiler knows
-/// them.
-pub async fn sources_elsewhere(project: &Project, tool: &Tool) -> Vec<PathBuf> {
+/// The source files and directories outside the project, as far as the compiler reports them.
+pub async fn external_sources(project: &Project, tool: &Tool) -> Vec<PathBuf> {
     if let Tool::Cargo(program) = tool {
-        return cargo::neighbours(project, program).await;
+        return cargo::path_dependencies(project, program).await;
     }
-    match Compiler::of(tool) {
+    match Compiler::for_tool(tool) {
         Some(compiler) => compiler.sources(project).await.unwrap_or_default(),
         None => Vec::new(),
     }
 }
 
-async fn by_command(
+async fn run_build_command(
     project: &Project,
     line: &str,
     part: &str,
@@ -242,7 +240,7 @@ async fn by_command(
     }
     let mut command = Command::new("sh");
     command.arg("-c").arg(line);
-    finish(project, &mut command, "build.command").await?;
+    run_compiler(project, &mut command, "build.command").await?;
     if !wasm.is_file() && project.has(script::BUNDLE) {
         return script::pack_bundle(project, &project.dir.join(part));
     }
@@ -256,16 +254,20 @@ async fn by_command(
     fs::rename(&wasm, project.dir.join(part)).map_err(CliError::file("cannot move", &wasm))
 }
 
-/// Runs a compiler in the project. Its output goes to stderr, because stdout is for the command's own.
-async fn finish(project: &Project, command: &mut Command, name: &str) -> Result<(), CliError> {
+/// Runs a compiler in the project. Its output goes to stderr, because stdout is reserved for the result.
+async fn run_compiler(
+    project: &Project,
+    command: &mut Command,
+    name: &str,
+) -> Result<(), CliError> {
     command
         .current_dir(&project.dir)
         .stdin(Stdio::null())
         .stdout(std::io::stderr())
         .stderr(Stdio::inherit());
-    let cannot = || CliError::file("cannot run", name);
-    let (mut child, group) = ProcessGroup::spawn(command).map_err(cannot())?;
-    let status = child.wait().await.map_err(cannot())?;
+    let io_error = || CliError::file("cannot run", name);
+    let (mut child, group) = ProcessGroup::spawn(command).map_err(io_error())?;
+    let status = child.wait().await.map_err(io_error())?;
     group.ended();
     if status.success() {
         return Ok(());

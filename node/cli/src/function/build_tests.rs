@@ -11,7 +11,7 @@ fn project(dir: &Path, yaml: &str) -> Project {
     }
 }
 
-fn built(project: &Project, tool: &Tool) -> Result<Built, CliError> {
+fn built(project: &Project, tool: &Tool) -> Result<BuildOutput, CliError> {
     let mut quiet = Output::to(false, std::io::sink(), std::io::sink());
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(build(project, tool, &project.dir.join("home"), &mut quiet))
@@ -41,7 +41,7 @@ fn wasm_files(dir: &Path) -> Vec<String> {
 const WRITE: &str = r"printf '\0asm\001\0\0\0' > $out";
 
 #[test]
-fn a_build_replaces_the_module_and_dates_it_to_its_begin() {
+fn built_module_has_the_start_time_of_the_build() {
     let dir = tempfile::tempdir().unwrap();
     let tools = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("function.go"), "").unwrap();
@@ -60,7 +60,7 @@ fn a_build_replaces_the_module_and_dates_it_to_its_begin() {
 }
 
 #[test]
-fn a_failed_build_leaves_nothing_of_itself() {
+fn failed_build_leaves_no_partial_file() {
     let tools = tempfile::tempdir().unwrap();
     for script in [
         format!("{WRITE}\nexit 3"),
@@ -78,7 +78,7 @@ fn a_failed_build_leaves_nothing_of_itself() {
 }
 
 #[test]
-fn the_directory_is_the_package_and_only_sums_allow_a_download() {
+fn go_builds_the_directory_and_downloads_only_with_go_sum() {
     let outer = tempfile::tempdir().unwrap();
     let dir = outer.path().join("functions/f");
     fs::create_dir_all(&dir).unwrap();
@@ -89,33 +89,33 @@ fn the_directory_is_the_package_and_only_sums_allow_a_download() {
     let script = format!("{WRITE}\necho \"$args|$GO111MODULE|$GOPROXY\" > said");
     let compiler = compiler(tools.path(), &script);
     let project = project(&dir, "build: {flags: -tags=a  -v}");
-    let said = |tool: Tool| {
+    let output = |tool: Tool| {
         built(&project, &tool).unwrap();
-        let said = fs::read_to_string(dir.join("said")).unwrap();
-        assert!(said.contains(" -tags=a -v|"), "{said}");
-        assert!(!said.contains(".go"), "no file is named: {said}");
-        said.split_once('|').unwrap().1.to_owned()
+        let output = fs::read_to_string(dir.join("said")).unwrap();
+        assert!(output.contains(" -tags=a -v|"), "{output}");
+        assert!(!output.contains(".go"), "no file is named: {output}");
+        output.split_once('|').unwrap().1.to_owned()
     };
     let go = || Tool::Go(compiler.clone());
-    assert_eq!(said(go()), "off|off\n");
-    assert_eq!(said(Tool::TinyGo(compiler.clone())), "off|off\n");
+    assert_eq!(output(go()), "off|off\n");
+    assert_eq!(output(Tool::TinyGo(compiler.clone())), "off|off\n");
     // A package of a larger module.
     fs::write(outer.path().join("go.mod"), "").unwrap();
-    assert_eq!(said(go()), "|off\n");
+    assert_eq!(output(go()), "|off\n");
     fs::write(outer.path().join("go.sum"), "").unwrap();
-    assert!(!said(go()).ends_with("|off\n"));
+    assert!(!output(go()).ends_with("|off\n"));
     fs::write(dir.join("go.mod"), "").unwrap();
-    assert_eq!(said(go()), "|off\n");
+    assert_eq!(output(go()), "|off\n");
 }
 
 #[test]
-fn an_old_tinygo_is_named_with_the_version_that_is_needed() {
+fn old_tinygo_error_names_the_required_version() {
     let dir = tempfile::tempdir().unwrap();
     let tools = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("function.go"), "").unwrap();
     let build = |version: &str| {
-        let said = format!("tinygo version {version} linux/amd64 (using go version go1.23)");
-        let script = format!("[ \"$1\" = version ] && {{ echo '{said}'; exit 0; }}\n{WRITE}");
+        let output = format!("tinygo version {version} linux/amd64 (using go version go1.23)");
+        let script = format!("[ \"$1\" = version ] && {{ echo '{output}'; exit 0; }}\n{WRITE}");
         let tool = Tool::TinyGo(compiler(tools.path(), &script));
         built(&project(dir.path(), "ws_persistent: true"), &tool)
     };
@@ -125,7 +125,7 @@ fn an_old_tinygo_is_named_with_the_version_that_is_needed() {
 }
 
 #[test]
-fn who_exports_handle_is_built_as_a_reactor() {
+fn module_that_exports_handle_is_built_as_a_reactor() {
     let dir = tempfile::tempdir().unwrap();
     let tools = tempfile::tempdir().unwrap();
     let module = |name: &str, exports: &str| {
@@ -155,9 +155,9 @@ fn who_exports_handle_is_built_as_a_reactor() {
         wasmparser::validate(&module).unwrap();
         module.strip_suffix(MARK).unwrap().to_owned()
     };
-    let made = |name: &str| fs::read(tools.path().join(name)).unwrap();
-    assert_eq!(module_of("program"), made("reactor"));
-    assert_eq!(module_of("plain"), made("plain"));
+    let artifact = |name: &str| fs::read(tools.path().join(name)).unwrap();
+    assert_eq!(module_of("program"), artifact("reactor"));
+    assert_eq!(module_of("plain"), artifact("plain"));
 }
 
 #[test]
@@ -166,35 +166,35 @@ fn a_build_command_must_leave_a_new_module() {
     fs::write(dir.path().join(WASM), "old").unwrap();
     let project = project(dir.path(), "");
     let tool = |line: &str| Tool::Command(line.to_owned());
-    let made = tool(r"printf '\0asm\001\0\0\0' > function.wasm");
-    built(&project, &made).unwrap();
+    let artifact = tool(r"printf '\0asm\001\0\0\0' > function.wasm");
+    built(&project, &artifact).unwrap();
     let e = built(&project, &tool("true")).err().unwrap();
     assert!(e.to_string().contains("produced no function.wasm"), "{e}");
     assert_eq!(wasm_files(dir.path()), Vec::<String>::new());
 }
 
 #[test]
-fn handlers_that_nobody_calls_are_named() {
+fn unused_socket_handlers_cause_a_warning() {
     let warned = |yaml: &str, code: &str| {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("function.go"), code).unwrap();
-        let said = tempfile::NamedTempFile::new().unwrap();
-        let mut out = Output::to(false, std::io::sink(), said.reopen().unwrap());
+        let output = tempfile::NamedTempFile::new().unwrap();
+        let mut out = Output::to(false, std::io::sink(), output.reopen().unwrap());
         warn_of_unused_socket_handlers(&project(dir.path(), yaml), &mut out);
-        fs::read_to_string(said.path()).unwrap()
+        fs::read_to_string(output.path()).unwrap()
     };
     let code = "func init() {\n\tfn.OnFrame(answer)\n}\n";
-    let said = warned("", code);
+    let output = warned("", code);
     assert!(
-        said.contains("function.go") && said.contains("ws_persistent: true"),
-        "{said}"
+        output.contains("function.go") && output.contains("ws_persistent: true"),
+        "{output}"
     );
     assert_eq!(warned("ws_persistent: true", code), "");
     assert_eq!(warned("", "// as with fn.OnFrame(answer)"), "");
 }
 
 #[tokio::test]
-async fn what_a_compiler_has_started_ends_with_the_build() {
+async fn cancelled_build_stops_child_processes() {
     let dir = tempfile::tempdir().unwrap();
     let line = "sleep 600 & echo $! > started.part; mv started.part started; wait";
     let project = project(dir.path(), "");
@@ -213,7 +213,7 @@ async fn what_a_compiler_has_started_ends_with_the_build() {
         id = started => id,
         _ = build(&project, &tool, &home, &mut quiet) => panic!("it ended by itself"),
     };
-    // A process without a parent may stay in the list until somebody asks how it ended.
+    // An orphaned process may remain a zombie until it is reaped.
     let runs = || {
         let state = fs::read_to_string(format!("/proc/{id}/stat"));
         state.is_ok_and(|state| !state.contains(") Z"))

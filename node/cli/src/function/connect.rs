@@ -12,7 +12,7 @@ use super::super::App;
 use super::super::error::CliError;
 use super::super::interrupt::Interrupt;
 use super::super::output::printable;
-use super::addressed;
+use super::parse_versioned_name;
 
 /// How long to wait after the end of the input while there are fewer responses than lines. A function may run this
 /// long.
@@ -25,7 +25,7 @@ pub async fn run(app: &mut App, name: &str) -> Result<(), CliError> {
     relay(app, name, lines()?, interrupt).await
 }
 
-/// Reads the lines of stdin as they come. One that is not UTF-8 becomes a binary frame.
+/// Streams the lines of stdin as frames. A line that is not UTF-8 becomes a binary frame.
 fn lines() -> Result<mpsc::Receiver<Message>, CliError> {
     let (send, lines) = mpsc::channel(16);
     let read = move || {
@@ -37,7 +37,7 @@ fn lines() -> Result<mpsc::Receiver<Message>, CliError> {
             }
         }
     };
-    // A thread of its own: nothing can end a read of a terminal.
+    // A dedicated thread, because a terminal read cannot be cancelled.
     let reader = std::thread::Builder::new().name("stdin".into()).spawn(read);
     reader.map_err(|e| CliError::Failed(format!("stdin cannot be read: {e}")))?;
     Ok(lines)
@@ -62,27 +62,27 @@ async fn relay(
     mut interrupt: Interrupt,
 ) -> Result<(), CliError> {
     let client = app.client()?;
-    let function = addressed(name)?;
+    let function = parse_versioned_name(name)?;
     let mut socket = client.socket(&["functions", &function, "ws"], &[]).await?;
     app.out.progress(format!(
         "Connected to {function}. Each line is a frame; press Ctrl-C to stop."
     ));
     let broken = |error| CliError::Failed(format!("the connection broke: {error}"));
-    let (mut sent, mut came, mut until) = (0, 0, None);
-    let patience = |sent: u64, came: u64| match came < sent {
+    let (mut sent, mut received, mut deadline) = (0, 0, None);
+    let idle_timeout = |sent: u64, received: u64| match received < sent {
         true => RESPONSE_TIMEOUT,
         false => SILENCE_TIMEOUT,
     };
     loop {
         tokio::select! {
-            line = lines.recv(), if until.is_none() => match line {
+            line = lines.recv(), if deadline.is_none() => match line {
                 Some(line) => {
                     sent += 1;
                     socket.send(line).await.map_err(broken)?;
                 }
-                None => until = Some(Instant::now() + patience(sent, came)),
+                None => deadline = Some(Instant::now() + idle_timeout(sent, received)),
             },
-            () = async { sleep_until(until.unwrap_or_else(Instant::now)).await }, if until.is_some() => {
+            () = async { sleep_until(deadline.unwrap_or_else(Instant::now)).await }, if deadline.is_some() => {
                 return socket.close(None).await.map_err(broken);
             }
             () = interrupt.next() => return socket.close(None).await.map_err(broken),
@@ -97,8 +97,8 @@ async fn relay(
                     None => return closed(app, None),
                     Some(_) => continue,
                 }
-                came += 1;
-                until = until.map(|_| Instant::now() + patience(sent, came));
+                received += 1;
+                deadline = deadline.map(|_| Instant::now() + idle_timeout(sent, received));
             }
         }
     }
@@ -156,14 +156,14 @@ mod tests {
             let (stream, _) = listener.accept().await.unwrap();
             let mut socket = accept_async(stream).await.unwrap();
             send.send(frame(b"one\r".to_vec())).await.unwrap();
-            let heard = socket.next().await.unwrap().unwrap();
-            assert_eq!(heard, Message::text("one"));
+            let received = socket.next().await.unwrap().unwrap();
+            assert_eq!(received, Message::text("one"));
             socket.send(Message::text("two")).await.unwrap();
             socket.close(None).await.unwrap();
         };
-        let spoken = relay(&mut app, "room", lines, Interrupt::Given(given));
-        let (spoken, ()) = tokio::join!(spoken, gateway);
-        assert!(spoken.unwrap_err().to_string().contains("broke"));
+        let result = relay(&mut app, "room", lines, Interrupt::Scripted(given));
+        let (result, ()) = tokio::join!(result, gateway);
+        assert!(result.unwrap_err().to_string().contains("broke"));
         assert_eq!(out.text(), "two\n");
     }
 }

@@ -12,7 +12,7 @@ use super::super::error::CliError;
 use super::super::output::{printable, short_time};
 use super::super::prompt::confirm;
 use super::super::table::Table;
-use super::named;
+use super::parse_name;
 use super::triggers::first_line;
 
 /// The timeout of moving many dead letters.
@@ -27,13 +27,13 @@ pub async fn run(app: &mut App, command: DeadLettersCommand) -> Result<(), CliEr
             input,
         } => list(app, &function, chosen.into(), all, input).await,
         DeadLettersCommand::Show { function, event } => {
-            let function = named(&function)?;
+            let function = parse_name(&function)?;
             let path = ["functions", function.as_str(), "dead-letters", &event];
-            let answer = app.client()?.get(&path, &[]).await?;
+            let response = app.client()?.get(&path, &[]).await?;
             if app.out.json() {
-                return app.out.raw(&answer.body);
+                return app.out.raw(&response.body);
             }
-            let letter: DeadLetter = answer.parse()?;
+            let letter: DeadLetter = response.parse()?;
             let attempts = letter.attempts;
             app.out.line(format!("Event:     {}", letter.event_id))?;
             if let Some(key) = &letter.key {
@@ -55,11 +55,11 @@ pub async fn run(app: &mut App, command: DeadLettersCommand) -> Result<(), CliEr
             chosen,
             ..
         } => {
-            let function = named(&function)?;
+            let function = parse_name(&function)?;
             let client = app.client()?;
             let choice = DeadLetterChoice::from(chosen);
             let mut path = vec!["functions", function.as_str(), "dead-letters"];
-            let answer = if choice == DeadLetterChoice::default() {
+            let response = if choice == DeadLetterChoice::default() {
                 path.extend(event.as_deref());
                 path.push("retry");
                 client
@@ -71,7 +71,7 @@ pub async fn run(app: &mut App, command: DeadLettersCommand) -> Result<(), CliEr
                     .json_within(Method::POST, &path, &choice, MOVE_TIMEOUT)
                     .await?
             };
-            tell(app, &answer)
+            print_moved(app, &response)
         }
         DeadLettersCommand::Discard {
             function,
@@ -80,18 +80,20 @@ pub async fn run(app: &mut App, command: DeadLettersCommand) -> Result<(), CliEr
             force,
             ..
         } => {
-            let function = named(&function)?;
+            let function = parse_name(&function)?;
             let client = app.client()?;
             let choice = DeadLetterChoice::from(chosen);
-            let is_choice = choice != DeadLetterChoice::default();
+            let is_filtered = choice != DeadLetterChoice::default();
             let question = match &event {
                 Some(event) => format!("Discard event {event}?"),
-                None if is_choice => format!("Discard these dead letters of function {function}?"),
+                None if is_filtered => {
+                    format!("Discard these dead letters of function {function}?")
+                }
                 None => format!("Discard all dead letters of function {function}?"),
             };
             confirm(app, force, &question).await?;
             let mut path = vec!["functions", function.as_str(), "dead-letters"];
-            let answer = if is_choice {
+            let response = if is_filtered {
                 path.push("discard-chosen");
                 client
                     .json_within(Method::POST, &path, &choice, MOVE_TIMEOUT)
@@ -100,7 +102,7 @@ pub async fn run(app: &mut App, command: DeadLettersCommand) -> Result<(), CliEr
                 path.extend(event.as_deref());
                 client.delete(&path).await?
             };
-            tell(app, &answer)
+            print_moved(app, &response)
         }
     }
 }
@@ -116,7 +118,7 @@ impl From<DeadLetterFilterArgs> for DeadLetterChoice {
     }
 }
 
-/// Shows the newest page, or all pages one after the other, so that no more than one is in memory.
+/// Prints the newest page, or all pages in turn. Only one page is in memory at a time.
 async fn list(
     app: &mut App,
     function: &str,
@@ -124,7 +126,7 @@ async fn list(
     all: bool,
     input: bool,
 ) -> Result<(), CliError> {
-    let function = named(function)?;
+    let function = parse_name(function)?;
     let client = app.client()?;
     let path = ["functions", function.as_str(), "dead-letters"];
     let mut query = Vec::new();
@@ -137,14 +139,14 @@ async fn list(
         let next = after.map(|after: u64| ("after", after.to_string()));
         let page = query.iter().chain(&next).map(|(k, v)| (*k, &v[..]));
         let page: Vec<(&str, &str)> = page.collect();
-        let answer = client.get(&path, &page).await?;
-        let list: DeadLetterList = answer.parse()?;
+        let response = client.get(&path, &page).await?;
+        let list: DeadLetterList = response.parse()?;
         if input {
             for letter in &list.dead_letters {
                 app.out.line(serde_json::json!(letter).to_string())?;
             }
         } else if app.out.json() {
-            app.out.raw(&answer.body)?;
+            app.out.raw(&response.body)?;
         } else {
             show(app, function.as_str(), &list, after.is_none())?;
         }
@@ -192,10 +194,10 @@ fn show(
     app.out.table(&table, &none)
 }
 
-fn tell(app: &mut App, answer: &Response) -> Result<(), CliError> {
+fn print_moved(app: &mut App, response: &Response) -> Result<(), CliError> {
     if app.out.json() {
-        return app.out.raw(&answer.body);
+        return app.out.raw(&response.body);
     }
-    let moved: DeadLettersMoved = answer.parse()?;
+    let moved: DeadLettersMoved = response.parse()?;
     app.out.line(moved.message)
 }

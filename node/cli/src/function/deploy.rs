@@ -21,7 +21,7 @@ use super::super::client::{Client, Response};
 use super::super::error::{ApiFailure, CliError};
 use super::super::interrupt::Interrupt;
 use super::super::output::{printable, seconds};
-use super::build::{BuildLock, MARK, Record, build, sources_elsewhere};
+use super::build::{BuildLock, BuildRecord, MARK, build, external_sources};
 use super::project::{Freshness, Project, WASM, read_wasm};
 use super::static_assets;
 use super::toolchain::{Finder, Tool};
@@ -30,11 +30,11 @@ use super::toolchain::{Finder, Tool};
 pub(super) const DEPLOY_TIMEOUT: Duration = Duration::from_secs(600);
 /// The number of attempts while other deploys are running. The gateway queues each attempt for 30 seconds, so this is
 /// ten minutes in total. Other errors are reported at once.
-const TRIES: usize = 20;
-/// A gateway that asks for a longer pause is not just busy.
+const ATTEMPTS_MAX: usize = 20;
+/// A longer `Retry-After` means that the gateway is not merely busy.
 const RETRY_AFTER_MAX_SECS: u16 = 60;
-/// The module is sent in pieces of this size.
-const PIECE_BYTES: usize = 64 * 1024;
+/// The module is sent in chunks of this size.
+const CHUNK_BYTES: usize = 64 * 1024;
 
 pub async fn run(
     app: &mut App,
@@ -47,40 +47,43 @@ pub async fn run(
     let client = Client::new(target.url, Some(token))?;
     let wasm = tokio::select! {
         biased;
-        () = interrupt.next() => return Err(interrupted_in_time()),
-        wasm = up_to_date(app, &client, &project, args) => wasm?,
+        () = interrupt.next() => return Err(interrupted_before_publish()),
+        wasm = prepare_module(app, &client, &project, args) => wasm?,
     };
     for trigger in project.manifest.triggers.iter().flatten() {
         if let Some(note) = trigger.note() {
             app.out.warn(format_args!("{}: {note}", trigger.as_str()));
         }
     }
-    let (answer, interrupted) =
+    let (response, interrupted) =
         upload_with_retries(app, &client, &project, wasm, args.if_version, interrupt).await?;
-    let made = match app.out.json() {
-        true => app.out.raw(&answer.body).and_then(|()| answer.parse())?,
+    let deployed = match app.out.json() {
+        true => app
+            .out
+            .raw(&response.body)
+            .and_then(|()| response.parse())?,
         false => {
-            let made: DeployResponse = answer.parse()?;
+            let deployed: DeployResponse = response.parse()?;
             if let Some(stage) = &project.manifest.stage {
-                let namespace = &made.function.namespace;
+                let namespace = &deployed.function.namespace;
                 app.out.progress(format_args!(
                     "The settings of stage {stage} are deployed in namespace {namespace}"
                 ));
             }
             let is_static = static_assets::is_static_only(&project);
-            print_deployed(app, &client.url(), &made.function, is_static)?;
-            report_rollout(app, &made)?;
-            made
+            print_deployed(app, &client.url(), &deployed.function, is_static)?;
+            report_rollout(app, &deployed)?;
+            deployed
         }
     };
     if interrupted {
-        let FunctionInfo { name, version, .. } = made.function;
-        let back = match made.replaces {
+        let FunctionInfo { name, version, .. } = deployed.function;
+        let undo = match deployed.replaces {
             Some(before) => format!("rollback {name}` goes back to version {before}"),
             None => format!("delete {name}` removes it"),
         };
         return Err(CliError::Interrupted(format!(
-            "interrupted too late: {name} version {version} is published; `{} function {back}",
+            "interrupted too late: {name} version {version} is published; `{} function {undo}",
             app.orama()
         )));
     }
@@ -88,12 +91,12 @@ pub async fn run(
 }
 
 /// Reports which version the new one replaces, and which nodes do not have it yet.
-pub fn report_rollout(app: &mut App, made: &DeployResponse) -> Result<(), CliError> {
-    if let Some(replaced) = made.replaces {
+pub fn report_rollout(app: &mut App, deployed: &DeployResponse) -> Result<(), CliError> {
+    if let Some(replaced) = deployed.replaces {
         app.out.line(format!("  It replaces version {replaced}."))?;
     }
-    warn_of_late_nodes(app, &made.late_nodes);
-    made.warnings.iter().for_each(|text| app.out.warn(text));
+    warn_of_late_nodes(app, &deployed.late_nodes);
+    deployed.warnings.iter().for_each(|text| app.out.warn(text));
     Ok(())
 }
 
@@ -152,7 +155,7 @@ fn print_deployed(
     ))
 }
 
-pub(super) fn interrupted_in_time() -> CliError {
+pub(super) fn interrupted_before_publish() -> CliError {
     CliError::Interrupted("interrupted; nothing was deployed".into())
 }
 
@@ -160,7 +163,7 @@ pub(super) fn interrupted_in_time() -> CliError {
 #[derive(Clone)]
 struct Files {
     wasm: Bytes,
-    pages: Option<Bytes>,
+    assets: Option<Bytes>,
 }
 
 /// Retries the upload while the gateway is busy. A busy gateway sends `Retry-After` and has changed nothing.
@@ -175,7 +178,7 @@ async fn upload_with_retries(
     let files = Files {
         wasm: wasm.into(),
         // Read after the build, which may have generated them.
-        pages: static_assets::archive(project, &mut app.out)?,
+        assets: static_assets::archive(project, &mut app.out)?,
     };
     let mut tries = 0;
     loop {
@@ -183,11 +186,11 @@ async fn upload_with_retries(
         let uploaded = upload(app, client, project, files.clone(), replaces, interrupt).await;
         let failure = match uploaded {
             Err(CliError::Api(failure)) => failure,
-            ended => return ended,
+            result => return result,
         };
-        let pause = pause_after(app, failure, tries)?;
+        let pause = retry_delay(app, failure, tries)?;
         tokio::select! {
-            () = interrupt.next() => return Err(interrupted_in_time()),
+            () = interrupt.next() => return Err(interrupted_before_publish()),
             () = tokio::time::sleep(pause) => {}
         }
     }
@@ -197,7 +200,7 @@ async fn upload_with_retries(
 ///
 /// # Errors
 /// Returns `failure` if it cannot be retried.
-pub(super) fn pause_after(
+pub(super) fn retry_delay(
     app: &mut App,
     mut failure: ApiFailure,
     tries: usize,
@@ -206,7 +209,7 @@ pub(super) fn pause_after(
     let pause = failure
         .retry_after
         .filter(|pause| *pause <= RETRY_AFTER_MAX_SECS);
-    let Some(pause) = pause.filter(|_| failure.changed_nothing() && tries < TRIES) else {
+    let Some(pause) = pause.filter(|_| failure.changed_nothing() && tries < ATTEMPTS_MAX) else {
         return Err(CliError::Api(failure));
     };
     app.out.progress(format_args!(
@@ -230,7 +233,7 @@ async fn upload(
     app.out.progress(format_args!(
         "Deploying {name} to {} ({} bytes)...",
         client.url(),
-        files.wasm.len() + files.pages.as_ref().map_or(0, Bytes::len)
+        files.wasm.len() + files.assets.as_ref().map_or(0, Bytes::len)
     ));
     let begun = Instant::now();
     let sent = Arc::new(AtomicBool::new(false));
@@ -240,23 +243,23 @@ async fn upload(
         .iter()
         .map(|v| ("if_version", v.as_str()))
         .collect();
-    let answer = client.form(&["functions"], &query, form, DEPLOY_TIMEOUT);
-    tokio::pin!(answer);
+    let response = client.form(&["functions"], &query, form, DEPLOY_TIMEOUT);
+    tokio::pin!(response);
     let mut interrupted = false;
-    let answer = loop {
+    let response = loop {
         tokio::select! {
-            answer = &mut answer => break match answer {
+            response = &mut response => break match response {
                 // After an interrupt the deploy is not tried again.
                 Err(CliError::Api(failure))
                     if interrupted && failure.retry_after.is_some() && failure.changed_nothing() =>
                 {
-                    return Err(interrupted_in_time());
+                    return Err(interrupted_before_publish());
                 }
-                answer => answer?,
+                response => response?,
             },
             () = interrupt.next() => {
                 if !sent.load(Ordering::Relaxed) {
-                    return Err(interrupted_in_time());
+                    return Err(interrupted_before_publish());
                 }
                 if interrupted {
                     return Err(CliError::Interrupted(format!(
@@ -274,11 +277,11 @@ async fn upload(
         "  uploaded, compiled and stored in {}",
         seconds(begun.elapsed())
     ));
-    Ok((answer, interrupted))
+    Ok((response, interrupted))
 }
 
 /// Builds the module, unless the arguments say otherwise. Only the compiler knows all of the module's inputs.
-pub(super) async fn up_to_date(
+pub(super) async fn prepare_module(
     app: &mut App,
     client: &Client,
     project: &Project,
@@ -288,13 +291,13 @@ pub(super) async fn up_to_date(
         return Ok(static_assets::NOT_FOUND_MODULE.to_vec());
     }
     if args.no_build {
-        return unbuilt(app, project);
+        return existing_module(app, project);
     }
     let tool = Finder::from_env(app.home.path()).choose(project);
     // Held until the module is read, since another build could delete it.
-    let _lock = BuildLock::of(project, &mut app.out).await;
+    let _lock = BuildLock::acquire(project, &mut app.out).await;
     if args.rebuild {
-        Record::of(project, app.home.path()).forget();
+        BuildRecord::for_project(project, app.home.path()).forget();
     } else if is_newer_and_made_by_hand(project, tool.as_ref().ok()).await? {
         app.out.progress(format_args!(
             "{WASM} was made by hand and is newer than its sources: deploying it as it is (--rebuild rebuilds it)"
@@ -308,14 +311,16 @@ pub(super) async fn up_to_date(
             let built = build(project, &tool, app.home.path(), &mut app.out).await?;
             app.out.progress(built);
         }
-        Err(error @ CliError::Toolchain { .. }) if !args.rebuild => as_it_is(app, project, error)?,
+        Err(error @ CliError::Toolchain { .. }) if !args.rebuild => {
+            accept_prebuilt(app, project, error)?
+        }
         Err(error) => return Err(error),
     }
     read_wasm(&project.wasm())
 }
 
 /// The module for `--no-build`.
-fn unbuilt(app: &mut App, project: &Project) -> Result<Vec<u8>, CliError> {
+fn existing_module(app: &mut App, project: &Project) -> Result<Vec<u8>, CliError> {
     if !project.wasm().is_file() {
         return Err(CliError::NotFound(format!(
             "there is no {WASM} in {}; leave out --no-build to build it",
@@ -339,22 +344,26 @@ async fn is_newer_and_made_by_hand(
     tool: Option<&Tool>,
 ) -> Result<bool, CliError> {
     let wasm = project.wasm();
-    let dated_back = |file: Metadata| Ok(file.modified()? < file.created()?);
-    if fs::metadata(&wasm).and_then(dated_back).unwrap_or(true)
+    let is_backdated = |file: Metadata| Ok(file.modified()? < file.created()?);
+    if fs::metadata(&wasm).and_then(is_backdated).unwrap_or(true)
         || read_wasm(&wasm).map_or(true, |module| module.ends_with(MARK))
         || project.freshness()? != Freshness::Fresh
     {
         return Ok(false);
     }
     let elsewhere = match tool {
-        Some(tool) => sources_elsewhere(project, tool).await,
+        Some(tool) => external_sources(project, tool).await,
         None => Vec::new(),
     };
     Ok(project.compared_with(&elsewhere)? == Freshness::Fresh)
 }
 
 /// Accepts a module that was built on another machine when there is no compiler on this one.
-fn as_it_is(app: &mut App, project: &Project, no_compiler: CliError) -> Result<(), CliError> {
+fn accept_prebuilt(
+    app: &mut App,
+    project: &Project,
+    no_compiler: CliError,
+) -> Result<(), CliError> {
     let reason = match project.freshness()? {
         Freshness::Missing => return Err(no_compiler),
         Freshness::Fresh => {
@@ -404,17 +413,17 @@ fn form(manifest: &Manifest, files: Files, sent: Arc<AtomicBool>) -> Result<Form
     if text != "{}" {
         form = form.text("metadata", text);
     }
-    let Files { wasm, pages } = files;
-    if let Some(pages) = pages {
-        form = form.part("pages", Part::stream(pages).file_name("public.tar"));
+    let Files { wasm, assets } = files;
+    if let Some(assets) = assets {
+        form = form.part("pages", Part::stream(assets).file_name("public.tar"));
     }
     let bytes = wasm.len() as u64;
-    let pieces = stream::unfold(wasm, move |mut left| {
-        let piece = left.split_to(left.len().min(PIECE_BYTES));
-        sent.fetch_or(left.is_empty(), Ordering::Relaxed);
-        ready((!piece.is_empty()).then_some((Ok::<_, Infallible>(piece), left)))
+    let chunks = stream::unfold(wasm, move |mut remaining| {
+        let chunk = remaining.split_to(remaining.len().min(CHUNK_BYTES));
+        sent.fetch_or(remaining.is_empty(), Ordering::Relaxed);
+        ready((!chunk.is_empty()).then_some((Ok::<_, Infallible>(chunk), remaining)))
     });
-    let part = Part::stream_with_length(Body::wrap_stream(pieces), bytes)
+    let part = Part::stream_with_length(Body::wrap_stream(chunks), bytes)
         .file_name(WASM)
         .mime_str("application/wasm")
         .map_err(|e| failed(&e))?;

@@ -18,7 +18,7 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::deploy::{
-    DEPLOY_TIMEOUT, interrupted_in_time, pause_after, up_to_date, warn_of_late_nodes,
+    DEPLOY_TIMEOUT, interrupted_before_publish, prepare_module, retry_delay, warn_of_late_nodes,
 };
 use super::project::{Project, SKIPPED};
 use super::static_assets;
@@ -32,7 +32,7 @@ use crate::interrupt::Interrupt;
 const MIGRATIONS: &str = "migrations";
 /// The upload paths and media types of modules and of static assets.
 const MODULE: (&str, &str) = ("modules", "application/wasm");
-const PAGES: (&str, &str) = ("pages", "application/x-tar");
+const ASSETS: (&str, &str) = ("pages", "application/x-tar");
 /// How many levels of directories are searched for projects.
 const DEPTH_MAX: usize = 5;
 
@@ -47,8 +47,8 @@ pub async fn run(
     let client = Client::new(target.url, Some(token))?;
     let request = tokio::select! {
         biased;
-        () = interrupt.next() => return Err(interrupted_in_time()),
-        request = stored(app, &client, &projects, args.no_build) => request?,
+        () = interrupt.next() => return Err(interrupted_before_publish()),
+        request = build_and_upload(app, &client, &projects, args.no_build) => request?,
     };
     // Migrations run after all builds, so that a compile error leaves the database unchanged.
     let dir = args.dir.join(MIGRATIONS);
@@ -61,21 +61,21 @@ pub async fn run(
             migrated?.names
         }
     };
-    let answer = client
+    let response = client
         .json_within(Method::POST, &["deployments"], &request, DEPLOY_TIMEOUT)
         .await?;
-    let made: PublishTogetherResponse = answer.parse()?;
+    let deployment: PublishTogetherResponse = response.parse()?;
     if app.out.json() {
         return app.out.value(&json!({
             "migrations": migrated,
-            "published": made.published,
-            "unchanged": made.unchanged,
-            "ready_nodes": made.ready_nodes,
-            "late_nodes": made.late_nodes,
-            "warnings": made.warnings,
+            "published": deployment.published,
+            "unchanged": deployment.unchanged,
+            "ready_nodes": deployment.ready_nodes,
+            "late_nodes": deployment.late_nodes,
+            "warnings": deployment.warnings,
         }));
     }
-    for NewVersion { function, replaces } in &made.published {
+    for NewVersion { function, replaces } in &deployment.published {
         let FunctionInfo { name, version, .. } = function;
         app.out.line(match replaces {
             Some(before) => {
@@ -84,12 +84,15 @@ pub async fn run(
             None => format!("Deployed {name} version {version}"),
         })?;
     }
-    for FunctionInfo { name, version, .. } in &made.unchanged {
+    for FunctionInfo { name, version, .. } in &deployment.unchanged {
         app.out
             .line(format!("Unchanged: {name} version {version}"))?;
     }
-    warn_of_late_nodes(app, &made.late_nodes);
-    made.warnings.iter().for_each(|text| app.out.warn(text));
+    warn_of_late_nodes(app, &deployment.late_nodes);
+    deployment
+        .warnings
+        .iter()
+        .for_each(|text| app.out.warn(text));
     Ok(())
 }
 
@@ -107,7 +110,7 @@ fn warn_of_other_migrations(app: &mut App, projects: &[Project], used: &Path) {
 }
 
 /// Builds all functions, and uploads the modules and static assets that the gateway does not have.
-async fn stored(
+async fn build_and_upload(
     app: &mut App,
     client: &Client,
     projects: &[Project],
@@ -130,7 +133,7 @@ async fn stored(
             rebuild: false,
             if_version: None,
         };
-        let wasm = up_to_date(app, client, project, &args).await?;
+        let wasm = prepare_module(app, client, project, &args).await?;
         let wasm_cid = ContentId::of(&wasm).to_string();
         let newest = present.get(name);
         let proof = match newest.is_some_and(|newest| newest.wasm_cid == wasm_cid) {
@@ -143,15 +146,15 @@ async fn stored(
         let mut pages = None;
         if let Some(archive) = static_assets::archive(project, &mut app.out)? {
             let cid = ContentId::of(&archive).to_string();
-            let is_there = newest.is_some_and(|newest| newest.pages_cid.as_ref() == Some(&cid));
-            pages = Some(match is_there {
+            let is_stored = newest.is_some_and(|newest| newest.pages_cid.as_ref() == Some(&cid));
+            pages = Some(match is_stored {
                 true => PagesStored { cid, proof: None },
                 false => {
                     store(
                         app,
                         client,
                         &format!("the static assets of {name}"),
-                        PAGES,
+                        ASSETS,
                         archive,
                     )
                     .await?
@@ -169,13 +172,13 @@ async fn stored(
     Ok(PublishTogetherRequest { functions })
 }
 
-async fn store<Stored: DeserializeOwned>(
+async fn store<T: DeserializeOwned>(
     app: &mut App,
     client: &Client,
     name: &str,
     (path, kind): (&str, &str),
     content: Bytes,
-) -> Result<Stored, CliError> {
+) -> Result<T, CliError> {
     app.out.progress(format_args!(
         "Storing {name} ({} bytes) at {}...",
         content.len(),
@@ -191,10 +194,10 @@ async fn store<Stored: DeserializeOwned>(
             .body(content.clone());
         match client.send(request).await {
             Err(CliError::Api(failure)) => {
-                let pause = pause_after(app, failure, tries)?;
+                let pause = retry_delay(app, failure, tries)?;
                 tokio::time::sleep(pause).await;
             }
-            answer => return answer?.parse(),
+            response => return response?.parse(),
         }
     }
 }
@@ -205,8 +208,8 @@ fn projects(dir: &Path, environment: Option<&str>) -> Result<Vec<Project>, CliEr
     find(dir, DEPTH_MAX, &mut found)?;
     found.sort();
     if found.is_empty() {
-        let nowhere = format!("there is no {FILE_NAME} in {}", dir.display());
-        return Err(CliError::NotFound(nowhere));
+        let message = format!("there is no {FILE_NAME} in {}", dir.display());
+        return Err(CliError::NotFound(message));
     }
     let mut projects: Vec<Project> = Vec::with_capacity(found.len());
     for dir in found {
@@ -233,15 +236,15 @@ fn find(dir: &Path, depth: usize, found: &mut Vec<PathBuf>) -> Result<(), CliErr
     if depth == 0 {
         return Ok(());
     }
-    let cannot = || CliError::file("cannot read", dir);
-    for entry in std::fs::read_dir(dir).map_err(cannot())? {
-        let entry = entry.map_err(cannot())?;
+    let io_error = || CliError::file("cannot read", dir);
+    for entry in std::fs::read_dir(dir).map_err(io_error())? {
+        let entry = entry.map_err(io_error())?;
         let name = entry.file_name();
         let skipped = name.to_str().is_none_or(|name| {
             name.starts_with('.') || SKIPPED.contains(&name) || name == MIGRATIONS
         });
         // Symbolic links are not followed, because they may form a cycle.
-        if !skipped && entry.file_type().map_err(cannot())?.is_dir() {
+        if !skipped && entry.file_type().map_err(io_error())?.is_dir() {
             find(&entry.path(), depth - 1, found)?;
         }
     }

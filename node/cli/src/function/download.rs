@@ -9,8 +9,8 @@ use orama_proto::limits::RETRY_DELAY_DEFAULT_SECS;
 use orama_proto::manifest::FILE_NAME;
 use serde_json::json;
 
-use super::addressed;
 use super::deploy::DEPLOY_TIMEOUT;
+use super::parse_versioned_name;
 use super::project::WASM;
 use super::static_assets::{PUBLIC, unpack};
 use crate::App;
@@ -18,19 +18,19 @@ use crate::error::CliError;
 use crate::new_file::{PartialFile, Target, synced};
 
 pub async fn run(app: &mut App, name: &str, dir: Option<PathBuf>) -> Result<(), CliError> {
-    let name = addressed(name)?;
+    let name = parse_versioned_name(name)?;
     let client = app.client()?;
-    let answer = client
+    let response = client
         .get(&["functions", &name], &[("settings", "1")])
         .await?;
-    let function: FunctionInfo = answer.parse()?;
+    let function: FunctionInfo = response.parse()?;
     let dir = dir.unwrap_or_else(|| PathBuf::from(&function.name));
     fs::create_dir_all(&dir).map_err(CliError::file("cannot make directory", &dir))?;
     let (yaml, wasm) = (dir.join(FILE_NAME), dir.join(WASM));
     // Existing files are never overwritten.
     let targets = (
-        Target::of(&yaml, false, FILE_NAME)?,
-        Target::of(&wasm, false, WASM)?,
+        Target::check(&yaml, false, FILE_NAME)?,
+        Target::check(&wasm, false, WASM)?,
     );
     let version = format!("{}@{}", function.name, function.version);
     if function.pages_cid.is_some() {
@@ -73,26 +73,29 @@ fn write(target: &Target, name: &Path, bytes: &[u8]) -> Result<(), CliError> {
 }
 
 /// A `function.yaml` with the settings of a version. Values are written as JSON, which is valid YAML.
-fn manifest(of: &FunctionInfo) -> String {
-    let settings = of.settings.clone().unwrap_or_default();
-    let mut text = format!("name: {}\n", of.name);
+fn manifest(function: &FunctionInfo) -> String {
+    let settings = function.settings.clone().unwrap_or_default();
+    let mut text = format!("name: {}\n", function.name);
     let mut line = |key: &str, value: String| {
         let _ = writeln!(text, "{key}: {value}");
     };
-    for (key, set) in [("public", of.is_public), ("internal", of.is_internal)] {
+    for (key, set) in [
+        ("public", function.is_public),
+        ("internal", function.is_internal),
+    ] {
         if set {
             line(key, "true".to_owned());
         }
     }
-    line("memory", of.memory_limit_mb.to_string());
-    line("timeout", of.timeout_seconds.to_string());
-    if of.retry_count > 0 || of.retry_delay_seconds != RETRY_DELAY_DEFAULT_SECS {
-        let retry = json!({"count": of.retry_count, "delay": of.retry_delay_seconds});
+    line("memory", function.memory_limit_mb.to_string());
+    line("timeout", function.timeout_seconds.to_string());
+    if function.retry_count > 0 || function.retry_delay_seconds != RETRY_DELAY_DEFAULT_SECS {
+        let retry = json!({"count": function.retry_count, "delay": function.retry_delay_seconds});
         line("retry", retry.to_string());
     }
     let options = KnownOptions {
         snapshot: settings.snapshot,
-        ..of.options.clone()
+        ..function.options.clone()
     };
     for (key, value, is_default) in options.entries() {
         if !is_default {

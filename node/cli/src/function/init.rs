@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::super::App;
 use super::super::error::CliError;
-use super::named;
+use super::parse_name;
 
 /// The language of a new project.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -72,7 +72,7 @@ macro_rules! accounts {
             "oauth": "sign-in with Google and GitHub",
             "security": "validation, token hashing and rate limits")
     };
-    (@ $base:ident, $extension:literal, $suffix:literal, [$($other:expr),*], $($file:literal: $what:literal),*) => {
+    (@ $base:ident, $extension:literal, $suffix:literal, [$($other:expr),*], $($file:literal: $description:literal),*) => {
         Template {
             project: &[
                 $((
@@ -83,7 +83,7 @@ macro_rules! accounts {
                 $($other),*
             ],
             shown: &[
-                $((concat!($file, ".", $extension), $what),)*
+                $((concat!($file, ".", $extension), $description),)*
                 ("migrations/", "the database schema"),
                 (YAML.0, "settings, including the mail service"),
             ],
@@ -106,7 +106,7 @@ const TYPESCRIPT_ACCOUNTS: Template = accounts!(
     "ts",
     "",
     SCRIPT_ACCOUNTS_YAML,
-    EDITORS,
+    TSCONFIG,
     SCRIPT_IGNORED
 );
 
@@ -160,25 +160,25 @@ const SCRIPT_YAML: File = (
     ),
 );
 const DECLARATIONS: File = ("orama.d.ts", orama_js::DECLARATIONS);
-const EDITORS: File = ("tsconfig.json", include_str!("scaffold/js/tsconfig.json"));
+const TSCONFIG: File = ("tsconfig.json", include_str!("scaffold/js/tsconfig.json"));
 const SCRIPT_IGNORED: File = (
     ".gitignore",
     "*.wasm\n/function.bundle.js*\n/node_modules/\n",
 );
-const FOR_EDITORS: (&str, &str) = (DECLARATIONS.0, "type declarations of the SDK");
+const DECLARATIONS_SHOWN: (&str, &str) = (DECLARATIONS.0, "type declarations of the SDK");
 
 const JAVASCRIPT: Template = Template {
     project: &[
         ("function.js", include_str!("scaffold/js/function.js.txt")),
         SCRIPT_YAML,
-        EDITORS,
+        TSCONFIG,
         SCRIPT_IGNORED,
     ],
     sdk: &[DECLARATIONS],
     shown: &[
         ("function.js", "the handler"),
         (YAML.0, "its settings"),
-        FOR_EDITORS,
+        DECLARATIONS_SHOWN,
     ],
 };
 
@@ -186,22 +186,22 @@ const TYPESCRIPT: Template = Template {
     project: &[
         ("function.ts", include_str!("scaffold/js/function.ts.txt")),
         SCRIPT_YAML,
-        EDITORS,
+        TSCONFIG,
         SCRIPT_IGNORED,
     ],
     sdk: &[DECLARATIONS],
     shown: &[
         ("function.ts", "the handler"),
         (YAML.0, "its settings"),
-        FOR_EDITORS,
+        DECLARATIONS_SHOWN,
     ],
 };
 
 /// The name of the Rust package in its manifest.
 const RUST_PACKAGE: &str = "[package]\nname = \"orama-fn\"\n";
 
-/// The same for one project's copy: the packages of a workspace must have different names. Code knows it as
-/// `orama_fn` all the same.
+/// The manifest header of one project's copy of the SDK. Packages in a workspace need distinct names, but the library
+/// is still imported as `orama_fn`.
 fn own_package(project: &str) -> String {
     format!("[lib]\nname = \"orama_fn\"\n\n[package]\nname = \"{project}-fn\"\n")
 }
@@ -228,15 +228,15 @@ pub fn run(
     language: Language,
     purpose: Purpose,
 ) -> Result<(), CliError> {
-    let name = named(name)?;
+    let name = parse_name(name)?;
     let template = template(language, purpose)?;
     let files = scaffold(Path::new("."), name.as_str(), &template)?;
     if app.out.json() {
         return app.out.value(&json!({"directory": name, "files": files}));
     }
     app.out.line(format!("Created function project: {name}/"))?;
-    for (file, what) in template.shown {
-        app.out.line(format!("  {name}/{file:<14} {what}"))?;
+    for (file, description) in template.shown {
+        app.out.line(format!("  {name}/{file:<14} {description}"))?;
     }
     app.out.line("")?;
     app.out.line("Next steps:")?;
@@ -263,7 +263,7 @@ pub fn run(
 /// Writes the files and returns their names.
 fn scaffold(parent: &Path, name: &str, template: &Template) -> Result<Vec<&'static str>, CliError> {
     let dir = parent.join(name);
-    // Also says no to a file or a dangling link of that name.
+    // This also fails for an existing file or dangling link of that name.
     fs::create_dir(&dir).map_err(|e| match e.kind() {
         ErrorKind::AlreadyExists => CliError::Failed(format!("directory {name:?} already exists")),
         _ => CliError::file("cannot create", &dir)(e),
@@ -275,7 +275,7 @@ fn scaffold(parent: &Path, name: &str, template: &Template) -> Result<Vec<&'stat
             .and_then(|()| fs::write(&path, text))
             .map_err(CliError::file("cannot write", &path))
     };
-    // Cargo takes no package whose name begins with a digit.
+    // Cargo rejects package names that begin with a digit.
     let package = match name.starts_with(|c: char| c.is_ascii_digit()) {
         true => format!("_{name}"),
         false => name.to_owned(),
@@ -349,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn projects_get_the_whole_package() {
+    fn templates_include_every_sdk_file() {
         let sdk = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../sdk");
         for (template, package) in [(GO, "go/fn"), (RUST, "rust/orama-fn")] {
             let given = template.sdk.iter().map(|(file, _)| &file["fn/".len()..]);

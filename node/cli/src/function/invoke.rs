@@ -16,7 +16,7 @@ use super::super::client::{CALL_TIMEOUT, Client};
 use super::super::error::CliError;
 use super::super::input::input;
 use super::super::output::short_time;
-use super::addressed;
+use super::parse_versioned_name;
 
 /// Enough for every attempt with the longest timeout and the pauses between them, so that the gateway ends the
 /// call and not the client.
@@ -32,7 +32,7 @@ const SCHEDULED_POLL_MAX: Duration = Duration::from_secs(5);
 /// # Errors
 /// A failed invocation is [`CliError::Api`].
 pub async fn run(app: &mut App, args: InvokeArgs) -> Result<(), CliError> {
-    let name = addressed(&args.name)?;
+    let name = parse_versioned_name(&args.name)?;
     let input = input(&args.data, INVOKE_BODY_LARGEST_BYTES)?;
     let target = app.target()?;
     // Without a credential a public function can still be called.
@@ -60,15 +60,15 @@ pub async fn run(app: &mut App, args: InvokeArgs) -> Result<(), CliError> {
         }
     }
     let request = request.header(CONTENT_TYPE, "application/json");
-    let answer = client
+    let response = client
         .send(request.body(input).timeout(INVOKE_TIMEOUT))
         .await
         .map_err(|error| with_advice(error, &app.orama(), &name))?;
     if app.out.json() {
-        return app.out.raw(&answer.body);
+        return app.out.raw(&response.body);
     }
     if args.later {
-        let accepted: InvocationAccepted = answer.parse()?;
+        let accepted: InvocationAccepted = response.parse()?;
         let (id, orama) = (accepted.invocation_id, app.orama());
         app.out.line(format!("Invocation:  {id}"))?;
         if accepted.duplicate {
@@ -80,13 +80,13 @@ pub async fn run(app: &mut App, args: InvokeArgs) -> Result<(), CliError> {
             .line(format!("Its result:  {orama} function result {id}"));
     }
     app.out
-        .line(format!("Request ID:  {}", answer.header("x-request-id")))?;
+        .line(format!("Request ID:  {}", response.header("x-request-id")))?;
     app.out.line(format!(
         "Duration:    {} ms",
-        answer.header("x-duration-ms")
+        response.header("x-duration-ms")
     ))?;
     app.out.line("Output:")?;
-    app.out.raw(&answer.body)
+    app.out.raw(&response.body)
 }
 
 /// `orama function result`: shows the output of a call that has ended, or its status. `wait` waits for its end.
@@ -95,11 +95,11 @@ pub async fn run(app: &mut App, args: InvokeArgs) -> Result<(), CliError> {
 /// Also fails if the function failed.
 pub async fn result(app: &mut App, id: &str, wait: bool) -> Result<(), CliError> {
     let client = app.client()?;
-    let (answer, state) = loop {
-        let answer = client.get(&["invocations", id], &[]).await?;
-        let state: InvocationState = answer.parse()?;
+    let (response, state) = loop {
+        let response = client.get(&["invocations", id], &[]).await?;
+        let state: InvocationState = response.parse()?;
         if !wait || !matches!(state.status.as_str(), "pending" | "scheduled") {
-            break (answer, state);
+            break (response, state);
         }
         let due_in = state
             .run_at
@@ -108,7 +108,7 @@ pub async fn result(app: &mut App, id: &str, wait: bool) -> Result<(), CliError>
         tokio::time::sleep(pause).await;
     };
     if app.out.json() {
-        return app.out.raw(&answer.body);
+        return app.out.raw(&response.body);
     }
     let took = state
         .duration_ms

@@ -10,30 +10,30 @@ use super::super::App;
 use super::super::args::LogsArgs;
 use super::super::client::{Client, Response};
 use super::super::error::{CliError, Exit};
-use super::super::logs::{Cursor, log_line, missing, print};
+use super::super::logs::{Cursor, log_line, print, silent_nodes_warning};
 use super::super::output::Output;
-use super::named;
+use super::parse_name;
 
 /// The pause between two requests of `--follow`.
 const POLL_INTERVAL: Duration = Duration::from_millis(if cfg!(test) { 1 } else { 1_000 });
 
 pub async fn run(app: &mut App, args: LogsArgs) -> Result<(), CliError> {
-    let name = named(&args.name)?.to_string();
+    let name = parse_name(&args.name)?.to_string();
     let client = app.client()?;
     if args.follow {
         return follow(app, &client, &name, &args).await;
     }
     let limit = args.limit as usize;
     if app.out.json() {
-        let answer = ask(&client, &name, &args, limit, None, args.wasm_only).await?;
-        return app.out.raw(&answer.body);
+        let response = fetch(&client, &name, &args, limit, None, args.wasm_only).await?;
+        return app.out.raw(&response.body);
     }
-    let answer = ask(&client, &name, &args, limit, None, false).await?;
-    let answer = answer.parse::<LogsResponse>()?;
-    if let Some(text) = missing(&answer.silent) {
+    let response = fetch(&client, &name, &args, limit, None, false).await?;
+    let response = response.parse::<LogsResponse>()?;
+    if let Some(text) = silent_nodes_warning(&response.silent) {
         app.out.warn(text);
     }
-    let mut records = answer.invocations;
+    let mut records = response.invocations;
     records.sort_by(|a, b| a.id.cmp(&b.id));
     if args.wasm_only {
         let lines: Vec<&LogLine> = records.iter().flat_map(|r| &r.wasm_logs).collect();
@@ -53,14 +53,14 @@ pub async fn run(app: &mut App, args: LogsArgs) -> Result<(), CliError> {
             .out
             .line(format!("No invocations found for function \"{name}\"."));
     }
-    for one in &records {
-        print(&mut app.out, one, false)?;
+    for record in &records {
+        print(&mut app.out, record, false)?;
     }
     app.out
         .line(format!("\nShowing {} invocation(s)", records.len()))
 }
 
-async fn ask(
+async fn fetch(
     client: &Client,
     name: &str,
     args: &LogsArgs,
@@ -85,40 +85,40 @@ async fn follow(
 ) -> Result<(), CliError> {
     let mut cursor = Cursor::default();
     let mut limit = args.limit as usize;
-    let mut lost = false;
+    let mut is_disconnected = false;
     // Reported only when it changes.
     let mut silent = Vec::new();
     loop {
-        match ask(client, name, args, limit, cursor.after(), false).await {
-            Ok(answer) => {
-                if lost {
+        match fetch(client, name, args, limit, cursor.after(), false).await {
+            Ok(response) => {
+                if is_disconnected {
                     app.out.progress("Reconnected.");
-                    lost = false;
+                    is_disconnected = false;
                 }
-                let answer = answer.parse::<LogsResponse>()?;
-                if answer.silent != silent {
-                    silent = answer.silent;
-                    if let Some(text) = missing(&silent) {
+                let response = response.parse::<LogsResponse>()?;
+                if response.silent != silent {
+                    silent = response.silent;
+                    if let Some(text) = silent_nodes_warning(&silent) {
                         app.out.warn(text);
                     }
                 }
-                let news = cursor.take(answer.invocations, limit);
-                if news.gap {
+                let update = cursor.take(response.invocations, limit);
+                if update.gap {
                     app.out.warn(
                         "invocations arrive faster than they can be listed; some are not shown",
                     );
                 }
-                for one in &news.records {
-                    show(&mut app.out, one, args.wasm_only)?;
+                for record in &update.records {
+                    show(&mut app.out, record, args.wasm_only)?;
                 }
                 limit = LOGS_MAX;
             }
-            // A node that restarts comes back; what it logged meanwhile is
-            // there then. Only the first question must succeed.
+            // Keep polling while a node restarts, because its logs are available afterwards. Only the first request
+            // must succeed.
             Err(error) if limit == LOGS_MAX && error.exit() == Some(Exit::Unavailable) => {
-                if !lost {
+                if !is_disconnected {
                     app.out.warn(format_args!("{error}; trying again"));
-                    lost = true;
+                    is_disconnected = true;
                 }
             }
             Err(error) => return Err(error),
@@ -128,12 +128,12 @@ async fn follow(
 }
 
 /// Shows one record of `--follow`; as JSON it is one line.
-fn show(out: &mut Output, one: &InvocationRecord, wasm_only: bool) -> Result<(), CliError> {
+fn show(out: &mut Output, record: &InvocationRecord, wasm_only: bool) -> Result<(), CliError> {
     let encode = |e: serde_json::Error| CliError::Failed(e.to_string());
     match (out.json(), wasm_only) {
-        (true, false) => out.value(&serde_json::to_value(one).map_err(encode)?),
+        (true, false) => out.value(&serde_json::to_value(record).map_err(encode)?),
         (json, true) => {
-            for line in &one.wasm_logs {
+            for line in &record.wasm_logs {
                 if json {
                     out.value(&serde_json::to_value(line).map_err(encode)?)?;
                 } else {
@@ -142,6 +142,6 @@ fn show(out: &mut Output, one: &InvocationRecord, wasm_only: bool) -> Result<(),
             }
             Ok(())
         }
-        (false, false) => print(out, one, false),
+        (false, false) => print(out, record, false),
     }
 }

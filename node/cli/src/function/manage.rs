@@ -16,23 +16,23 @@ use serde_json::Value;
 use super::super::App;
 use super::super::client::{CALL_TIMEOUT, Client};
 use super::super::error::CliError;
-use super::super::logs::{delete_logs, missing};
+use super::super::logs::{delete_logs, silent_nodes_warning};
 use super::super::output::{last_used, printable, seconds};
 use super::super::prompt::confirm;
 use super::super::table::Table;
 use super::deploy::report_rollout;
-use super::{addressed, named};
+use super::{parse_name, parse_versioned_name};
 
 pub async fn list(app: &mut App) -> Result<(), CliError> {
-    let answer = app.client()?.get(&["functions"], &[("calls", "1")]).await?;
+    let response = app.client()?.get(&["functions"], &[("calls", "1")]).await?;
     if app.out.json() {
-        return app.out.raw(&answer.body);
+        return app.out.raw(&response.body);
     }
-    let list: FunctionList = answer.parse()?;
-    if let Some(text) = missing(&list.silent) {
+    let list: FunctionList = response.parse()?;
+    if let Some(text) = silent_nodes_warning(&list.silent) {
         app.out.warn(text);
     }
-    // Calls and what follows, but for the last, are of the last 24 hours.
+    // The columns from CALLS to SLOWEST cover the last 24 hours.
     let mut table = Table::new(&[
         "NAME",
         "VERSION",
@@ -46,24 +46,24 @@ pub async fn list(app: &mut App) -> Result<(), CliError> {
         "SLOWEST",
         "LAST USED",
     ]);
-    for one in &list.functions {
-        let calls = one.calls.unwrap_or_default();
+    for info in &list.functions {
+        let calls = info.calls.unwrap_or_default();
         let time = |ms: u64| match calls.count {
             0 => "-".to_owned(),
             _ => seconds(Duration::from_millis(ms)),
         };
         table.row([
-            one.name.clone(),
-            one.version.to_string(),
-            status(one.status).to_owned(),
-            format!("{}MB", one.memory_limit_mb),
-            format!("{}s", one.timeout_seconds),
-            if one.is_public { "yes" } else { "no" }.to_owned(),
+            info.name.clone(),
+            info.version.to_string(),
+            status(info.status).to_owned(),
+            format!("{}MB", info.memory_limit_mb),
+            format!("{}s", info.timeout_seconds),
+            if info.is_public { "yes" } else { "no" }.to_owned(),
             calls.count.to_string(),
             calls.failed.to_string(),
             time(calls.total_ms / calls.count.max(1)),
             time(calls.slowest_ms),
-            last_used(one.last_used),
+            last_used(info.last_used),
         ]);
     }
     app.out.table(&table, "No functions deployed.")?;
@@ -89,17 +89,17 @@ pub async fn list(app: &mut App) -> Result<(), CliError> {
 }
 
 pub async fn get(app: &mut App, name: &str) -> Result<(), CliError> {
-    let name = addressed(name)?;
-    let answer = app.client()?.get(&["functions", &name], &[]).await?;
+    let name = parse_versioned_name(name)?;
+    let response = app.client()?.get(&["functions", &name], &[]).await?;
     if app.out.json() {
-        return app.out.raw(&answer.body);
+        return app.out.raw(&response.body);
     }
-    let value: Value = answer.parse()?;
+    let value: Value = response.parse()?;
     app.out.line(format!("{value:#}"))
 }
 
 pub async fn delete(app: &mut App, name: &str, logs: bool, force: bool) -> Result<(), CliError> {
-    let name = addressed(name)?;
+    let name = parse_versioned_name(name)?;
     if logs && name.contains('@') {
         return Err(CliError::Usage(
             "--logs is for the whole function: its versions share their logs".to_owned(),
@@ -107,7 +107,7 @@ pub async fn delete(app: &mut App, name: &str, logs: bool, force: bool) -> Resul
     }
     let client = app.client()?;
     let next = match name.split_once('@') {
-        Some((function, version)) => next_after(&client, function, version).await?,
+        Some((function, version)) => effect_of_deleting(&client, function, version).await?,
         None => None,
     };
     let question = match (&next, name.contains('@')) {
@@ -120,14 +120,14 @@ pub async fn delete(app: &mut App, name: &str, logs: bool, force: bool) -> Resul
     };
     warn_of_runs(app, &client, &name).await;
     confirm(app, force, &question).await?;
-    let answer = client.delete(&["functions", &name]).await?;
+    let response = client.delete(&["functions", &name]).await?;
     if app.out.json() {
-        // A program reads one value, which is the response to the last request.
+        // Scripts expect one JSON value, so only the last response is printed.
         if !logs {
-            app.out.raw(&answer.body)?;
+            app.out.raw(&response.body)?;
         }
     } else {
-        let message: Message = answer.parse()?;
+        let message: Message = response.parse()?;
         app.out.line(message.message)?;
         if let Some(next) = next {
             app.out.line(format!("Now {next}."))?;
@@ -172,7 +172,7 @@ async fn warn_of_runs(app: &mut App, client: &Client, name: &str) {
 }
 
 /// Describes the effect of deleting the live version; `None` for any other version.
-async fn next_after(
+async fn effect_of_deleting(
     client: &Client,
     function: &str,
     version: &str,
@@ -190,12 +190,12 @@ async fn next_after(
 
 /// The versions that are not deleted, the newest last.
 async fn existing(client: &Client, function: &str) -> Result<Vec<FunctionInfo>, CliError> {
-    let answer = client
+    let response = client
         .get(&["functions", function, "versions"], &[])
         .await?;
-    let mut versions = answer.parse::<VersionList>()?.versions;
-    versions.retain(|one| one.status != FunctionStatus::Deleted);
-    versions.sort_by_key(|one| one.version);
+    let mut versions = response.parse::<VersionList>()?.versions;
+    versions.retain(|info| info.status != FunctionStatus::Deleted);
+    versions.sort_by_key(|info| info.version);
     Ok(versions)
 }
 
@@ -203,18 +203,18 @@ async fn existing(client: &Client, function: &str) -> Result<Vec<FunctionInfo>, 
 /// goes further back and not to the version that the first one replaced.
 fn previous(versions: &[FunctionInfo]) -> Option<u64> {
     let mut live = versions.last()?.version;
-    for one in versions.iter().rev() {
-        if one.version < live {
-            return Some(one.version);
-        } else if one.version == live {
-            live = one.rolled_back_from.unwrap_or(live);
+    for info in versions.iter().rev() {
+        if info.version < live {
+            return Some(info.version);
+        } else if info.version == live {
+            live = info.rolled_back_from.unwrap_or(live);
         }
     }
     None
 }
 
 pub async fn rollback(app: &mut App, name: &str, to: Option<u64>) -> Result<(), CliError> {
-    let name = named(name)?;
+    let name = parse_name(name)?;
     let client = app.client()?;
     let version = match to {
         Some(version) => version,
@@ -226,20 +226,20 @@ pub async fn rollback(app: &mut App, name: &str, to: Option<u64>) -> Result<(), 
     };
     let path = ["functions", name.as_str(), "rollback"];
     let body = RollbackRequest { version };
-    let answer = client.json(Method::POST, &path, &body).await?;
+    let response = client.json(Method::POST, &path, &body).await?;
     if app.out.json() {
-        return app.out.raw(&answer.body);
+        return app.out.raw(&response.body);
     }
-    let RollbackResponse { deployed, triggers } = answer.parse()?;
+    let RollbackResponse { deployed, triggers } = response.parse()?;
     app.out.line(format!(
         "Rolled back: version {} of {name} is a copy of version {version}",
         deployed.function.version
     ))?;
     let TriggerChanges { back, gone, stay } = triggers.unwrap_or_default();
-    for (what, sources) in [("again", back), ("no longer", gone), ("as before", stay)] {
+    for (change, sources) in [("again", back), ("no longer", gone), ("as before", stay)] {
         if !sources.is_empty() {
             let sources = printable(&sources.join(", ")).to_string();
-            app.out.line(format!("  Started {what} by: {sources}"))?;
+            app.out.line(format!("  Started {change} by: {sources}"))?;
         }
     }
     report_rollout(app, &deployed)
@@ -285,16 +285,16 @@ async fn set_enabled(
     action: &str,
     query: &[(&str, &str)],
 ) -> Result<Option<EnabledResponse>, CliError> {
-    let name = named(name)?;
+    let name = parse_name(name)?;
     let path = ["functions", name.as_str(), action];
     let client = app.client()?;
-    let answer = client
+    let response = client
         .bytes(&path, query, b"{}".to_vec(), CALL_TIMEOUT)
         .await?;
     if app.out.json() {
-        return app.out.raw(&answer.body).map(|()| None);
+        return app.out.raw(&response.body).map(|()| None);
     }
-    answer.parse().map(Some)
+    response.parse().map(Some)
 }
 
 pub(super) fn status(status: FunctionStatus) -> &'static str {

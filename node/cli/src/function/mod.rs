@@ -68,18 +68,18 @@ pub async fn deploy_all(app: &mut App, args: &DeployAllArgs) -> Result<(), CliEr
 }
 
 /// Parses the name of a function.
-fn named(text: &str) -> Result<FunctionName, CliError> {
+fn parse_name(text: &str) -> Result<FunctionName, CliError> {
     FunctionName::parse(text)
         .map_err(|e| CliError::Usage(format!("invalid function name {}: {}", e.given, e.rule)))
 }
 
 /// Parses `NAME` or `NAME@VERSION`. An invalid version is an error, because it must not silently become the
 /// latest one.
-pub(crate) fn addressed(text: &str) -> Result<String, CliError> {
+pub(crate) fn parse_versioned_name(text: &str) -> Result<String, CliError> {
     let Some((name, version)) = text.split_once('@') else {
-        return Ok(named(text)?.to_string());
+        return Ok(parse_name(text)?.to_string());
     };
-    let name = named(name)?;
+    let name = parse_name(name)?;
     match version.parse::<u64>() {
         Ok(number) if number > 0 && version.bytes().all(|b| b.is_ascii_digit()) => {
             Ok(format!("{name}@{number}"))
@@ -96,12 +96,15 @@ mod tests {
 
     #[test]
     fn versions_are_read_strictly() {
-        assert_eq!(addressed("f").unwrap(), "f");
-        assert_eq!(addressed("f@12").unwrap(), "f@12");
+        assert_eq!(parse_versioned_name("f").unwrap(), "f");
+        assert_eq!(parse_versioned_name("f@12").unwrap(), "f@12");
         for bad in [
             "f@", "f@abc", "f@0", "f@-1", "f@+1", "f@1@2", "a/b", "..", "@1", "🚀",
         ] {
-            assert!(matches!(addressed(bad), Err(CliError::Usage(_))), "{bad}");
+            assert!(
+                matches!(parse_versioned_name(bad), Err(CliError::Usage(_))),
+                "{bad}"
+            );
         }
     }
 }

@@ -20,7 +20,7 @@ const MANIFEST_MAX_BYTES: usize = 1024 * 1024;
 const DEPTH_MAX: usize = 16;
 /// How many files and directories are searched.
 const ENTRIES_MAX: usize = 20_000;
-/// Directories with build results or foreign code.
+/// Directories with build output or third-party code.
 pub const SKIPPED: &[&str] = &["target", "node_modules", "__pycache__"];
 const SOURCE_EXTENSIONS: &[&str] = &[
     "go", "rs", "c", "h", "cc", "cpp", "hpp", "zig", "s", "wat", "ts", "js", "py", "swift", "html",
@@ -37,8 +37,8 @@ const SOURCE_FILES: &[&str] = &[
     "build.sh",
 ];
 
-/// The project around the working directory, when that is a folder within one.
-fn around() -> Option<PathBuf> {
+/// The enclosing project, if the working directory is a subdirectory of a project.
+fn enclosing_project() -> Option<PathBuf> {
     let here = std::env::current_dir().ok()?;
     let has_manifest = |dir: &&Path| dir.join(FILE_NAME).exists();
     let found = here.ancestors().find(has_manifest)?;
@@ -57,10 +57,10 @@ impl Project {
     /// overrides.
     ///
     /// # Errors
-    /// When it is missing or wrong, naming the key.
+    /// When the file is missing or invalid. The error names the key.
     pub fn open(dir: &Path, environment: Option<&str>) -> Result<Self, CliError> {
         let found = match dir == Path::new(".") {
-            true => around(),
+            true => enclosing_project(),
             false => None,
         };
         let dir = found.as_deref().unwrap_or(dir);
@@ -114,16 +114,16 @@ impl Project {
     /// The directory of the Go module that the project is, or belongs to.
     pub fn go_module(&self) -> Option<PathBuf> {
         let dir = fs::canonicalize(&self.dir).ok()?;
-        let holds_one = |dir: &&Path| dir.join("go.mod").is_file();
-        dir.ancestors().find(holds_one).map(Path::to_owned)
+        let has_go_mod = |dir: &&Path| dir.join("go.mod").is_file();
+        dir.ancestors().find(has_go_mod).map(Path::to_owned)
     }
 
-    /// Compares the time of the module with those of files in the project that look like sources.
+    /// Compares the module's modification time with the project's source files.
     pub fn freshness(&self) -> Result<Freshness, CliError> {
         self.compared_with(std::slice::from_ref(&self.dir))
     }
 
-    /// Compares the time of the module with those of files, and of files in directories that look like sources.
+    /// Compares the module's modification time with these files, and with the source files in these directories.
     pub fn compared_with(&self, sources: &[PathBuf]) -> Result<Freshness, CliError> {
         let wasm = self.wasm();
         let Ok(meta) = fs::metadata(&wasm) else {
@@ -132,10 +132,10 @@ impl Project {
         let built = meta
             .modified()
             .map_err(CliError::file("cannot read", &wasm))?;
-        let mut left = ENTRIES_MAX;
+        let mut remaining = ENTRIES_MAX;
         for path in sources {
             let found = if path.is_dir() {
-                newer_source(path, built, DEPTH_MAX, &mut left)?
+                newer_source(path, built, DEPTH_MAX, &mut remaining)?
             } else if is_newer(path, built) {
                 Freshness::Older(path.clone())
             } else {
@@ -166,7 +166,7 @@ fn newer_source(
     dir: &Path,
     built: SystemTime,
     depth: usize,
-    left: &mut usize,
+    remaining: &mut usize,
 ) -> Result<Freshness, CliError> {
     let entries = fs::read_dir(dir).map_err(CliError::file("cannot read", dir))?;
     for entry in entries {
@@ -175,20 +175,20 @@ fn newer_source(
         let Some(name) = name.to_str().filter(|n| !n.starts_with('.')) else {
             continue;
         };
-        if *left == 0 || depth == 0 {
+        if *remaining == 0 || depth == 0 {
             return Ok(Freshness::Unknown);
         }
-        *left -= 1;
+        *remaining -= 1;
         let path = entry.path();
-        // Not following links to directories: they may lead in a circle.
+        // Links to directories are not followed, because they may form a cycle.
         let kind = entry
             .file_type()
             .map_err(CliError::file("cannot read", &path))?;
         if kind.is_dir() {
             // Static assets are deployed as they are.
-            let is_pages = depth == DEPTH_MAX && name == super::static_assets::PUBLIC;
-            if !SKIPPED.contains(&name) && !is_pages {
-                match newer_source(&path, built, depth - 1, left)? {
+            let is_assets = depth == DEPTH_MAX && name == super::static_assets::PUBLIC;
+            if !SKIPPED.contains(&name) && !is_assets {
+                match newer_source(&path, built, depth - 1, remaining)? {
                     Freshness::Fresh => {}
                     found => return Ok(found),
                 }
@@ -215,14 +215,14 @@ fn is_source(path: &Path, name: &str) -> bool {
 /// # Errors
 /// An error that says what the bytes are instead.
 pub fn check_wasm(path: &Path, bytes: &[u8]) -> Result<(), CliError> {
-    let refuse = |what: &str| Err(CliError::Failed(format!("{} {what}", path.display())));
+    let reject = |problem: &str| Err(CliError::Failed(format!("{} {problem}", path.display())));
     match bytes {
         [0x00, b'a', b's', b'm', 1, 0, 0, 0, ..] => Ok(()),
         [0x00, b'a', b's', b'm', _, _, 1, 0, ..] => {
-            refuse("is a WebAssembly component; a core module is needed (target wasm32-wasip1)")
+            reject("is a WebAssembly component; a core module is needed (target wasm32-wasip1)")
         }
-        [] => refuse("is empty"),
-        _ => refuse("is not a WebAssembly module"),
+        [] => reject("is empty"),
+        _ => reject("is not a WebAssembly module"),
     }
 }
 
@@ -241,7 +241,7 @@ pub fn exports(module: &[u8], name: &str) -> bool {
 /// Reads the module for a deploy.
 ///
 /// # Errors
-/// When it is missing, too large, or no module.
+/// When the file is missing, too large, or not a module.
 pub fn read_wasm(path: &Path) -> Result<Vec<u8>, CliError> {
     let size = fs::metadata(path)
         .map_err(CliError::file("cannot read", path))?
@@ -262,7 +262,7 @@ mod tests {
     use super::*;
     use std::time::Duration;
 
-    fn at(path: &Path, seconds: u64) {
+    fn write_with_mtime(path: &Path, seconds: u64) {
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(path, "x").unwrap();
         let file = fs::File::options().write(true).open(path).unwrap();
@@ -271,19 +271,19 @@ mod tests {
     }
 
     #[test]
-    fn a_newer_source_anywhere_makes_the_module_old() {
+    fn any_newer_source_makes_the_module_stale() {
         let dir = tempfile::tempdir().unwrap();
         let project = Project {
             dir: dir.path().to_owned(),
             manifest: Manifest::parse("name: f").unwrap(),
         };
-        at(&dir.path().join("function.go"), 100);
+        write_with_mtime(&dir.path().join("function.go"), 100);
         assert_eq!(project.freshness().unwrap(), Freshness::Missing);
-        at(&dir.path().join(WASM), 200);
-        at(&dir.path().join("README.md"), 300);
-        at(&dir.path().join("target/debug/x.rs"), 300);
-        at(&dir.path().join(".git/x.go"), 300);
-        at(&dir.path().join("public/index.html"), 300);
+        write_with_mtime(&dir.path().join(WASM), 200);
+        write_with_mtime(&dir.path().join("README.md"), 300);
+        write_with_mtime(&dir.path().join("target/debug/x.rs"), 300);
+        write_with_mtime(&dir.path().join(".git/x.go"), 300);
+        write_with_mtime(&dir.path().join("public/index.html"), 300);
         assert_eq!(project.freshness().unwrap(), Freshness::Fresh);
         for source in [
             "go.sum",
@@ -293,7 +293,7 @@ mod tests {
             "Cargo.toml",
         ] {
             let path = dir.path().join(source);
-            at(&path, 300);
+            write_with_mtime(&path, 300);
             assert_eq!(project.freshness().unwrap(), Freshness::Older(path.clone()));
             fs::remove_file(path).unwrap();
         }
@@ -304,19 +304,19 @@ mod tests {
     fn only_core_modules_pass() {
         let path = Path::new("f.wasm");
         check_wasm(path, b"\0asm\x01\0\0\0").unwrap();
-        for (bytes, says) in [
+        for (bytes, expected) in [
             (&b"\0asm\x0d\0\x01\0"[..], "component"),
             (b"", "empty"),
             (b"\0asm", "not a WebAssembly"),
             (b"\x7fELF\x02\x01\x01\0", "not a WebAssembly"),
         ] {
             let e = check_wasm(path, bytes).unwrap_err().to_string();
-            assert!(e.contains(says), "{e}");
+            assert!(e.contains(expected), "{e}");
         }
     }
 
     #[test]
-    fn a_missing_or_wrong_manifest_is_named() {
+    fn missing_or_invalid_manifest_is_reported() {
         let dir = tempfile::tempdir().unwrap();
         let e = Project::open(dir.path(), None).err().unwrap();
         assert!(e.to_string().starts_with("failed to read function.yaml"));

@@ -21,14 +21,16 @@ pub fn wrangler_file(dir: &Path) -> Option<&'static str> {
 /// The path of the entry point, relative to the project.
 pub fn find(project: &Project) -> Option<String> {
     let with_stem = |stem: &str| {
-        let mut files = EXTENSIONS.iter().map(|ending| format!("{stem}.{ending}"));
+        let mut files = EXTENSIONS
+            .iter()
+            .map(|extension| format!("{stem}.{extension}"));
         files.find(|file| project.has(file))
     };
     let main_of = |file: &str| {
         let text = fs::read_to_string(project.dir.join(file)).ok()?;
         let is_script = |path: &&str| {
-            let ending = path.rsplit('.').next().unwrap_or_default();
-            EXTENSIONS.contains(&ending) && project.has(path)
+            let extension = path.rsplit('.').next().unwrap_or_default();
+            EXTENSIONS.contains(&extension) && project.has(path)
         };
         main_values(&text).find(is_script).map(str::to_owned)
     };
@@ -65,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_source_of_an_entry_point_overrides_the_one_before() {
+    fn entry_point_is_chosen_by_precedence() {
         let dir = tempfile::tempdir().unwrap();
         let project = Project {
             dir: dir.path().to_owned(),

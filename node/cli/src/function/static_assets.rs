@@ -18,9 +18,9 @@ use crate::prompt::file_bytes;
 
 /// The folder's name.
 pub const PUBLIC: &str = "public";
-/// The only name with a dot in front that is published (RFC 8615). Others, such as `.env`, are left out.
+/// The only dotfile that is published (RFC 8615). Others, such as `.env`, are skipped.
 const WELL_KNOWN: &str = ".well-known";
-/// Lists what is not published, in the syntax of `.gitignore`.
+/// Lists the files to exclude, in the syntax of `.gitignore`.
 const IGNORE_FILE: &str = ".assetsignore";
 /// The server's code, which frameworks put next to their assets.
 const WORKER: &str = "_worker.js";
@@ -56,9 +56,9 @@ pub fn is_static_only(project: &Project) -> bool {
 /// When they cannot be read, are over a limit, or have an unsupported rule.
 pub fn archive(project: &Project, out: &mut Output) -> Result<Option<Bytes>, CliError> {
     let dir = project.dir.join(PUBLIC);
-    let (mut files, mut left) = (BTreeMap::new(), ASSETS_MAX_BYTES as u64);
+    let (mut files, mut remaining) = (BTreeMap::new(), ASSETS_MAX_BYTES as u64);
     if dir.is_dir() {
-        collect(&dir, "", &ignored(&dir)?, &mut files, &mut left)?;
+        collect(&dir, "", &ignored(&dir)?, &mut files, &mut remaining)?;
     }
     if files
         .keys()
@@ -88,41 +88,41 @@ pub fn archive(project: &Project, out: &mut Output) -> Result<Option<Bytes>, Cli
     if files.is_empty() {
         return Ok(None);
     }
-    let archive = asset_archive::pack(&files).map_err(|error| refused(&dir, &error))?;
+    let archive = asset_archive::pack(&files).map_err(|error| archive_error(&dir, &error))?;
     if options.asset_rules {
         // The node checks them too, but only after `orama deploy` has applied the migrations.
-        asset_rules::check(&archive).map_err(|error| refused(&dir, &error))?;
+        asset_rules::check(&archive).map_err(|error| archive_error(&dir, &error))?;
     }
     Ok(Some(archive.into()))
 }
 
-fn refused(path: &Path, error: &AssetArchiveError) -> CliError {
+fn archive_error(path: &Path, error: &AssetArchiveError) -> CliError {
     CliError::Failed(format!("{}: {error}", path.display()))
 }
 
 fn ignored(dir: &Path) -> Result<Gitignore, CliError> {
     let (path, mut patterns) = (dir.join(IGNORE_FILE), GitignoreBuilder::new(dir));
-    let wrong =
+    let invalid =
         |error: &dyn std::fmt::Display| CliError::Failed(format!("{}: {error}", path.display()));
     if path.exists() {
         let bytes = file_bytes(&path, ASSETS_MAX_BYTES)?;
-        let text = crate::text::decode(&bytes).map_err(|error| wrong(&error))?;
+        let text = crate::text::decode(&bytes).map_err(|error| invalid(&error))?;
         for line in text.split(['\r', '\n']) {
             patterns
                 .add_line(None, line)
-                .map_err(|error| wrong(&error))?;
+                .map_err(|error| invalid(&error))?;
         }
     }
-    patterns.build().map_err(|error| wrong(&error))
+    patterns.build().map_err(|error| invalid(&error))
 }
 
-/// Reads the files of a directory, as long as they have no more than `left` bytes.
+/// Reads a directory recursively. Fails if its files exceed `remaining` bytes.
 fn collect(
     dir: &Path,
-    above: &str,
+    prefix: &str,
     ignored: &Gitignore,
     files: &mut BTreeMap<String, Vec<u8>>,
-    left: &mut u64,
+    remaining: &mut u64,
 ) -> Result<(), CliError> {
     for entry in fs::read_dir(dir).map_err(CliError::file("cannot read", dir))? {
         let entry = entry.map_err(CliError::file("cannot read", dir))?;
@@ -138,12 +138,18 @@ fn collect(
             continue;
         }
         if found.is_dir() {
-            collect(&path, &format!("{above}{name}/"), ignored, files, left)?;
+            collect(
+                &path,
+                &format!("{prefix}{name}/"),
+                ignored,
+                files,
+                remaining,
+            )?;
         } else if found.is_file() {
-            let rest = left.checked_sub(found.len());
-            *left = rest.ok_or_else(|| refused(&path, &AssetArchiveError::TooLarge))?;
+            let rest = remaining.checked_sub(found.len());
+            *remaining = rest.ok_or_else(|| archive_error(&path, &AssetArchiveError::TooLarge))?;
             files.insert(
-                format!("{above}{name}"),
+                format!("{prefix}{name}"),
                 file_bytes(&path, ASSETS_MAX_BYTES)?,
             );
         } else {
@@ -162,13 +168,13 @@ fn collect(
 /// # Errors
 /// When it exists, or a file cannot be written.
 pub fn unpack(archive: &[u8], dir: &Path) -> Result<(), CliError> {
-    let files = asset_archive::index(archive).map_err(|error| refused(dir, &error))?;
+    let files = asset_archive::index(archive).map_err(|error| archive_error(dir, &error))?;
     fs::create_dir(dir).map_err(CliError::file("cannot create directory", dir))?;
-    for (name, place) in files {
+    for (name, range) in files {
         let path = dir.join(name);
         path.parent()
             .map_or(Ok(()), fs::create_dir_all)
-            .and_then(|()| fs::write(&path, &archive[place]))
+            .and_then(|()| fs::write(&path, &archive[range]))
             .map_err(CliError::file("cannot write", &path))?;
     }
     Ok(())
@@ -200,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn the_module_of_a_project_without_code_is_this_program() {
+    fn not_found_module_matches_its_wat_source() {
         let text = r#"(module
             (import "wasi_snapshot_preview1" "proc_exit" (func (param i32)))
             (memory (export "memory") 1)

@@ -21,7 +21,7 @@ pub enum Tool {
     Go(PathBuf),
     /// Rust's cargo.
     Cargo(PathBuf),
-    /// This program, for a script that begins with this file.
+    /// The CLI itself, for a script with this entry point.
     Script(String),
 }
 
@@ -38,7 +38,7 @@ impl Tool {
     }
 }
 
-/// Finds programs. Tests create one that decides what is installed.
+/// Locates compilers. Tests construct it directly to control which are installed.
 pub struct Finder {
     /// The variable ORAMA_GO.
     pub go: Option<PathBuf>,
@@ -54,8 +54,8 @@ impl Finder {
     pub fn from_env(home: &Path) -> Self {
         let path = std::env::var_os("PATH").unwrap_or_default();
         let mut go_homes = vec![home.join("go")];
-        // In the source tree this program was built in. Not beside the project:
-        // a directory that happens to lie above one must not choose what runs.
+        // Look in the source tree that this binary was built in. Never look near the project, because one of its parent
+        // directories could then supply the executable.
         if let Ok(exe) = std::env::current_exe()
             && let Some(target) = exe.ancestors().nth(2)
             && target.file_name().is_some_and(|name| name == "target")
@@ -75,7 +75,7 @@ impl Finder {
     fn on_path(&self, program: &str) -> Option<PathBuf> {
         self.path
             .iter()
-            // A relative entry would name a file of whatever project this is.
+            // A relative entry would resolve to a file in the project.
             .filter(|dir| dir.is_absolute())
             .map(|dir| dir.join(program))
             .find(|file| is_program(file))
@@ -159,10 +159,10 @@ impl Finder {
     }
 }
 
-fn missing(what: &str) -> CliError {
-    let message = match what.strip_prefix("neither ") {
+fn missing(tool: &str) -> CliError {
+    let message = match tool.strip_prefix("neither ") {
         Some(rest) => format!("no compiler: neither {rest} is installed"),
-        None => format!("not installed: {what}"),
+        None => format!("not installed: {tool}"),
     };
     CliError::Toolchain {
         message,
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn the_tool_follows_manifest_then_files_then_what_is_there() {
+    fn tool_is_chosen_by_manifest_then_sources_then_installation() {
         let tools = tempfile::tempdir().unwrap();
         let bin = tools.path().join("bin");
         let mut finder = Finder {
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn old_toolchains_are_told_apart() {
+    fn go_versions_without_wasi_are_detected() {
         for (version, old) in [
             ("go1.20.14", true),
             ("go1.21", false),

@@ -11,7 +11,7 @@ use super::super::args::TriggersCommand;
 use super::super::error::CliError;
 use super::super::output::short_time;
 use super::super::table::Table;
-use super::named;
+use super::parse_name;
 
 pub async fn run(app: &mut App, command: TriggersCommand) -> Result<(), CliError> {
     match command {
@@ -21,7 +21,7 @@ pub async fn run(app: &mut App, command: TriggersCommand) -> Result<(), CliError
             schedule,
             timezone,
         } => {
-            let function = named(&function)?;
+            let function = parse_name(&function)?;
             let schedule = match (schedule, timezone) {
                 (Some(cron), Some(zone)) => {
                     Some(TriggerSource::schedule_in(&zone, &cron).map_err(CliError::Usage)?)
@@ -37,45 +37,46 @@ pub async fn run(app: &mut App, command: TriggersCommand) -> Result<(), CliError
                 cron_expression: schedule,
             };
             let path = ["functions", function.as_str(), "triggers"];
-            let answer = app.client()?.json(Method::POST, &path, &body).await?;
+            let response = app.client()?.json(Method::POST, &path, &body).await?;
             if app.out.json() {
-                return app.out.raw(&answer.body);
+                return app.out.raw(&response.body);
             }
-            let added: AddTriggerResponse = answer.parse()?;
+            let added: AddTriggerResponse = response.parse()?;
             added.warnings.iter().for_each(|text| app.out.warn(text));
             let id = &added.trigger_id;
-            let what = source(added.topic.as_deref(), added.cron_expression.as_deref());
-            app.out
-                .line(format!("Trigger added: {what} → {function} (id: {id})"))
+            let description = source(added.topic.as_deref(), added.cron_expression.as_deref());
+            app.out.line(format!(
+                "Trigger added: {description} → {function} (id: {id})"
+            ))
         }
         TriggersCommand::List { function } => {
-            let function = named(&function)?;
+            let function = parse_name(&function)?;
             let path = ["functions", function.as_str(), "triggers"];
-            let answer = app.client()?.get(&path, &[]).await?;
+            let response = app.client()?.get(&path, &[]).await?;
             if app.out.json() {
-                return app.out.raw(&answer.body);
+                return app.out.raw(&response.body);
             }
-            let list: TriggerList = answer.parse()?;
+            let list: TriggerList = response.parse()?;
             let none = format!("No triggers for function \"{function}\".");
             app.out.table(&table(&list.triggers), &none)
         }
         TriggersCommand::Delete { function, id } => {
-            let function = named(&function)?;
+            let function = parse_name(&function)?;
             let client = app.client()?;
             let path = ["functions", function.as_str(), "triggers"];
             let id = match id {
                 Some(id) => id,
                 None => {
                     let list: TriggerList = client.get(&path, &[]).await?.parse()?;
-                    only(app, &function, &list.triggers)?
+                    sole_trigger(app, &function, &list.triggers)?
                 }
             };
             let [functions, name, triggers] = path;
-            let answer = client.delete(&[functions, name, triggers, &id]).await?;
+            let response = client.delete(&[functions, name, triggers, &id]).await?;
             if app.out.json() {
-                return app.out.raw(&answer.body);
+                return app.out.raw(&response.body);
             }
-            let message = answer.parse::<Message>().map(|m| m.message);
+            let message = response.parse::<Message>().map(|m| m.message);
             app.out
                 .line(message.unwrap_or_else(|_| "Trigger deleted.".into()))
         }
@@ -83,7 +84,7 @@ pub async fn run(app: &mut App, command: TriggersCommand) -> Result<(), CliError
 }
 
 /// The trigger to delete when none is named.
-fn only(
+fn sole_trigger(
     app: &mut App,
     function: &FunctionName,
     triggers: &[TriggerInfo],
@@ -105,17 +106,17 @@ fn only(
 
 fn table(triggers: &[TriggerInfo]) -> Table {
     let mut table = Table::new(&["ID", "TOPIC", "ENABLED", "LAST RUN", "STATUS"]);
-    for one in triggers {
-        let status = match (&one.last_status, &one.last_error) {
+    for trigger in triggers {
+        let status = match (&trigger.last_status, &trigger.last_error) {
             (Some(status), Some(error)) => format!("{status}: {}", first_line(error)),
             (Some(status), None) => status.clone(),
             (None, _) => String::new(),
         };
         table.row([
-            one.id.clone(),
-            source(one.topic.as_deref(), one.cron_expression.as_deref()),
-            if one.enabled { "yes" } else { "no" }.to_owned(),
-            one.last_run_at.map_or(String::new(), short_time),
+            trigger.id.clone(),
+            source(trigger.topic.as_deref(), trigger.cron_expression.as_deref()),
+            if trigger.enabled { "yes" } else { "no" }.to_owned(),
+            trigger.last_run_at.map_or(String::new(), short_time),
             status,
         ]);
     }
@@ -136,7 +137,7 @@ pub(crate) fn first_line(error: &str) -> String {
     let line = error.lines().next().unwrap_or_default();
     // The function's name is shown beside it.
     let line = match line.split_once("): ") {
-        Some((whose, cause)) if whose.starts_with("execution error for function") => cause,
+        Some((prefix, cause)) if prefix.starts_with("execution error for function") => cause,
         _ => line,
     };
     match line.char_indices().nth(SHOWN) {

@@ -7,47 +7,47 @@ use orama_proto::function::{FunctionInfo, FunctionStatus, KnownOptions};
 use serde_json::{Value, json};
 
 use super::manage::status;
-use super::named;
+use super::parse_name;
 use crate::App;
 use crate::error::CliError;
 use crate::output::{printable, short_time};
 use crate::table::Table;
 
 pub async fn run(app: &mut App, name: &str, values: bool) -> Result<(), CliError> {
-    let name = named(name)?;
+    let name = parse_name(name)?;
     let path = ["functions", name.as_str(), "versions"];
     let query: &[_] = match app.out.json() && !values {
         true => &[],
         false => &[("settings", "1")],
     };
-    let answer = app.client()?.get(&path, query).await?;
+    let response = app.client()?.get(&path, query).await?;
     if app.out.json() {
-        return app.out.raw(&answer.body);
+        return app.out.raw(&response.body);
     }
-    let list: VersionList = answer.parse()?;
+    let list: VersionList = response.parse()?;
     let mut table = Table::new(&["VERSION", "WASM CID", "STATUS", "CREATED", "BY", "NOTE"]);
     let before = list.versions.iter().skip(1).map(Some).chain([None]);
     let existing = list
         .versions
         .iter()
-        .filter(|one| one.status != FunctionStatus::Deleted);
-    let current = existing.map(|one| one.version).max();
-    for (one, before) in list.versions.iter().zip(before) {
+        .filter(|info| info.status != FunctionStatus::Deleted);
+    let current = existing.map(|info| info.version).max();
+    for (info, before) in list.versions.iter().zip(before) {
         let mut note = Vec::new();
-        note.extend((Some(one.version) == current).then(|| "current".to_owned()));
+        note.extend((Some(info.version) == current).then(|| "current".to_owned()));
         note.extend(
-            one.rolled_back_from
+            info.rolled_back_from
                 .map(|from| format!("copy of version {from}")),
         );
         if let Some(before) = before {
-            note.extend(changes(before, one, values));
+            note.extend(changes(before, info, values));
         }
         table.row([
-            one.version.to_string(),
-            one.wasm_cid.clone(),
-            status(one.status).to_owned(),
-            short_time(one.created_at),
-            printable(one.deployed_by.as_deref().unwrap_or("-")),
+            info.version.to_string(),
+            info.wasm_cid.clone(),
+            status(info.status).to_owned(),
+            short_time(info.created_at),
+            printable(info.deployed_by.as_deref().unwrap_or("-")),
             printable(&note.join("; ")).replace('\n', "\\n"),
         ]);
     }
@@ -86,11 +86,11 @@ fn changes(before: &FunctionInfo, after: &FunctionInfo, values: bool) -> Vec<Str
     changes
 }
 
-fn settings(of: &FunctionInfo) -> BTreeMap<String, String> {
-    let more = of.settings.clone().unwrap_or_default();
+fn settings(function: &FunctionInfo) -> BTreeMap<String, String> {
+    let more = function.settings.clone().unwrap_or_default();
     let options = KnownOptions {
         snapshot: Some(more.snapshot != Some(false)),
-        ..of.options.clone()
+        ..function.options.clone()
     };
     let options = options.entries().into_iter();
     let options = options.map(|(key, value, is_default)| match value {
@@ -100,12 +100,12 @@ fn settings(of: &FunctionInfo) -> BTreeMap<String, String> {
         _ => (key, value),
     });
     let all = [
-        ("public", json!(of.is_public)),
-        ("internal", json!(of.is_internal)),
-        ("memory", json!(of.memory_limit_mb)),
-        ("timeout", json!(of.timeout_seconds)),
-        ("retry.count", json!(of.retry_count)),
-        ("retry.delay", json!(of.retry_delay_seconds)),
+        ("public", json!(function.is_public)),
+        ("internal", json!(function.is_internal)),
+        ("memory", json!(function.memory_limit_mb)),
+        ("timeout", json!(function.timeout_seconds)),
+        ("retry.count", json!(function.retry_count)),
+        ("retry.delay", json!(function.retry_delay_seconds)),
         ("topics", json!(more.pubsub_topics)),
         ("schedules", json!(more.cron_expressions)),
     ];

@@ -1,4 +1,4 @@
-//! The position of `--follow`: which records were shown, and which ones to ask for next.
+//! The cursor of `--follow`: tracks the printed records and where the next request starts.
 //!
 //! Records are sorted by an id that contains a time (UUID v7), but are not written in that order. So the next
 //! request begins a little before the newest record, and duplicates are dropped.
@@ -9,7 +9,7 @@ use orama_proto::invocation::InvocationRecord;
 
 /// How far back the next request reaches, in milliseconds.
 const OVERLAP_MS: u64 = 5_000;
-/// How many ids are remembered. Older ones are forgotten, and not asked for again.
+/// How many ids are remembered. Older ids are dropped and not requested again.
 const REMEMBERED: usize = 20_000;
 
 /// The position in a function's records.
@@ -37,21 +37,21 @@ impl Cursor {
     }
 
     /// Adds a response to a request with `limit`, in any order.
-    pub fn take(&mut self, mut answer: Vec<InvocationRecord>, limit: usize) -> NewRecords {
+    pub fn take(&mut self, mut response: Vec<InvocationRecord>, limit: usize) -> NewRecords {
         let first = self.shown.is_empty() && self.after.is_none();
-        let full = answer.len() >= limit;
-        let before = answer.len();
-        answer.retain(|r| {
+        let full = response.len() >= limit;
+        let before = response.len();
+        response.retain(|r| {
             !self.shown.contains(&r.id) && self.after.as_ref().is_none_or(|after| r.id > *after)
         });
         // If a full response has only new records, there may be others between them and the last shown one.
-        let gap = !first && full && answer.len() == before;
-        answer.sort_by(|a, b| a.id.cmp(&b.id));
-        answer.dedup_by(|a, b| a.id == b.id);
-        self.shown.extend(answer.iter().map(|r| r.id.clone()));
+        let gap = !first && full && response.len() == before;
+        response.sort_by(|a, b| a.id.cmp(&b.id));
+        response.dedup_by(|a, b| a.id == b.id);
+        self.shown.extend(response.iter().map(|r| r.id.clone()));
         self.advance();
         NewRecords {
-            records: answer,
+            records: response,
             gap,
         }
     }
@@ -120,12 +120,12 @@ mod tests {
         }
     }
 
-    fn ids(news: &NewRecords) -> Vec<&str> {
-        news.records.iter().map(|r| r.id.as_str()).collect()
+    fn ids(update: &NewRecords) -> Vec<&str> {
+        update.records.iter().map(|r| r.id.as_str()).collect()
     }
 
     /// A fake gateway: returns the newest `limit` records after the cursor, newest first.
-    fn ask(store: &[String], cursor: &Cursor, limit: usize) -> Vec<InvocationRecord> {
+    fn fetch(store: &[String], cursor: &Cursor, limit: usize) -> Vec<InvocationRecord> {
         let mut found: Vec<_> = store
             .iter()
             .filter(|id| cursor.after().is_none_or(|after| id.as_str() > after))
@@ -138,30 +138,30 @@ mod tests {
     }
 
     #[test]
-    fn late_records_are_shown_and_none_twice() {
+    fn late_records_are_shown_exactly_once() {
         let mut cursor = Cursor::default();
         let mut store = vec![id(1_000, 1), id(9_000, 1)];
-        let news = cursor.take(ask(&store, &cursor, 500), 500);
-        assert_eq!(ids(&news), [id(1_000, 1), id(9_000, 1)], "oldest first");
+        let update = cursor.take(fetch(&store, &cursor, 500), 500);
+        assert_eq!(ids(&update), [id(1_000, 1), id(9_000, 1)], "oldest first");
         assert_eq!(cursor.after(), Some(id(1_000, 1).as_str()));
-        // Older than the newest shown, written after it.
+        // This record is older than the newest printed record, but was written after it.
         store.push(id(8_500, 2));
         store.push(id(9_500, 1));
-        let news = cursor.take(ask(&store, &cursor, 500), 500);
-        assert_eq!(ids(&news), [id(8_500, 2), id(9_500, 1)]);
-        assert_eq!(ids(&cursor.take(ask(&store, &cursor, 500), 500)).len(), 0);
+        let update = cursor.take(fetch(&store, &cursor, 500), 500);
+        assert_eq!(ids(&update), [id(8_500, 2), id(9_500, 1)]);
+        assert_eq!(ids(&cursor.take(fetch(&store, &cursor, 500), 500)).len(), 0);
     }
 
     #[test]
-    fn a_gap_is_noticed_and_the_first_answer_is_none() {
+    fn full_response_reports_a_gap_except_the_first() {
         let mut cursor = Cursor::default();
         let mut store: Vec<_> = (0..10).map(|n| id(1_000, n)).collect();
-        assert!(!cursor.take(ask(&store, &cursor, 5), 5).gap);
+        assert!(!cursor.take(fetch(&store, &cursor, 5), 5).gap);
         store.extend((0..4).map(|n| id(2_000, n)));
-        let news = cursor.take(ask(&store, &cursor, 5), 5);
-        assert!(!news.gap && news.records.len() == 4);
+        let update = cursor.take(fetch(&store, &cursor, 5), 5);
+        assert!(!update.gap && update.records.len() == 4);
         store.extend((0..6).map(|n| id(3_000, n)));
-        assert!(cursor.take(ask(&store, &cursor, 5), 5).gap);
+        assert!(cursor.take(fetch(&store, &cursor, 5), 5).gap);
     }
 
     #[test]

@@ -13,7 +13,7 @@ use orama_proto::invocation::InvocationRecord;
 use orama_proto::limits::LOGS_MAX;
 
 pub use self::follow::Cursor;
-pub use self::show::{log_line, missing, print};
+pub use self::show::{log_line, print, silent_nodes_warning};
 pub use self::trace::{TraceArgs, run as trace};
 use super::App;
 use super::client::Client;
@@ -25,7 +25,7 @@ use super::prompt;
 const SEARCH_TIME: Duration = Duration::from_secs(30);
 /// The pause between two requests of `--follow`.
 const POLL_INTERVAL: Duration = Duration::from_millis(if cfg!(test) { 1 } else { 1_000 });
-/// Pages of new invocations that `--follow` reads at once. A reader that is further behind is told of the gap.
+/// The most pages that `--follow` reads per poll. If there are more, it warns about the gap.
 const FOLLOWED_PAGES: usize = 20;
 
 /// `orama logs`
@@ -145,11 +145,11 @@ async fn search(app: &mut App, command: &LogsCommand) -> Result<(), CliError> {
         let found = serde_json::to_value(&found).map_err(|e| CliError::Failed(e.to_string()))?;
         return app.out.value(&found);
     }
-    if let Some(text) = missing(&found.silent) {
+    if let Some(text) = silent_nodes_warning(&found.silent) {
         app.out.warn(text);
     }
-    for one in found.invocations.iter().rev() {
-        print(&mut app.out, one, true)?;
+    for record in found.invocations.iter().rev() {
+        print(&mut app.out, record, true)?;
     }
     let since = match found.since {
         Some(since) => format!("there are logs since {}", short_time(since)),
@@ -163,7 +163,7 @@ async fn search(app: &mut App, command: &LogsCommand) -> Result<(), CliError> {
     Ok(())
 }
 
-/// Where a search has ended before the oldest log.
+/// Says how to continue a search that stopped before the oldest log.
 fn unfinished(found: &LogsPage) -> Option<String> {
     let next = found.next.as_ref()?;
     let at = follow::time_of(next).map(|millis| short_time(Timestamp(millis * 1_000)));
@@ -173,7 +173,7 @@ fn unfinished(found: &LogsPage) -> Option<String> {
     ))
 }
 
-/// Reads pages until there are so many invocations, or no older ones, or the time is up.
+/// Reads pages until it has `wanted` invocations, reaches the oldest log, or times out.
 async fn collect(
     client: &Client,
     mut parameters: Parameters,
@@ -182,8 +182,8 @@ async fn collect(
     let began = Instant::now();
     let mut all = LogsPage::default();
     loop {
-        let room = wanted - all.invocations.len();
-        let page = ask(client, &parameters, room.min(LOGS_MAX)).await?;
+        let remaining = wanted - all.invocations.len();
+        let page = fetch_page(client, &parameters, remaining.min(LOGS_MAX)).await?;
         all.invocations.extend(page.invocations);
         all.silent.extend(page.silent);
         all.since = page.since.or(all.since);
@@ -201,7 +201,11 @@ async fn collect(
     Ok(all)
 }
 
-async fn ask(client: &Client, parameters: &Parameters, limit: usize) -> Result<LogsPage, CliError> {
+async fn fetch_page(
+    client: &Client,
+    parameters: &Parameters,
+    limit: usize,
+) -> Result<LogsPage, CliError> {
     let limit = limit.to_string();
     let mut query = borrowed(parameters);
     query.push(("limit", &limit));
@@ -212,42 +216,42 @@ async fn follow(app: &mut App, command: &LogsCommand) -> Result<(), CliError> {
     let client = app.client()?;
     let parameters = command.search.parameters();
     let mut cursor = Cursor::default();
-    let first = ask(
+    let first = fetch_page(
         &client,
         &parameters,
         command.limit.min(LOGS_MAX as u32) as usize,
     )
     .await?;
-    let mut news = (first.invocations, false);
-    let (mut silent, mut lost) = (Vec::new(), false);
-    tell_silent(app, first.silent, &mut silent);
+    let mut update = (first.invocations, false);
+    let (mut silent, mut is_disconnected) = (Vec::new(), false);
+    warn_if_silent_changed(app, first.silent, &mut silent);
     loop {
-        if news.1 {
+        if update.1 {
             app.out
                 .warn("invocations arrive faster than they can be listed; some are not shown");
         }
-        for one in &cursor.take(news.0, usize::MAX).records {
+        for record in &cursor.take(update.0, usize::MAX).records {
             match app.out.json() {
                 true => {
-                    let one = serde_json::to_value(one);
+                    let record = serde_json::to_value(record);
                     app.out
-                        .value(&one.map_err(|e| CliError::Failed(e.to_string()))?)?;
+                        .value(&record.map_err(|e| CliError::Failed(e.to_string()))?)?;
                 }
-                false => print(&mut app.out, one, true)?,
+                false => print(&mut app.out, record, true)?,
             }
         }
         tokio::time::sleep(POLL_INTERVAL).await;
-        news = match newer(&client, &parameters, &cursor).await {
-            Ok((page, is_cut)) => {
-                if std::mem::take(&mut lost) {
+        update = match fetch_newer(&client, &parameters, &cursor).await {
+            Ok((page, is_truncated)) => {
+                if std::mem::take(&mut is_disconnected) {
                     app.out.progress("Reconnected.");
                 }
-                tell_silent(app, page.silent, &mut silent);
-                (page.invocations, is_cut)
+                warn_if_silent_changed(app, page.silent, &mut silent);
+                (page.invocations, is_truncated)
             }
-            // A node that restarts comes back; what it logged meanwhile is there then.
+            // Keep polling while a node restarts, because its logs are available afterwards.
             Err(error) if error.exit() == Some(Exit::Unavailable) => {
-                if !std::mem::replace(&mut lost, true) {
+                if !std::mem::replace(&mut is_disconnected, true) {
                     app.out.warn(format_args!("{error}; trying again"));
                 }
                 (Vec::new(), false)
@@ -258,17 +262,17 @@ async fn follow(app: &mut App, command: &LogsCommand) -> Result<(), CliError> {
 }
 
 /// Warns about unresponsive nodes whenever that set changes.
-fn tell_silent(app: &mut App, now: Vec<String>, told: &mut Vec<String>) {
-    if now != *told {
-        *told = now;
-        if let Some(text) = missing(told) {
+fn warn_if_silent_changed(app: &mut App, now: Vec<String>, reported: &mut Vec<String>) {
+    if now != *reported {
+        *reported = now;
+        if let Some(text) = silent_nodes_warning(reported) {
             app.out.warn(text);
         }
     }
 }
 
-/// What came since the last look, and whether some of it is left out because there is too much.
-async fn newer(
+/// Fetches the records since the last poll. Also returns whether the result is truncated.
+async fn fetch_newer(
     client: &Client,
     parameters: &Parameters,
     cursor: &Cursor,
@@ -277,7 +281,7 @@ async fn newer(
     parameters.extend(cursor.after().map(|after| ("after", after.to_owned())));
     let mut all = LogsPage::default();
     for _ in 0..FOLLOWED_PAGES {
-        let page = ask(client, &parameters, LOGS_MAX).await?;
+        let page = fetch_page(client, &parameters, LOGS_MAX).await?;
         all.silent = page.silent;
         all.invocations.extend(page.invocations);
         let Some(next) = page.next else {
@@ -297,15 +301,15 @@ async fn delete(app: &mut App, range: &RangeArgs, all: bool, force: bool) -> Res
         ));
     }
     let client = app.client()?;
-    let of = |what: &str, value: &Option<String>| match value {
-        Some(value) => format!(" {what} {value:?}"),
+    let clause = |word: &str, value: &Option<String>| match value {
+        Some(value) => format!(" {word} {value:?}"),
         None => String::new(),
     };
     let question = format!(
         "Permanently delete the logs{}{}{}?",
-        of("of", &range.function),
-        of("since", &range.since),
-        of("before", &range.before)
+        clause("of", &range.function),
+        clause("since", &range.since),
+        clause("before", &range.before)
     );
     prompt::confirm(app, force, &question).await?;
     if all {
@@ -323,17 +327,17 @@ pub async fn delete_logs(
     client: &Client,
     parameters: &[(&str, &str)],
 ) -> Result<(), CliError> {
-    let answer = client.delete_where(&["logs"], parameters).await?;
-    let deleted = answer.parse::<LogsDeleted>()?;
+    let response = client.delete_with_query(&["logs"], parameters).await?;
+    let deleted = response.parse::<LogsDeleted>()?;
     match app.out.json() {
-        true => app.out.raw(&answer.body)?,
+        true => app.out.raw(&response.body)?,
         false => app
             .out
             .line(format!("{} invocation(s) deleted.", deleted.deleted))?,
     }
     match deleted.silent.is_empty() {
         true => Ok(()),
-        // Whoever removes a secret must know that it is still there.
+        // A user who deletes a leaked secret must learn that copies remain.
         false => Err(CliError::Failed(format!(
             "these nodes did not respond and may still hold matching logs: {}; repeat the command when they are back",
             deleted.silent.join(", ")

@@ -6,8 +6,8 @@ use orama_proto::invocation::{InvocationRecord, LogLevel, LogLine};
 use crate::error::CliError;
 use crate::output::{Output, printable};
 
-/// Names the nodes whose records are missing.
-pub fn missing(silent: &[String]) -> Option<String> {
+/// A warning about the nodes that did not respond, if any.
+pub fn silent_nodes_warning(silent: &[String]) -> Option<String> {
     (!silent.is_empty()).then(|| {
         format!(
             "these nodes did not respond, so their invocations are missing: {}",
@@ -17,57 +17,57 @@ pub fn missing(silent: &[String]) -> Option<String> {
 }
 
 /// Prints an invocation with its log, and the name of its function when there are several.
-pub fn print(out: &mut Output, one: &InvocationRecord, with_name: bool) -> Result<(), CliError> {
-    let attempt = match one.attempt {
+pub fn print(out: &mut Output, record: &InvocationRecord, with_name: bool) -> Result<(), CliError> {
+    let attempt = match record.attempt {
         0 | 1 => String::new(),
         n => format!(" attempt={n}"),
     };
     let name = match with_name {
-        true => format!("{} ", one.function),
+        true => format!("{} ", record.function),
         false => String::new(),
     };
     out.line(format!(
         "[{}] {:<7}  {name}request={} duration={}ms version={}{attempt} trigger={} input={}B output={}B memory={}MB",
-        millis(one.started_at),
-        one.status.as_str(),
-        printable(one.request_id.as_str()),
-        one.duration_ms,
-        one.version,
-        one.trigger_type.as_str(),
-        one.input_size,
-        one.output_size,
-        one.memory_used_mb,
+        millis(record.started_at),
+        record.status.as_str(),
+        printable(record.request_id.as_str()),
+        record.duration_ms,
+        record.version,
+        record.trigger_type.as_str(),
+        record.input_size,
+        record.output_size,
+        record.memory_used_mb,
     ))?;
-    for line in lines(one) {
+    for line in lines(record) {
         out.line(format!("    {line}"))?;
     }
     Ok(())
 }
 
-/// What went wrong in an invocation, and what it logged.
-pub fn lines(one: &InvocationRecord) -> Vec<String> {
+/// The error and the log lines of an invocation.
+pub fn lines(record: &InvocationRecord) -> Vec<String> {
     let mut lines = Vec::new();
-    if !one.error_message.is_empty() {
-        lines.push(format!("error: {}", indented(&one.error_message)));
+    if !record.error_message.is_empty() {
+        lines.push(format!("error: {}", indented(&record.error_message)));
     }
     // The error message quotes the end of stderr, such as an uncaught exception, which also ends the log.
-    let quoted = one
+    let quoted = record
         .error_message
         .lines()
         .rev()
         .filter(|line| !line.is_empty());
-    let logged = one.wasm_logs.iter().rev();
+    let logged = record.wasm_logs.iter().rev();
     let repeated = logged.zip(quoted).take_while(|(line, quoted)| {
         let before = quoted.strip_suffix(&line.message);
         line.level == LogLevel::Error
             && before.is_some_and(|before| before.is_empty() || before.ends_with(": "))
     });
-    let others = &one.wasm_logs[..one.wasm_logs.len() - repeated.count()];
+    let others = &record.wasm_logs[..record.wasm_logs.len() - repeated.count()];
     lines.extend(others.iter().map(log_line));
-    if one.dropped_log_lines > 0 {
+    if record.dropped_log_lines > 0 {
         lines.push(format!(
             "({} further line(s) were over the limit and not kept)",
-            one.dropped_log_lines
+            record.dropped_log_lines
         ));
     }
     lines
@@ -86,7 +86,7 @@ pub fn log_line(line: &LogLine) -> String {
     )
 }
 
-/// Indents the further lines of a message, so that they can be recognised as its part.
+/// Indents the continuation lines of a message.
 fn indented(text: &str) -> String {
     printable(text.trim_end()).replace('\n', "\n        ")
 }

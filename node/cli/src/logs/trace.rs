@@ -7,15 +7,15 @@ use orama_proto::RequestId;
 use orama_proto::invocation::{InvocationRecord, Trigger};
 
 use super::show::{lines, millis};
-use super::{Parameters, Records, SearchArgs, collect, missing, unfinished};
+use super::{Parameters, Records, SearchArgs, collect, silent_nodes_warning, unfinished};
 use crate::App;
 use crate::client::Client;
 use crate::error::CliError;
 use crate::output::printable;
 
-/// Most invocations of a trace that are drawn.
+/// The limit on the invocations printed per trace.
 const TRACE_MAX: usize = 5_000;
-/// Most traces that a search draws.
+/// The limit on the traces printed per search.
 const TRACES_MAX: usize = 10;
 
 /// `orama trace`
@@ -43,7 +43,7 @@ pub async fn run(app: &mut App, args: TraceArgs) -> Result<(), CliError> {
                 .value(&found.map_err(|e| CliError::Failed(e.to_string()))?)?;
             continue;
         }
-        if let Some(text) = missing(&found.silent) {
+        if let Some(text) = silent_nodes_warning(&found.silent) {
             app.out.warn(text);
         }
         if let Some(text) = unfinished(&found) {
@@ -73,9 +73,9 @@ async fn newest(
 ) -> Result<Vec<String>, CliError> {
     let found = collect(client, parameters, 500).await?;
     let mut ids: Vec<&RequestId> = Vec::new();
-    for one in &found.invocations {
-        if !ids.iter().any(|id| id.trace() == one.request_id.trace()) {
-            ids.push(&one.request_id);
+    for record in &found.invocations {
+        if !ids.iter().any(|id| id.trace() == record.request_id.trace()) {
+            ids.push(&record.request_id);
         }
     }
     if ids.len() > TRACES_MAX {
@@ -96,46 +96,46 @@ async fn newest(
 
 /// The invocations of a trace.
 struct Tree {
-    /// Those that began first come first.
+    /// The invocations, sorted by start time.
     records: Records,
-    /// What each of them led to.
+    /// For each record, the indexes of the invocations that it caused.
     children: Vec<Vec<usize>>,
-    /// Those whose cause is no invocation, or one that is not kept.
+    /// The records whose cause is not an invocation, or is no longer stored.
     roots: Vec<usize>,
 }
 
 impl Tree {
     fn new(mut records: Records) -> Self {
-        records.sort_by_key(|one| (one.started_at, std::cmp::Reverse(one.completed_at)));
+        records.sort_by_key(|record| (record.started_at, std::cmp::Reverse(record.completed_at)));
         let mut marks: HashMap<u32, Vec<usize>> = HashMap::new();
         let mut requests: HashMap<&str, Vec<usize>> = HashMap::new();
-        for (at, one) in records.iter().enumerate() {
-            let mark = one.request_id.mark(Some(&one.function));
-            marks.entry(mark).or_default().push(at);
-            let request = one.request_id.as_str();
-            requests.entry(request).or_default().push(at);
+        for (index, record) in records.iter().enumerate() {
+            let mark = record.request_id.mark(Some(&record.function));
+            marks.entry(mark).or_default().push(index);
+            let request = record.request_id.as_str();
+            requests.entry(request).or_default().push(index);
         }
         let mut children = vec![Vec::new(); records.len()];
         let mut roots = Vec::new();
-        for (at, one) in records.iter().enumerate() {
+        for (index, record) in records.iter().enumerate() {
             let began_before = |list: &Vec<usize>| {
-                // Of several attempts the last one that began before. The clocks of two nodes may differ.
-                let earlier = list.iter().rev().find(|cause| **cause < at);
+                // Pick the last attempt that started earlier. Fall back to the first, because node clocks may differ.
+                let earlier = list.iter().rev().find(|cause| **cause < index);
                 earlier
                     .or(list.first())
                     .copied()
-                    .filter(|cause| *cause != at)
+                    .filter(|cause| *cause != index)
             };
             let caller = requests
-                .get(one.request_id.as_str())
-                .and_then(|list| caller(&records, list, at));
-            let cause = one
+                .get(record.request_id.as_str())
+                .and_then(|list| caller(&records, list, index));
+            let cause = record
                 .request_id
                 .cause_mark()
                 .and_then(|mark| marks.get(&mark));
             let cause = caller.or_else(|| cause.and_then(began_before));
             let list = cause.and_then(|cause| children.get_mut(cause));
-            list.unwrap_or(&mut roots).push(at);
+            list.unwrap_or(&mut roots).push(index);
         }
         Self {
             children,
@@ -151,8 +151,9 @@ impl Tree {
     }
 
     fn draw_below(&self, below: &[usize], indent: &str, drawn: &mut Vec<String>) {
-        for (nth, at) in below.iter().enumerate() {
-            let (Some(one), Some(children)) = (self.records.get(*at), self.children.get(*at))
+        for (nth, index) in below.iter().enumerate() {
+            let (Some(record), Some(children)) =
+                (self.records.get(*index), self.children.get(*index))
             else {
                 continue;
             };
@@ -160,10 +161,10 @@ impl Tree {
                 true => ("└─", "   "),
                 false => ("├─", "│  "),
             };
-            drawn.push(format!("{indent}{branch} {}", title(one)));
+            drawn.push(format!("{indent}{branch} {}", title(record)));
             let indent = format!("{indent}{trunk}");
             let bar = if children.is_empty() { " " } else { "│" };
-            for line in lines(one).iter().flat_map(|line| line.split('\n')) {
+            for line in lines(record).iter().flat_map(|line| line.split('\n')) {
                 drawn.push(format!("{indent}{bar}   {line}"));
             }
             self.draw_below(children, &indent, drawn);
@@ -171,33 +172,32 @@ impl Tree {
     }
 }
 
-/// The function that called this one and waited for it: it ran for the same request all the while. Of several the
-/// innermost.
-fn caller(records: &Records, of_request: &[usize], at: usize) -> Option<usize> {
-    let one = records.get(at)?;
-    if one.trigger_type != Trigger::Function {
+/// Finds the synchronous caller: the innermost invocation of the same request that ran for the whole call.
+fn caller(records: &Records, of_request: &[usize], index: usize) -> Option<usize> {
+    let record = records.get(index)?;
+    if record.trigger_type != Trigger::Function {
         return None;
     }
     let is_caller = |other: &&usize| {
-        let earlier = records.get(**other).filter(|_| **other < at);
-        earlier.is_some_and(|other| other.completed_at >= one.completed_at)
+        let earlier = records.get(**other).filter(|_| **other < index);
+        earlier.is_some_and(|other| other.completed_at >= record.completed_at)
     };
     of_request.iter().rev().find(is_caller).copied()
 }
 
-fn title(one: &InvocationRecord) -> String {
-    let attempt = match one.attempt {
+fn title(record: &InvocationRecord) -> String {
+    let attempt = match record.attempt {
         0 | 1 => String::new(),
         n => format!(", attempt {n}"),
     };
     format!(
         "{}  {}  {} ms  {}  [{}] version {}{attempt}",
-        one.function,
-        one.status.as_str(),
-        one.duration_ms,
-        one.trigger_type.as_str(),
-        millis(one.started_at),
-        one.version,
+        record.function,
+        record.status.as_str(),
+        record.duration_ms,
+        record.trigger_type.as_str(),
+        millis(record.started_at),
+        record.version,
     )
 }
 
@@ -208,7 +208,7 @@ mod tests {
 
     use super::*;
 
-    fn ran(id: &RequestId, function: &str, by: Trigger, ms: (u64, u64)) -> InvocationRecord {
+    fn invocation(id: &RequestId, function: &str, by: Trigger, ms: (u64, u64)) -> InvocationRecord {
         InvocationRecord {
             id: uuid::Uuid::now_v7().to_string(),
             request_id: id.clone(),
@@ -232,23 +232,23 @@ mod tests {
     }
 
     #[test]
-    fn functions_hang_below_what_started_them() {
+    fn invocations_are_nested_under_their_cause() {
         let name = |name| FunctionName::parse(name).unwrap();
         let request = RequestId::random();
         let placed = request.cause(Some(&name("order")));
         let sent = placed.cause(Some(&name("mailer")));
         let later = placed.cause(Some(&name("stock")));
-        let mut failed = ran(&placed, "mailer", Trigger::Pubsub, (30, 40));
+        let mut failed = invocation(&placed, "mailer", Trigger::Pubsub, (30, 40));
         failed.error_message = "no route\nto host".into();
         let records = vec![
-            ran(&sent, "audit", Trigger::Pubsub, (60, 61)),
-            ran(&later, "refill", Trigger::Function, (35, 90)),
-            ran(&placed, "stock", Trigger::Pubsub, (31, 33)),
-            ran(&placed, "mailer", Trigger::Pubsub, (50, 55)),
+            invocation(&sent, "audit", Trigger::Pubsub, (60, 61)),
+            invocation(&later, "refill", Trigger::Function, (35, 90)),
+            invocation(&placed, "stock", Trigger::Pubsub, (31, 33)),
+            invocation(&placed, "mailer", Trigger::Pubsub, (50, 55)),
             failed,
-            ran(&request, "price", Trigger::Function, (3, 5)),
-            ran(&request, "tax", Trigger::Function, (4, 5)),
-            ran(&request, "order", Trigger::Http, (1, 20)),
+            invocation(&request, "price", Trigger::Function, (3, 5)),
+            invocation(&request, "tax", Trigger::Function, (4, 5)),
+            invocation(&request, "order", Trigger::Http, (1, 20)),
         ];
         let drawn = Tree::new(records).draw();
         let shape = drawn.iter().map(|line| line.split("  [").next().unwrap());
@@ -268,11 +268,11 @@ mod tests {
     }
 
     #[test]
-    fn what_has_lost_its_cause_is_drawn_too() {
+    fn invocations_without_a_stored_cause_are_roots() {
         let event = RequestId::random().cause(None);
         let records = vec![
-            ran(&event, "mailer", Trigger::Pubsub, (1, 2)),
-            ran(&event, "mailer", Trigger::Pubsub, (3, 4)),
+            invocation(&event, "mailer", Trigger::Pubsub, (1, 2)),
+            invocation(&event, "mailer", Trigger::Pubsub, (3, 4)),
         ];
         assert_eq!(Tree::new(records).draw().len(), 2);
     }

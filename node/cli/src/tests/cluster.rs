@@ -4,7 +4,7 @@ use crate::error::Exit;
 use crate::harness::run;
 use crate::scripted::ScriptedGateway;
 
-/// A status of a cluster with two nodes, of which the second may be gone.
+/// The status of a two-node cluster whose second node has the given state.
 fn cluster(second: &str) -> String {
     serde_json::json!({
         "cluster_id": "00112233445566778899aabbccddeeff",
@@ -29,11 +29,12 @@ fn cluster(second: &str) -> String {
 }
 
 #[tokio::test]
-async fn the_state_of_a_cluster_is_a_verdict_and_two_tables() {
-    let sick = cluster("unreachable");
-    let server = ScriptedGateway::start(vec![(200, sick.clone()), (200, sick.clone())]).await;
-    let ran = run(&server.url, &["cluster", "status"]).await;
-    let error = ran.result.unwrap_err();
+async fn status_prints_a_summary_and_node_and_group_tables() {
+    let unhealthy = cluster("unreachable");
+    let server =
+        ScriptedGateway::start(vec![(200, unhealthy.clone()), (200, unhealthy.clone())]).await;
+    let outcome = run(&server.url, &["cluster", "status"]).await;
+    let error = outcome.result.unwrap_err();
     assert_eq!(error.exit(), Some(Exit::Error));
     assert_eq!(
         error.to_string(),
@@ -41,7 +42,7 @@ async fn the_state_of_a_cluster_is_a_verdict_and_two_tables() {
          1 data groups also have no leader"
     );
     assert_eq!(
-        ran.out,
+        outcome.out,
         "\
 PROBLEM: the metadata has no leader, so nothing can be deployed or changed; 1 data groups also have no leader.
 Also: 1 of 2 nodes respond: n2 cannot be reached.
@@ -59,61 +60,70 @@ Cluster 00112233, epoch 9, reported by n1.
     );
     assert!(server.requests()[0].starts_with("GET /v1/admin/cluster "));
     assert!(server.requests()[0].contains("Bearer operator"));
-    // Programs get the body, and the same exit code.
-    let ran = run(&server.url, &["cluster", "status", "--json"]).await;
-    assert_eq!(ran.out, format!("{sick}\n"));
-    assert_eq!(ran.result.unwrap_err().exit(), Some(Exit::Error));
+    // --json prints the body and has the same exit code.
+    let outcome = run(&server.url, &["cluster", "status", "--json"]).await;
+    assert_eq!(outcome.out, format!("{unhealthy}\n"));
+    assert_eq!(outcome.result.unwrap_err().exit(), Some(Exit::Error));
 }
 
 #[tokio::test]
-async fn a_healthy_cluster_is_exit_0() {
-    let well = cluster("active").replace("\"leader\":null", "\"leader\":\"bbbbbbbbbbbbbbbb\"");
-    let server = ScriptedGateway::start(vec![(200, well)]).await;
-    let ran = run(&server.url, &["cluster", "status"]).await;
-    ran.result.unwrap();
+async fn healthy_cluster_exits_with_0() {
+    let healthy = cluster("active").replace("\"leader\":null", "\"leader\":\"bbbbbbbbbbbbbbbb\"");
+    let server = ScriptedGateway::start(vec![(200, healthy)]).await;
+    let outcome = run(&server.url, &["cluster", "status"]).await;
+    outcome.result.unwrap();
     assert!(
-        ran.out
+        outcome
+            .out
             .starts_with("2 of 2 nodes respond; every group has a leader.\n"),
         "{}",
-        ran.out
+        outcome.out
     );
 }
 
 #[tokio::test]
-async fn waiting_ends_when_all_is_well() {
-    let well = cluster("active").replace("\"leader\":null", "\"leader\":\"bbbbbbbbbbbbbbbb\"");
+async fn wait_returns_once_the_cluster_is_healthy() {
+    let healthy = cluster("active").replace("\"leader\":null", "\"leader\":\"bbbbbbbbbbbbbbbb\"");
     let forming = r#"{"ok":false,"error":{"code":"SERVICE_UNAVAILABLE","message":"looks for its cluster","retryable":true}}"#;
-    let answers = vec![(503, forming.into()), (200, cluster("active")), (200, well)];
-    let server = ScriptedGateway::start(answers).await;
-    let ran = run(&server.url, &["cluster", "status", "--wait"]).await;
-    ran.result.unwrap();
-    assert!(ran.out.starts_with("2 of 2 nodes respond"), "{}", ran.out);
-    let said: Vec<&str> = ran.err.lines().collect();
-    assert_eq!(said.len(), 2, "{said:?}");
-    assert!(said[0].contains("looks for its cluster"), "{said:?}");
-    assert_eq!(said[1], "Waiting: group data-1 has no leader");
+    let responses = vec![
+        (503, forming.into()),
+        (200, cluster("active")),
+        (200, healthy),
+    ];
+    let server = ScriptedGateway::start(responses).await;
+    let outcome = run(&server.url, &["cluster", "status", "--wait"]).await;
+    outcome.result.unwrap();
+    assert!(
+        outcome.out.starts_with("2 of 2 nodes respond"),
+        "{}",
+        outcome.out
+    );
+    let lines: Vec<&str> = outcome.err.lines().collect();
+    assert_eq!(lines.len(), 2, "{lines:?}");
+    assert!(lines[0].contains("looks for its cluster"), "{lines:?}");
+    assert_eq!(lines[1], "Waiting: group data-1 has no leader");
 }
 
 #[tokio::test]
-async fn waiting_has_an_end() {
-    // Nobody listens there any more.
+async fn wait_times_out() {
+    // Nothing listens on this port once the listener is dropped.
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     drop(listener);
-    let ran = run(&url, &["cluster", "status", "--wait=700ms"]).await;
-    let error = ran.result.unwrap_err();
+    let outcome = run(&url, &["cluster", "status", "--wait=700ms"]).await;
+    let error = outcome.result.unwrap_err();
     assert_eq!(error.exit(), Some(Exit::Unavailable));
     assert!(error.to_string().contains("(waited 700ms)"), "{error}");
-    // A state that stays bad is shown as without waiting.
-    let sick = ScriptedGateway::start(vec![(200, cluster("unreachable"))]).await;
-    let ran = run(&sick.url, &["cluster", "status", "--wait=100ms"]).await;
-    assert_eq!(ran.result.unwrap_err().exit(), Some(Exit::Error));
-    assert!(ran.out.starts_with("PROBLEM: "), "{}", ran.out);
-    // Waiting does not make a credential good.
-    let refused = r#"{"ok":false,"error":{"code":"UNAUTHORIZED","message":"no"}}"#;
-    let server = ScriptedGateway::start(vec![(401, refused.into())]).await;
-    let ran = run(&server.url, &["cluster", "status", "--wait"]).await;
-    assert_eq!(ran.result.unwrap_err().exit(), Some(Exit::Auth));
+    // A cluster that stays unhealthy is reported as without --wait.
+    let unhealthy = ScriptedGateway::start(vec![(200, cluster("unreachable"))]).await;
+    let outcome = run(&unhealthy.url, &["cluster", "status", "--wait=100ms"]).await;
+    assert_eq!(outcome.result.unwrap_err().exit(), Some(Exit::Error));
+    assert!(outcome.out.starts_with("PROBLEM: "), "{}", outcome.out);
+    // An authentication error is not retried.
+    let rejected = r#"{"ok":false,"error":{"code":"UNAUTHORIZED","message":"no"}}"#;
+    let server = ScriptedGateway::start(vec![(401, rejected.into())]).await;
+    let outcome = run(&server.url, &["cluster", "status", "--wait"]).await;
+    assert_eq!(outcome.result.unwrap_err().exit(), Some(Exit::Auth));
 }
 
 #[tokio::test]
@@ -126,9 +136,9 @@ async fn operations_on_the_cluster_name_node_and_group() {
         message("left"),
     ])
     .await;
-    let ran = run(&server.url, &["cluster", "drain", "n2"]).await;
-    ran.result.unwrap();
-    assert_eq!(ran.out, "draining\n");
+    let outcome = run(&server.url, &["cluster", "drain", "n2"]).await;
+    outcome.result.unwrap();
+    assert_eq!(outcome.out, "draining\n");
     run(&server.url, &["cluster", "drain", "n2", "--undo"])
         .await
         .result
@@ -137,33 +147,33 @@ async fn operations_on_the_cluster_name_node_and_group() {
         .await
         .result
         .unwrap();
-    let ran = run(&server.url, &["cluster", "leave", "n2", "--yes"]).await;
-    ran.result.unwrap();
-    assert_eq!(ran.out, "Node \"n2\" has left the cluster.\n");
-    let asked = server.requests();
-    assert!(asked[0].starts_with("POST /v1/admin/cluster/nodes/n2/drain "));
-    assert!(asked[0].ends_with(r#"{"undo":false}"#));
-    assert!(asked[1].ends_with(r#"{"undo":true}"#));
-    assert!(asked[2].starts_with("POST /v1/admin/cluster/groups/data-1/transfer "));
-    assert!(asked[2].ends_with(r#"{"node":"n2"}"#));
-    assert!(asked[3].starts_with("POST /v1/admin/cluster/nodes/n2/leave "));
+    let outcome = run(&server.url, &["cluster", "leave", "n2", "--yes"]).await;
+    outcome.result.unwrap();
+    assert_eq!(outcome.out, "Node \"n2\" has left the cluster.\n");
+    let requests = server.requests();
+    assert!(requests[0].starts_with("POST /v1/admin/cluster/nodes/n2/drain "));
+    assert!(requests[0].ends_with(r#"{"undo":false}"#));
+    assert!(requests[1].ends_with(r#"{"undo":true}"#));
+    assert!(requests[2].starts_with("POST /v1/admin/cluster/groups/data-1/transfer "));
+    assert!(requests[2].ends_with(r#"{"node":"n2"}"#));
+    assert!(requests[3].starts_with("POST /v1/admin/cluster/nodes/n2/leave "));
 }
 
 #[tokio::test]
-async fn leaving_is_watched_until_the_node_is_gone() {
-    // Another node has its name now: what was watched is the id.
-    let gone = cluster("active").replace("bbbbbbbbbbbbbbbb", "cccccccccccccccc");
+async fn leave_polls_until_the_node_is_removed() {
+    // Another node has taken over the name, so the command must track the id.
+    let replaced = cluster("active").replace("bbbbbbbbbbbbbbbb", "cccccccccccccccc");
     let server = ScriptedGateway::start(vec![
         (202, r#"{"message":"is leaving"}"#.into()),
         (200, cluster("leaving")),
-        (200, gone),
+        (200, replaced),
     ])
     .await;
-    let ran = run(&server.url, &["cluster", "leave", "n2", "--yes"]).await;
-    ran.result.unwrap();
+    let outcome = run(&server.url, &["cluster", "leave", "n2", "--yes"]).await;
+    outcome.result.unwrap();
     assert_eq!(
-        ran.err,
+        outcome.err,
         "n2 is leaving: it still holds 2 group(s) (meta and data-1) and leads 0\n"
     );
-    assert_eq!(ran.out, "Node \"n2\" has left the cluster.\n");
+    assert_eq!(outcome.out, "Node \"n2\" has left the cluster.\n");
 }

@@ -4,7 +4,7 @@ use crate::error::Exit;
 use crate::harness::run;
 use crate::scripted::ScriptedGateway;
 
-/// A record of that many milliseconds after a begin.
+/// A record that is `ms` milliseconds after a fixed start time, with its id.
 fn record(ms: u64, function: &str) -> (String, String) {
     let id = orama_proto::invocation::first_id_at(1_700_000_000_000 + ms);
     let record = format!(
@@ -21,13 +21,13 @@ fn page(records: &[&str], next: Option<&str>) -> (u16, String) {
     (200, page)
 }
 
-fn asked(server: &ScriptedGateway) -> Vec<String> {
+fn request_lines(server: &ScriptedGateway) -> Vec<String> {
     let first_line = |request: &String| request.lines().next().unwrap_or_default().to_owned();
     server.requests().iter().map(first_line).collect()
 }
 
 #[tokio::test]
-async fn a_search_goes_on_until_it_has_what_was_asked_for() {
+async fn search_paginates_until_the_limit() {
     let ((newer, one), (older, two)) = (record(9, "order"), record(1, "mailer"));
     // A page can be empty although there is more.
     let pages = vec![
@@ -37,9 +37,9 @@ async fn a_search_goes_on_until_it_has_what_was_asked_for() {
     ];
     let server = ScriptedGateway::start(pages).await;
     let words = ["logs", "--text", "a b", "--limit", "2", "--since", "2h"];
-    let ran = run(&server.url, &words).await;
-    ran.result.unwrap();
-    let lines: Vec<&str> = ran.out.lines().collect();
+    let outcome = run(&server.url, &words).await;
+    outcome.result.unwrap();
+    let lines: Vec<&str> = outcome.out.lines().collect();
     assert!(
         lines[0].contains("success  mailer request=r1 "),
         "{lines:?}"
@@ -52,47 +52,50 @@ async fn a_search_goes_on_until_it_has_what_was_asked_for() {
             &format!("Searched back to 2023-11-14T22:13:20Z; continue with --before {older}"),
         ]
     );
-    let asked = asked(&server);
+    let request_lines = request_lines(&server);
     assert!(
-        asked[0].contains("/v1/logs?since=2h&text=a+b&limit=2 "),
-        "{asked:?}"
+        request_lines[0].contains("/v1/logs?since=2h&text=a+b&limit=2 "),
+        "{request_lines:?}"
     );
     assert!(
-        asked[1].contains(&format!("&before={newer}&limit=1 ")),
-        "{asked:?}"
+        request_lines[1].contains(&format!("&before={newer}&limit=1 ")),
+        "{request_lines:?}"
     );
-    assert!(asked[2].contains("&before=0190&limit=1 "), "{asked:?}");
+    assert!(
+        request_lines[2].contains("&before=0190&limit=1 "),
+        "{request_lines:?}"
+    );
 }
 
 #[tokio::test]
-async fn following_reads_all_that_came_between_two_looks() {
+async fn follow_reads_all_pages_between_polls() {
     let records: Vec<_> = (0..4).map(|n| record(n * 10_000, "order")).collect();
-    let gone = r#"{"error":{"code":"NOT_FOUND","message":"deleted"}}"#;
+    let not_found = r#"{"error":{"code":"NOT_FOUND","message":"deleted"}}"#;
     let server = ScriptedGateway::start(vec![
         page(&[&records[0].1], None),
         page(&[&records[3].1], Some(&records[3].0)),
         page(&[&records[2].1, &records[1].1], None),
-        (404, gone.into()),
+        (404, not_found.into()),
     ])
     .await;
-    let ran = run(&server.url, &["logs", "-f", "--json"]).await;
-    assert_eq!(ran.result.unwrap_err().exit(), Some(Exit::NotFound));
-    let ids = ran.out.lines().map(|line| {
+    let outcome = run(&server.url, &["logs", "-f", "--json"]).await;
+    assert_eq!(outcome.result.unwrap_err().exit(), Some(Exit::NotFound));
+    let ids = outcome.out.lines().map(|line| {
         let record: serde_json::Value = serde_json::from_str(line).unwrap();
         record["id"].as_str().unwrap().to_owned()
     });
     assert!(
         ids.eq(records.iter().map(|(id, _)| id.clone())),
         "{}",
-        ran.out
+        outcome.out
     );
 }
 
 #[tokio::test]
 async fn a_trace_needs_an_id_or_a_search() {
     let server = ScriptedGateway::start(vec![page(&[], None)]).await;
-    let ran = run(&server.url, &["trace", "--text", "4711"]).await;
-    ran.result.unwrap();
-    assert_eq!(ran.out, "No invocations found.\n");
-    assert!(asked(&server)[0].contains("/v1/logs?text=4711&limit=500 "));
+    let outcome = run(&server.url, &["trace", "--text", "4711"]).await;
+    outcome.result.unwrap();
+    assert_eq!(outcome.out, "No invocations found.\n");
+    assert!(request_lines(&server)[0].contains("/v1/logs?text=4711&limit=500 "));
 }

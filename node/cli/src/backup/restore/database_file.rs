@@ -21,7 +21,7 @@ const BATCH_BYTES: usize = 900 << 10;
 /// Batches that are prepared in advance.
 const AHEAD: usize = 2;
 
-/// A decrypted database, which only its owner can read. It is deleted with this value.
+/// A decrypted database file that only its owner can read. It is deleted on drop.
 pub(super) struct DatabaseFile {
     pub(super) path: PathBuf,
     /// Names the database in errors.
@@ -31,7 +31,7 @@ pub(super) struct DatabaseFile {
 impl DatabaseFile {
     pub(super) fn decrypt(
         store: &Store,
-        pieces: &[PieceId],
+        chunks: &[PieceId],
         owner: &str,
     ) -> Result<Self, CliError> {
         let name = format!("orama-restore-{}.db", uuid::Uuid::new_v4());
@@ -43,22 +43,22 @@ impl DatabaseFile {
         let mut options = OpenOptions::new();
         let options = options.create_new(true).write(true).mode(0o600);
         let mut file = options.open(&database.path).map_err(failed())?;
-        for id in pieces {
+        for id in chunks {
             file.write_all(&store.get(*id, owner)?).map_err(failed())?;
         }
         Ok(database)
     }
 
-    /// Runs `read` on another thread, and passes what it pushes to `send`, in batches of at most `max` items.
+    /// Runs `read` on another thread, and passes its items to `send` in batches of at most `max`.
     pub(super) async fn in_batches<T: Send + 'static>(
         &self,
         max: usize,
         read: fn(&Path, &mut Batches<T>) -> Result<(), DumpError>,
         send: impl AsyncFn(Vec<T>) -> Result<(), CliError>,
     ) -> Result<(), CliError> {
-        let (to, mut ready) = mpsc::channel(AHEAD);
+        let (sender, mut ready) = mpsc::channel(AHEAD);
         let mut batches = Batches {
-            to,
+            sender,
             max,
             items: Vec::new(),
             bytes: 0,
@@ -86,7 +86,7 @@ impl Drop for DatabaseFile {
 
 /// Groups rows or statements into batches that fit into one transaction each.
 pub(super) struct Batches<T> {
-    to: mpsc::Sender<Vec<T>>,
+    sender: mpsc::Sender<Vec<T>>,
     max: usize,
     items: Vec<T>,
     bytes: usize,
@@ -107,12 +107,12 @@ impl<T> Batches<T> {
             return Ok(());
         }
         self.bytes = 0;
-        let sent = self.to.blocking_send(std::mem::take(&mut self.items));
+        let sent = self.sender.blocking_send(std::mem::take(&mut self.items));
         sent.map_err(|_| DumpError::File("the restore has ended".into()))
     }
 }
 
-/// The bytes of values in a log entry, at most.
+/// An upper bound on the size of these values in a log entry.
 pub(super) fn size(values: &[SqlValue]) -> usize {
     /// The size of a value without its text.
     const FRAME_BYTES: usize = 16;
@@ -128,9 +128,9 @@ pub(super) fn size(values: &[SqlValue]) -> usize {
 pub(super) async fn restore_platform_database(
     client: &Client,
     store: &Store,
-    pieces: &[PieceId],
+    chunks: &[PieceId],
 ) -> Result<(), CliError> {
-    let database = DatabaseFile::decrypt(store, pieces, PLATFORM_DATABASE)?;
+    let database = DatabaseFile::decrypt(store, chunks, PLATFORM_DATABASE)?;
     let path = ["admin", "restore", "platform"];
     let merge = async |ops: Vec<SqlOp>| send(client, store, &path, &ops).await.map(drop);
     database

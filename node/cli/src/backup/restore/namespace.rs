@@ -13,7 +13,7 @@ use orama_sql::{DumpError, PlatformRows};
 use reqwest::multipart::{Form, Part};
 use reqwest::{Body, Method};
 
-use super::super::pieces::{Content, modules};
+use super::super::chunks::{Content, modules};
 use super::super::store::Store;
 use super::super::{TRANSFER_TIMEOUT, send};
 use super::database_file::{Batches, DatabaseFile, size};
@@ -58,12 +58,12 @@ impl<'a> Target<'a> {
     pub(super) async fn restore(
         &self,
         app: &mut App,
-        pieces: &[PieceId],
+        chunks: &[PieceId],
     ) -> Result<Option<String>, CliError> {
-        let backup: NamespaceBackup = self.store.get_record(pieces, &self.owner)?;
+        let backup: NamespaceBackup = self.store.get_record(chunks, &self.owner)?;
         self.modules(&backup).await?;
         let response = send(self.client, self.store, &self.path(&[]), &backup.record).await?;
-        let made: RestoredNamespace = response.parse()?;
+        let restored: RestoredNamespace = response.parse()?;
         self.database(app, &backup).await?;
         for list in &backup.files {
             let owner = format!("the files of {}", self.owner);
@@ -75,7 +75,7 @@ impl<'a> Target<'a> {
         let body = serde_json::json!({});
         let done = self.path(&["done"]);
         self.client.json(Method::POST, &done, &body).await?;
-        Ok(made.api_key)
+        Ok(restored.api_key)
     }
 
     /// Sends the modules of all functions, which must exist before their versions.
@@ -83,7 +83,7 @@ impl<'a> Target<'a> {
         for module in modules(backup) {
             let owner = format!("{module} of {}", self.owner);
             let mut bytes = Vec::new();
-            for id in module.pieces(self.store.key()) {
+            for id in module.chunks(self.store.key()) {
                 bytes.extend(self.store.get(id, &owner)?);
             }
             let path = ["admin", "restore", "modules"];
@@ -109,21 +109,21 @@ impl<'a> Target<'a> {
     }
 
     async fn file(&self, file: &StoredFile) -> Result<(), CliError> {
-        let ids = Content::file(file).pieces(self.store.key()).into_iter();
+        let ids = Content::file(file).chunks(self.store.key()).into_iter();
         let owner = format!("file {} ({:?}) of {}", file.cid, file.name, self.owner);
-        // The error of an interrupted request would not name the missing piece.
+        // The error of an interrupted request would not name the missing chunk.
         for id in ids.clone() {
             if !self.store.has(id)? {
                 self.store.get(id, &owner)?;
             }
         }
-        let (store, piece_owner) = (Arc::clone(self.store), owner.clone());
-        let pieces = ids.map(move |id| {
-            let piece = store.get(id, &piece_owner);
-            piece.map_err(|error| error.to_string())
+        let (store, chunk_owner) = (Arc::clone(self.store), owner.clone());
+        let chunks = ids.map(move |id| {
+            let chunk = store.get(id, &chunk_owner);
+            chunk.map_err(|error| error.to_string())
         });
-        let pieces = Body::wrap_stream(stream::iter(pieces));
-        let part = Part::stream_with_length(pieces, file.bytes).file_name(file.name.clone());
+        let chunks = Body::wrap_stream(stream::iter(chunks));
+        let part = Part::stream_with_length(chunks, file.bytes).file_name(file.name.clone());
         let form = Form::new().part("file", part);
         let form = form.text("pin", file.pinned.to_string());
         let path = self.path(&["files"]);

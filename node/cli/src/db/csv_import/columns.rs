@@ -13,32 +13,31 @@ use super::thousands::{self, Thousands};
 
 /// Integers up to this are exact as a REAL.
 const REAL_EXACT: u64 = 1 << 53;
-/// Characters of a text that are shown where it keeps a column from having numbers.
-const EXCEPTION_CHARS: usize = 20;
-/// Among so many numbers a single text is worth a warning. Where there are more texts, the column is one of texts.
-const NUMBERS_A_TEXT: usize = 5;
+/// How many characters of a non-numeric cell a warning shows.
+const OUTLIER_CHARS: usize = 20;
+/// A column with at least this many numbers per text cell was probably meant to be numeric, and gets a warning.
+const NUMBERS_PER_OUTLIER: usize = 5;
 
 /// The values that a column accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Rule {
     Text,
     /// Integers.
-    Whole,
+    Integer,
     Number,
     /// true or false, 1 or 0.
-    Flag,
-    /// Base64, as rows show BLOBs.
+    Boolean,
+    /// Base64, the format of BLOBs in query results.
     Bytes,
-    /// Numbers where they are written as such, else text, because the column has no type.
-    AsWritten,
+    /// For untyped columns: a cell that looks like a number is a number, and any other cell is text.
+    Untyped,
     /// SQLite converts texts that look like numbers. Others, such as dates, stay text.
     Numeric,
 }
 
-/// Rules by a part of a type's name. The first match counts, as in SQLite's own rules, which know the first
-/// eight names.
+/// Maps substrings of type names to rules. The first match wins. The first eight are SQLite's affinity rules.
 const BY_TYPE: [(&str, Rule); 11] = [
-    ("INT", Rule::Whole),
+    ("INT", Rule::Integer),
     ("CHAR", Rule::Text),
     ("CLOB", Rule::Text),
     ("TEXT", Rule::Text),
@@ -46,19 +45,19 @@ const BY_TYPE: [(&str, Rule); 11] = [
     ("REAL", Rule::Number),
     ("FLOA", Rule::Number),
     ("DOUB", Rule::Number),
-    ("BOOL", Rule::Flag),
+    ("BOOL", Rule::Boolean),
     ("DEC", Rule::Number),
     ("NUM", Rule::Number),
 ];
 
-/// A column of the table that gets the rows.
+/// A column of the target table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Column {
     pub(super) name: String,
     /// The declared type.
     pub(super) declared: String,
     rule: Rule,
-    /// Whether `""` means an empty text or BLOB, instead of no value.
+    /// Whether `""` means an empty string or BLOB instead of NULL.
     empty_texts: bool,
     /// Whether its decimals are written with a comma.
     commas: bool,
@@ -67,9 +66,9 @@ pub(super) struct Column {
 }
 
 impl Column {
-    /// A column of an existing table. `empty_texts` says whether the file distinguishes an empty text from no
-    /// value, `commas` whether it writes the column's decimals with a comma.
-    pub(super) fn of_table(
+    /// Creates a column with a declared type. `empty_texts` says whether the file distinguishes an empty string from
+    /// NULL, and `commas` whether the column uses decimal commas.
+    pub(super) fn with_type(
         name: &str,
         declared: &str,
         not_null: bool,
@@ -80,26 +79,26 @@ impl Column {
         let found = BY_TYPE.iter().find(|(part, _)| upper.contains(part));
         let rule = match found {
             Some((_, rule)) => *rule,
-            None if upper.is_empty() || upper == "ANY" => Rule::AsWritten,
+            None if upper.is_empty() || upper == "ANY" => Rule::Untyped,
             None => Rule::Numeric,
         };
-        let texts = matches!(rule, Rule::Text | Rule::Bytes | Rule::AsWritten);
+        let texts = matches!(rule, Rule::Text | Rule::Bytes | Rule::Untyped);
         Self {
             name: name.to_owned(),
             declared: declared.to_owned(),
             rule,
-            // In a column without NULL, empty quotes can only mean an empty text.
+            // In a NOT NULL column, `""` can only mean an empty string.
             empty_texts: texts && (empty_texts || not_null),
             commas,
             grouped_with: None,
         }
     }
 
-    /// The same column, for cells that may have thousands separators.
-    pub(super) fn for_cells(self, seen: &CellSummary) -> Self {
-        let grouped_with = seen
+    /// Enables thousands separators if the column's cells use them.
+    pub(super) fn for_cells(self, stats: &CellSummary) -> Self {
+        let grouped_with = stats
             .thousands
-            .mark(matches!(self.rule, Rule::Whole | Rule::Number));
+            .mark(matches!(self.rule, Rule::Integer | Rule::Number));
         Self {
             grouped_with,
             ..self
@@ -134,11 +133,11 @@ impl Column {
         let as_number = || Ok(SqlValue::Text(number.to_owned()));
         match self.rule {
             Rule::Text => as_text(),
-            Rule::Whole if is_whole(number) => as_number(),
-            Rule::Whole => Err("a whole number"),
+            Rule::Integer if is_integer(number) => as_number(),
+            Rule::Integer => Err("a whole number"),
             Rule::Number if is_number(number) => as_number(),
             Rule::Number => Err("a number with a point and without leading zeros"),
-            Rule::Flag => match number.to_ascii_lowercase().as_str() {
+            Rule::Boolean => match number.to_ascii_lowercase().as_str() {
                 "1" | "true" => Ok(SqlValue::Integer(1)),
                 "0" | "false" => Ok(SqlValue::Integer(0)),
                 _ => Err("true or false"),
@@ -147,14 +146,14 @@ impl Column {
                 Ok(bytes) => Ok(SqlValue::Blob(bytes)),
                 Err(_) => Err("Base64"),
             },
-            Rule::AsWritten => Ok(match ParsedNumber::of(number) {
-                ParsedNumber::Whole(whole) => SqlValue::Integer(whole),
+            Rule::Untyped => Ok(match ParsedNumber::parse(number) {
+                ParsedNumber::Integer(integer) => SqlValue::Integer(integer),
                 ParsedNumber::Real(real) => SqlValue::Real(real),
                 ParsedNumber::Text => SqlValue::Text(text.to_owned()),
             }),
             Rule::Numeric => {
                 let read = number.parse::<f64>().is_ok_and(f64::is_finite);
-                match read && ParsedNumber::of(number) == ParsedNumber::Text {
+                match read && ParsedNumber::parse(number) == ParsedNumber::Text {
                     true => Err("stored unchanged by this type (use TEXT)"),
                     false if read => as_number(),
                     false => as_text(),
@@ -168,20 +167,20 @@ impl Column {
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum ParsedNumber {
     /// An integer that is printed exactly like the cell.
-    Whole(i64),
-    /// A decimal, in any form in which programs write them: 1.5, 1.50, 123.0, 1e+05.
+    Integer(i64),
+    /// A decimal in any common notation: 1.5, 1.50, 123.0, 1e+05.
     Real(f64),
     Text,
 }
 
 impl ParsedNumber {
-    fn of(text: &str) -> Self {
-        if let Ok(whole) = text.parse::<i64>()
-            && whole.to_string() == text
+    fn parse(text: &str) -> Self {
+        if let Ok(integer) = text.parse::<i64>()
+            && integer.to_string() == text
         {
-            return Self::Whole(whole);
+            return Self::Integer(integer);
         }
-        // Digits alone are a code, such as 007, or more than 64 bits.
+        // Any other string of digits is a code such as 007, or exceeds 64 bits.
         let decimal = text.contains(['.', 'e', 'E']) && is_number(text);
         match text.parse::<f64>() {
             Ok(real) if decimal => Self::Real(real),
@@ -190,48 +189,48 @@ impl ParsedNumber {
     }
 }
 
-/// A cell that is no number, in a column that has some.
+/// A non-numeric cell in a mostly numeric column.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Exception {
+pub(super) struct Outlier {
     pub(super) line: usize,
     pub(super) text: String,
     /// Whether it may be a number with thousands separators.
     pub(super) is_ambiguous: bool,
 }
 
-/// What the cells of a column have had in common so far.
+/// Statistics about the cells of a column, from which its type is inferred.
 #[derive(Debug, Clone, Default)]
 pub(super) struct CellSummary {
-    /// The first text, and how many there are.
-    text: Option<Exception>,
+    /// The first non-numeric cell.
+    text: Option<Outlier>,
     texts: usize,
-    wholes: usize,
+    integers: usize,
     reals: usize,
     /// Whether decimals were written with a comma, and with a point.
     commas: bool,
     points: bool,
-    /// Whether there was an integer that a REAL would change.
-    long: bool,
+    /// Whether an integer is too large to be exact as a REAL.
+    has_large_integer: bool,
     /// Whether there was an empty text in quotes.
     empties: bool,
     thousands: Thousands,
 }
 
 impl CellSummary {
-    /// Adds a cell. `commas` says whether a comma may stand before decimals.
+    /// Adds a cell. `commas` allows a decimal comma.
     pub(super) fn cell(&mut self, line: usize, cell: &Cell, commas: bool) {
         if cell.text.is_empty() {
             self.empties |= cell.quoted;
             return;
         }
         let text = cell.text.trim();
-        let shown = || cell.text.chars().take(EXCEPTION_CHARS).collect();
+        let shown = || cell.text.chars().take(OUTLIER_CHARS).collect();
         self.thousands.cell(line, text, shown);
         let comma = commas && text.contains(',');
-        match ParsedNumber::of(&with_point(text, comma)) {
-            ParsedNumber::Whole(whole) => {
-                self.wholes += 1;
-                self.long |= whole.unsigned_abs() > REAL_EXACT;
+        match ParsedNumber::parse(&with_point(text, comma)) {
+            ParsedNumber::Integer(integer) => {
+                self.integers += 1;
+                self.has_large_integer |= integer.unsigned_abs() > REAL_EXACT;
             }
             ParsedNumber::Real(_) => {
                 self.reals += 1;
@@ -240,7 +239,7 @@ impl CellSummary {
             }
             ParsedNumber::Text => {
                 self.texts += 1;
-                self.text.get_or_insert_with(|| Exception {
+                self.text.get_or_insert_with(|| Outlier {
                     line,
                     text: shown(),
                     is_ambiguous: false,
@@ -249,22 +248,22 @@ impl CellSummary {
         }
     }
 
-    /// Whether decimals have a comma. One that has points too is not understood: 1.234 may be either.
+    /// Whether the column uses decimal commas. If it also has points, 1.234 is ambiguous, so the result is false.
     pub(super) fn has_commas(&self) -> bool {
         self.commas && !self.points
     }
 
-    /// The type of column that takes all cells. `empty_texts` says whether `""` is a text.
+    /// Infers a column type that accepts all cells. `empty_texts` says whether `""` is a string.
     pub(super) fn column(&self, name: &str, empty_texts: bool) -> Column {
         let mixed = self.commas && self.points;
         let texts = self.texts > 0 || mixed || (self.empties && empty_texts);
-        let declared = match (texts, self.wholes > 0, self.reals > 0) {
+        let declared = match (texts, self.integers > 0, self.reals > 0) {
             _ if self.is_grouped() && !(self.empties && empty_texts) => "REAL",
-            (false, _, true) if !self.long => "REAL",
+            (false, _, true) if !self.has_large_integer => "REAL",
             (false, true, false) => "INTEGER",
             _ => "TEXT",
         };
-        Column::of_table(name, declared, false, empty_texts, self.has_commas()).for_cells(self)
+        Column::with_type(name, declared, false, empty_texts, self.has_commas()).for_cells(self)
     }
 
     /// Whether its numbers are read with thousands separators.
@@ -272,12 +271,12 @@ impl CellSummary {
         self.thousands.mark(false).is_some()
     }
 
-    /// The first text of a column that has hardly any besides its numbers.
-    pub(super) fn exception(&self) -> Option<Exception> {
-        let numbers = self.wholes + self.reals;
-        let texts_max = (numbers + self.texts) / (NUMBERS_A_TEXT + 1);
+    /// The first non-numeric cell, if the column is mostly numeric.
+    pub(super) fn outlier(&self) -> Option<Outlier> {
+        let numbers = self.integers + self.reals;
+        let texts_max = (numbers + self.texts) / (NUMBERS_PER_OUTLIER + 1);
         match self.thousands.obstacle(texts_max) {
-            Some(((line, text), is_ambiguous)) => Some(Exception {
+            Some(((line, text), is_ambiguous)) => Some(Outlier {
                 line: *line,
                 text: text.clone(),
                 is_ambiguous,
@@ -287,7 +286,7 @@ impl CellSummary {
     }
 }
 
-/// A number as SQL has it: with a point before its decimals.
+/// Replaces a decimal comma with a point.
 fn with_point(text: &str, comma: bool) -> Cow<'_, str> {
     match comma && !text.contains('.') {
         true => Cow::Owned(text.replacen(',', ".", 1)),
@@ -295,8 +294,8 @@ fn with_point(text: &str, comma: bool) -> Cow<'_, str> {
     }
 }
 
-/// Whether a text is a decimal number. One with leading zeros is not, because it may be a postal code or a
-/// phone number.
+/// Whether a string is a decimal number. Leading zeros rule that out, because it may be a postal code or a phone
+/// number.
 fn is_number(text: &str) -> bool {
     let digits = text.strip_prefix('-').unwrap_or(text).as_bytes();
     let padded = matches!(digits, [b'0', b'0'..=b'9', ..]);
@@ -306,12 +305,12 @@ fn is_number(text: &str) -> bool {
 
 /// Whether a text is an integer. This includes 5.0, since some programs write integers like that in columns
 /// with gaps.
-fn is_whole(text: &str) -> bool {
-    let whole = match text.split_once('.') {
-        Some((whole, zeros)) if zeros.bytes().all(|digit| digit == b'0') => whole,
+fn is_integer(text: &str) -> bool {
+    let integer = match text.split_once('.') {
+        Some((integer, zeros)) if zeros.bytes().all(|digit| digit == b'0') => integer,
         _ => text,
     };
-    is_number(text) && whole.parse::<i64>().is_ok()
+    is_number(text) && integer.parse::<i64>().is_ok()
 }
 
 #[cfg(test)]
@@ -325,16 +324,16 @@ mod tests {
         }
     }
 
-    fn made(cells: &[&str]) -> String {
-        let mut seen = CellSummary::default();
+    fn inferred_type(cells: &[&str]) -> String {
+        let mut stats = CellSummary::default();
         for text in cells {
-            seen.cell(1, &cell(text), false);
+            stats.cell(1, &cell(text), false);
         }
-        seen.column("a", true).declared
+        stats.column("a", true).declared
     }
 
     #[test]
-    fn a_column_has_numbers_if_all_cells_are_some() {
+    fn column_is_numeric_only_if_all_cells_are() {
         for (cells, declared) in [
             (&["7", "", "-12", "0"][..], "INTEGER"),
             (&["1.5", "2", "-0.25"], "REAL"),
@@ -356,18 +355,18 @@ mod tests {
             (&["9007199254740993"], "INTEGER"),
             (&["9007199254740993", "0.5"], "TEXT"),
         ] {
-            assert_eq!(made(cells), declared, "{cells:?}");
+            assert_eq!(inferred_type(cells), declared, "{cells:?}");
         }
     }
 
     #[test]
-    fn a_comma_is_a_point_where_nothing_says_otherwise() {
+    fn decimal_comma_is_accepted_unless_ambiguous() {
         let summary = |cells: &[&str]| {
-            let mut seen = CellSummary::default();
+            let mut stats = CellSummary::default();
             for text in cells {
-                seen.cell(1, &cell(text), true);
+                stats.cell(1, &cell(text), true);
             }
-            seen
+            stats
         };
         let prices = summary(&["1,50", "-2", "1000,00"]).column("a", true);
         assert_eq!(prices.declared, "REAL");
@@ -392,14 +391,14 @@ mod tests {
             (&["1,200.25", "1", "2", "3", "4", "n/a"], Err(Some("n/a"))),
             (&["10.200.30.1", "Ada"], Err(None)),
         ] {
-            let mut seen = CellSummary::default();
+            let mut stats = CellSummary::default();
             cells
                 .iter()
-                .for_each(|text| seen.cell(1, &cell(text), true));
-            let column = seen.column("a", true);
+                .for_each(|text| stats.cell(1, &cell(text), true));
+            let column = stats.column("a", true);
             let found = match &column.declared[..] {
                 "REAL" => Ok(column.value(&cell(cells[0])).unwrap()),
-                _ => Err(seen.exception().map(|it| it.text)),
+                _ => Err(stats.outlier().map(|it| it.text)),
             };
             let expected = expected.map(|number| SqlValue::Text(number.into()));
             assert!(
@@ -412,11 +411,11 @@ mod tests {
     #[test]
     fn a_numeric_column_accepts_several_thousands_separators() {
         let first_of = |cells: &[&str]| {
-            let mut seen = CellSummary::default();
+            let mut stats = CellSummary::default();
             for text in cells {
-                seen.cell(1, &cell(text), false);
+                stats.cell(1, &cell(text), false);
             }
-            let column = Column::of_table("a", "INTEGER", false, true, false).for_cells(&seen);
+            let column = Column::with_type("a", "INTEGER", false, true, false).for_cells(&stats);
             column.value(&cell(cells[0]))
         };
         assert_eq!(
@@ -431,21 +430,21 @@ mod tests {
     }
 
     #[test]
-    fn a_text_among_numbers_is_remembered() {
-        let mut seen = CellSummary::default();
+    fn text_in_a_mostly_numeric_column_is_reported() {
+        let mut stats = CellSummary::default();
         for (at, text) in ["1.5", "2", "n/a", "3", "4", "5"].iter().enumerate() {
-            seen.cell(at + 2, &cell(text), false);
+            stats.cell(at + 2, &cell(text), false);
         }
-        let exception = seen.exception().unwrap();
-        assert_eq!((exception.line, exception.text.as_str()), (4, "n/a"));
-        seen.cell(9, &cell("none"), false);
-        assert!(seen.exception().is_none());
+        let outlier = stats.outlier().unwrap();
+        assert_eq!((outlier.line, outlier.text.as_str()), (4, "n/a"));
+        stats.cell(9, &cell("none"), false);
+        assert!(stats.outlier().is_none());
     }
 
     #[test]
-    fn cells_suit_the_columns_that_there_are() {
+    fn cells_are_converted_by_declared_type() {
         let value = |declared: &str, text: &str| {
-            Column::of_table("a", declared, false, false, false).value(&cell(text))
+            Column::with_type("a", declared, false, false, false).value(&cell(text))
         };
         let text = |text: &str| Ok(SqlValue::Text(text.to_owned()));
         for (declared, cell, expected) in [
@@ -483,13 +482,13 @@ mod tests {
     }
 
     #[test]
-    fn quotes_with_nothing_in_them_may_be_a_text() {
+    fn empty_quotes_become_empty_string_or_null() {
         let empty = Cell {
             text: String::new(),
             quoted: true,
         };
-        let value = |declared, not_null, told| {
-            let column = Column::of_table("a", declared, not_null, told, false);
+        let value = |declared, not_null, empty_texts| {
+            let column = Column::with_type("a", declared, not_null, empty_texts, false);
             column.value(&empty).unwrap()
         };
         let text = SqlValue::Text(String::new());

@@ -5,16 +5,16 @@ use encoding_rs::{Encoding, UTF_8};
 use orama_proto::limits::SQL_REQUEST_MAX_BYTES;
 use orama_proto::sql::SqlValue;
 
-use super::columns::{CellSummary, Column, Exception};
+use super::columns::{CellSummary, Column, Outlier};
 use super::records::{Cell, Record, Records, Unclosed, separator};
 use crate::args::ColumnType;
 use crate::db::csv::needs_quotes;
 use crate::text::{CODE_PAGE, NotText, into_text};
 
-/// Most bytes of a row: the limit of a transaction, without its text and the server's bytes for each value.
+/// The size limit of a row: the transaction limit, minus room for the SQL and the per-value overhead.
 const ROW_MAX_BYTES: usize = SQL_REQUEST_MAX_BYTES - (64 << 10);
 /// The separator of spreadsheets in countries that write decimals with a comma.
-const COMMAS_WITH: char = ';';
+const DECIMAL_COMMA_SEPARATOR: char = ';';
 /// Characters of a cell that an error shows.
 const SHOWN_CHARS: usize = 60;
 
@@ -30,25 +30,27 @@ pub(super) enum CsvError {
     #[error("line {0}: a quoted cell has no closing quote")]
     Unclosed(usize),
     #[error(
-        "line {line}: it has {cells} cells, separated by {separator:?}, where line {head} has {columns}"
+        "line {line}: it has {cells} cells, separated by {separator:?}, where line {header_line} has {columns}"
     )]
     Length {
         line: usize,
         cells: usize,
         separator: char,
-        head: usize,
+        header_line: usize,
         columns: usize,
     },
     #[error("line {line}: it has {bytes} bytes, the limit is {ROW_MAX_BYTES}")]
-    Long { line: usize, bytes: usize },
-    #[error("line {line}: cell {cell} has a value, but its column has no name in line {head}")]
-    Nameless {
+    RowTooLarge { line: usize, bytes: usize },
+    #[error(
+        "line {line}: cell {cell} has a value, but its column has no name in line {header_line}"
+    )]
+    UnnamedColumn {
         line: usize,
         cell: usize,
-        head: usize,
+        header_line: usize,
     },
     #[error("line {line}: two columns are called {name:?} (SQL names are case-insensitive)")]
-    Twice { line: usize, name: String },
+    DuplicateColumn { line: usize, name: String },
     #[error("line {line}: the table has no column {name:?}; it has {known}")]
     Unknown {
         line: usize,
@@ -57,11 +59,11 @@ pub(super) enum CsvError {
     },
     #[error("--types names column {name:?}, which line {line} does not have")]
     NoColumn { line: usize, name: String },
-    #[error("line {line}: {cell:?} is not {wanted}, as column {name:?} requires ({declared})")]
+    #[error("line {line}: {cell:?} is not {expected}, as column {name:?} requires ({declared})")]
     Cell {
         line: usize,
         cell: String,
-        wanted: &'static str,
+        expected: &'static str,
         name: String,
         declared: String,
     },
@@ -87,24 +89,24 @@ pub(super) struct TableColumn {
 pub(super) struct CsvOptions {
     pub(super) encoding: Option<&'static Encoding>,
     pub(super) separator: Option<char>,
-    /// What stands in cells that have no value, besides nothing.
+    /// The cell text that means NULL, in addition to an empty cell.
     pub(super) null: Option<String>,
-    /// The line of the first row that is wanted.
+    /// The first line to import.
     pub(super) from: usize,
 }
 
-/// A file whose rows all fit its first line.
+/// A CSV file whose rows all match its header.
 #[derive(Debug)]
 pub(super) struct CsvFile {
     text: String,
-    reading: CsvOptions,
+    options: CsvOptions,
     separator: char,
-    /// The line that names the columns.
-    head: usize,
+    /// The line number of the header.
+    header_line: usize,
     /// The names of the columns; empty for a column without one.
     names: Vec<String>,
-    /// What the cells of each column have in common.
-    seen: Vec<CellSummary>,
+    /// The cell statistics of each column.
+    stats: Vec<CellSummary>,
     /// Whether `""` is an empty text. It is if the file uses quotes only where they are needed.
     empty_texts: bool,
     /// Whether the header has a space after every separator. Spaces around unquoted cells are then not data.
@@ -122,21 +124,21 @@ impl CsvFile {
     /// Reads and checks a whole file.
     ///
     /// # Errors
-    /// The first thing that is wrong.
-    pub(super) fn of(bytes: Vec<u8>, reading: CsvOptions) -> Result<Self, CsvError> {
+    /// Returns the first problem in the file.
+    pub(super) fn parse(bytes: Vec<u8>, options: CsvOptions) -> Result<Self, CsvError> {
         // Excel's and OpenDocument's files are ZIP archives, Excel's older ones OLE.
         if bytes.starts_with(b"PK\x03\x04") || bytes.starts_with(b"\xd0\xcf\x11\xe0") {
             return Err(CsvError::Workbook);
         }
-        let encoding = reading.encoding.unwrap_or(UTF_8);
+        let encoding = options.encoding.unwrap_or(UTF_8);
         let text = into_text(bytes, encoding).map_err(CsvError::NotText)?;
-        let separator = reading.separator.unwrap_or_else(|| separator(&text));
-        let mut sheet = Self {
-            reading,
+        let separator = options.separator.unwrap_or_else(|| separator(&text));
+        let mut csv_file = Self {
+            options,
             separator,
-            head: 0,
+            header_line: 0,
             names: Vec::new(),
-            seen: Vec::new(),
+            stats: Vec::new(),
             empty_texts: true,
             padded: false,
             leading_space: None,
@@ -145,29 +147,29 @@ impl CsvFile {
             empty_rows: 0,
             text: String::new(),
         };
-        for record in Records::of(&text, separator) {
+        for record in Records::new(&text, separator) {
             let record = record?;
             let needless = |cell: &Cell| {
                 let needed = needs_quotes(&cell.text) || cell.text.contains(separator);
                 cell.quoted && !needed
             };
-            sheet.empty_texts &= !record.cells.iter().any(needless);
-            if sheet.names.is_empty() {
-                sheet.begin(&record)?;
-            } else if !sheet.is_left_out(&record) {
-                let record = sheet.cleaned(record);
-                sheet.add(&record)?;
+            csv_file.empty_texts &= !record.cells.iter().any(needless);
+            if csv_file.names.is_empty() {
+                csv_file.read_header(&record)?;
+            } else if !csv_file.is_skipped(&record) {
+                let record = csv_file.cleaned(record);
+                csv_file.add(&record)?;
             }
         }
-        if sheet.names.is_empty() {
+        if csv_file.names.is_empty() {
             return Err(CsvError::Empty);
         }
-        sheet.text = text;
-        Ok(sheet)
+        csv_file.text = text;
+        Ok(csv_file)
     }
 
     /// Reads the names of the columns.
-    fn begin(&mut self, record: &Record) -> Result<(), CsvError> {
+    fn read_header(&mut self, record: &Record) -> Result<(), CsvError> {
         if record.is_blank() {
             return Ok(());
         }
@@ -176,7 +178,7 @@ impl CsvFile {
         for (at, name) in names.iter().enumerate() {
             let before = names.get(..at).unwrap_or_default();
             if !name.is_empty() && before.iter().any(|other| other.eq_ignore_ascii_case(name)) {
-                return Err(CsvError::Twice {
+                return Err(CsvError::DuplicateColumn {
                     line: record.line,
                     name: name.clone(),
                 });
@@ -185,23 +187,23 @@ impl CsvFile {
         if names.iter().all(String::is_empty) {
             return Err(CsvError::Empty);
         }
-        self.head = record.line;
+        self.header_line = record.line;
         self.padded = record.padded;
-        self.seen = vec![CellSummary::default(); names.len()];
+        self.stats = vec![CellSummary::default(); names.len()];
         self.names = names;
         Ok(())
     }
 
-    /// Whether this is no row that is wanted: one before the first, or a blank line, which in a table with one
-    /// column is a row without a value.
-    fn is_left_out(&self, record: &Record) -> bool {
-        record.line < self.reading.from || (record.is_blank() && self.names.len() > 1)
+    /// Whether to skip a record: it precedes `--from`, or is blank. In a single-column file, a blank line is a NULL row
+    /// and is kept.
+    fn is_skipped(&self, record: &Record) -> bool {
+        record.line < self.options.from || (record.is_blank() && self.names.len() > 1)
     }
 
     /// Removes the padding of unquoted cells, and empties those that mean NULL.
     fn cleaned(&self, mut record: Record) -> Record {
         for cell in record.cells.iter_mut().filter(|cell| !cell.quoted) {
-            if self.reading.null.as_deref() == Some(cell.text.trim()) {
+            if self.options.null.as_deref() == Some(cell.text.trim()) {
                 cell.text.clear();
             } else if self.padded {
                 cell.text = cell.text.trim_matches(' ').to_owned();
@@ -212,7 +214,7 @@ impl CsvFile {
 
     /// Checks a row.
     fn add(&mut self, record: &Record) -> Result<(), CsvError> {
-        let (line, head, columns) = (record.line, self.head, self.names.len());
+        let (line, header_line, columns) = (record.line, self.header_line, self.names.len());
         let cells = record.cells.len();
         let beyond = record.cells.get(columns..).unwrap_or_default();
         if cells < columns || beyond.iter().any(|cell| !cell.text.is_empty()) {
@@ -220,22 +222,26 @@ impl CsvFile {
                 line,
                 cells,
                 separator: self.separator,
-                head,
+                header_line,
                 columns,
             });
         }
         let bytes = record.cells.iter().map(|cell| cell.text.len()).sum();
         if bytes > ROW_MAX_BYTES {
-            return Err(CsvError::Long { line, bytes });
+            return Err(CsvError::RowTooLarge { line, bytes });
         }
-        for (at, ((cell, name), seen)) in
-            (record.cells.iter().zip(&self.names).zip(&mut self.seen)).enumerate()
+        for (at, ((cell, name), stats)) in
+            (record.cells.iter().zip(&self.names).zip(&mut self.stats)).enumerate()
         {
             if name.is_empty() && !cell.text.is_empty() {
                 let cell = at + 1;
-                return Err(CsvError::Nameless { line, cell, head });
+                return Err(CsvError::UnnamedColumn {
+                    line,
+                    cell,
+                    header_line,
+                });
             }
-            seen.cell(line, cell, self.separator == COMMAS_WITH);
+            stats.cell(line, cell, self.separator == DECIMAL_COMMA_SEPARATOR);
             if !cell.quoted && cell.text.starts_with(' ') {
                 self.leading_space.get_or_insert(line);
             }
@@ -247,27 +253,27 @@ impl CsvFile {
         Ok(())
     }
 
-    /// The named columns, for a new table. `types` says of which type some are to be.
+    /// Infers the columns of a new table. `types` overrides the inferred types.
     ///
     /// # Errors
     /// When there is no such column, or a cell does not fit its type.
-    pub(super) fn own_columns(&self, types: &[ColumnType]) -> Result<Vec<Column>, CsvError> {
-        let called = |name: &str| self.names.iter().any(|own| own.eq_ignore_ascii_case(name));
-        if let Some(unknown) = types.iter().find(|given| !called(&given.name)) {
+    pub(super) fn infer_columns(&self, types: &[ColumnType]) -> Result<Vec<Column>, CsvError> {
+        let has_column = |name: &str| self.names.iter().any(|own| own.eq_ignore_ascii_case(name));
+        if let Some(unknown) = types.iter().find(|given| !has_column(&given.name)) {
             return Err(CsvError::NoColumn {
-                line: self.head,
+                line: self.header_line,
                 name: unknown.name.clone(),
             });
         }
-        let columns = self.names.iter().zip(&self.seen);
-        let column = |(name, seen): (&String, &CellSummary)| {
+        let columns = self.names.iter().zip(&self.stats);
+        let column = |(name, stats): (&String, &CellSummary)| {
             let mut types = types.iter();
             match types.find(|given| given.name.eq_ignore_ascii_case(name)) {
                 Some(ColumnType { declared, .. }) => {
-                    Column::of_table(name, declared, false, self.empty_texts, seen.has_commas())
-                        .for_cells(seen)
+                    Column::with_type(name, declared, false, self.empty_texts, stats.has_commas())
+                        .for_cells(stats)
                 }
-                None => seen.column(name, self.empty_texts),
+                None => stats.column(name, self.empty_texts),
             }
         };
         let named = columns.filter(|(name, _)| !name.is_empty());
@@ -279,47 +285,47 @@ impl CsvFile {
     }
 
     /// The first cell of each column that is read as a decimal number, although it may have a thousands separator.
-    pub(super) fn ambiguous_decimals(&self) -> impl Iterator<Item = (&str, Exception)> {
-        let columns = self.names.iter().zip(&self.seen);
+    pub(super) fn ambiguous_decimals(&self) -> impl Iterator<Item = (&str, Outlier)> {
+        let columns = self.names.iter().zip(&self.stats);
         // In other files, a point is the decimal mark.
-        let columns =
-            columns.filter(|(_, seen)| self.separator == COMMAS_WITH && !seen.is_grouped());
-        let cells = columns.filter_map(|(name, seen)| Some((name.as_str(), seen.exception()?)));
+        let columns = columns
+            .filter(|(_, stats)| self.separator == DECIMAL_COMMA_SEPARATOR && !stats.is_grouped());
+        let cells = columns.filter_map(|(name, stats)| Some((name.as_str(), stats.outlier()?)));
         cells.filter(|(_, cell)| cell.is_ambiguous)
     }
 
-    /// The columns that would have numbers if it were not for a few cells, with the first of these.
-    pub(super) fn exceptions(&self) -> impl Iterator<Item = (&str, Exception)> {
-        let columns = self.names.iter().zip(&self.seen);
-        columns.filter_map(|(name, seen)| Some((name.as_str(), seen.exception()?)))
+    /// The mostly numeric columns, each with its first non-numeric cell.
+    pub(super) fn outliers(&self) -> impl Iterator<Item = (&str, Outlier)> {
+        let columns = self.names.iter().zip(&self.stats);
+        columns.filter_map(|(name, stats)| Some((name.as_str(), stats.outlier()?)))
     }
 
     fn check(&self, columns: &[Column]) -> Result<(), CsvError> {
         self.rows(columns).try_for_each(|row| row.map(drop))
     }
 
-    /// The columns with the types of an existing table, whatever their order there.
+    /// Matches the file's columns to an existing table's columns by name.
     ///
     /// # Errors
     /// When the table has no such column, or a cell does not fit its type.
-    pub(super) fn columns_of(&self, table: &[TableColumn]) -> Result<Vec<Column>, CsvError> {
-        let column = |(name, seen): (&String, &CellSummary)| {
+    pub(super) fn match_columns(&self, table: &[TableColumn]) -> Result<Vec<Column>, CsvError> {
+        let column = |(name, stats): (&String, &CellSummary)| {
             let same = |known: &&TableColumn| known.name.eq_ignore_ascii_case(name);
             let Some(known) = table.iter().find(same) else {
                 let names: Vec<&str> = table.iter().map(|known| known.name.as_str()).collect();
                 return Err(CsvError::Unknown {
-                    line: self.head,
+                    line: self.header_line,
                     name: name.clone(),
                     known: names.join(", "),
                 });
             };
             let not_null = known.notnull != 0;
             let (name, declared) = (&known.name, &known.declared);
-            let commas = seen.has_commas();
+            let commas = stats.has_commas();
             let empty_texts = self.empty_texts;
-            Ok(Column::of_table(name, declared, not_null, empty_texts, commas).for_cells(seen))
+            Ok(Column::with_type(name, declared, not_null, empty_texts, commas).for_cells(stats))
         };
-        let named = self.names.iter().zip(&self.seen);
+        let named = self.names.iter().zip(&self.stats);
         let named = named.filter(|(name, _)| !name.is_empty());
         let columns: Vec<Column> = named.map(column).collect::<Result<_, _>>()?;
         self.check(&columns)?;
@@ -331,20 +337,20 @@ impl CsvFile {
         &'a self,
         columns: &'a [Column],
     ) -> impl Iterator<Item = Result<(usize, Vec<SqlValue>), CsvError>> + 'a {
-        let records = Records::of(&self.text, self.separator);
+        let records = Records::new(&self.text, self.separator);
         records
-            .skip_while(|record| !matches!(record, Ok(record) if record.line == self.head))
+            .skip_while(|record| !matches!(record, Ok(record) if record.line == self.header_line))
             .skip(1)
-            .filter(|record| !matches!(record, Ok(record) if self.is_left_out(record)))
+            .filter(|record| !matches!(record, Ok(record) if self.is_skipped(record)))
             .map(move |record| {
                 let record = self.cleaned(record?);
                 let cells = record.cells.iter().zip(&self.names);
                 let named = cells.filter(|(_, name)| !name.is_empty());
                 let value = |((cell, _), column): ((&Cell, &String), &Column)| {
-                    column.value(cell).map_err(|wanted| CsvError::Cell {
+                    column.value(cell).map_err(|expected| CsvError::Cell {
                         line: record.line,
                         cell: cell.text.chars().take(SHOWN_CHARS).collect(),
-                        wanted,
+                        expected,
                         name: column.name.clone(),
                         declared: column.declared.clone(),
                     })

@@ -5,7 +5,7 @@ use csv_core::{ReadFieldResult, Reader, ReaderBuilder};
 /// Separators that are recognised.
 const SEPARATORS: [char; 4] = [',', ';', '\t', '|'];
 /// How many rows are read to find the separator.
-const LOOKED_AT: usize = 200;
+const SAMPLE_ROWS: usize = 200;
 
 /// A row.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,13 +45,13 @@ pub(super) struct Records<'a> {
     separator: char,
     reader: Reader,
     /// A buffer for the cell that is being read.
-    room: Vec<u8>,
+    buffer: Vec<u8>,
 }
 
 impl<'a> Records<'a> {
     /// Reads a text with this separator, which is one byte.
-    pub(super) fn of(text: &'a str, separator: char) -> Self {
-        let (rest, line) = match said_separator(text) {
+    pub(super) fn new(text: &'a str, separator: char) -> Self {
+        let (rest, line) = match declared_separator(text) {
             Some((_, rest)) => (rest, 2),
             None => (text, 1),
         };
@@ -61,7 +61,7 @@ impl<'a> Records<'a> {
             line,
             separator,
             reader: ReaderBuilder::new().delimiter(byte).build(),
-            room: vec![0; 4096],
+            buffer: vec![0; 4096],
         }
     }
 
@@ -74,34 +74,37 @@ impl<'a> Records<'a> {
         if quoted {
             self.rest = unpadded;
         }
-        let (mut taken, mut written) = (0, 0);
+        let (mut consumed, mut written) = (0, 0);
         let last = loop {
-            let input = self.rest.as_bytes().get(taken..).unwrap_or_default();
-            let room = self.room.get_mut(written..).unwrap_or_default();
-            let (result, read, wrote) = self.reader.read_field(input, room);
-            taken += read;
+            let input = self.rest.as_bytes().get(consumed..).unwrap_or_default();
+            let buffer = self.buffer.get_mut(written..).unwrap_or_default();
+            let (result, read, wrote) = self.reader.read_field(input, buffer);
+            consumed += read;
             written += wrote;
             match result {
                 ReadFieldResult::Field { record_end } => break record_end,
                 ReadFieldResult::End => break true,
-                ReadFieldResult::OutputFull => self.room.resize(self.room.len() * 2, 0),
-                // Asked once more, with nothing, it ends the cell.
+                ReadFieldResult::OutputFull => self.buffer.resize(self.buffer.len() * 2, 0),
+                // The next call passes empty input, which ends the cell.
                 ReadFieldResult::InputEmpty => {}
             }
         };
-        let (read, rest) = self.rest.split_at_checked(taken).unwrap_or((self.rest, ""));
-        // Quotes inside are doubled: with the two around it their number is even.
+        let (read, rest) = self
+            .rest
+            .split_at_checked(consumed)
+            .unwrap_or((self.rest, ""));
+        // Inner quotes are doubled, so a closed cell has an even number of quotes.
         if quoted && rest.is_empty() && read.matches('"').count() % 2 == 1 {
             self.rest = "";
             return Err(Unclosed { line: self.line });
         }
         self.line += line_ends(read);
-        // The reader ends a row with the first half of a line end.
+        // The reader stops after the CR of a CRLF.
         self.rest = match last && read.ends_with('\r') {
             true => rest.strip_prefix('\n').unwrap_or(rest),
             false => rest,
         };
-        let text = self.room.get(..written).unwrap_or_default();
+        let text = self.buffer.get(..written).unwrap_or_default();
         let mut text = String::from_utf8_lossy(text).into_owned();
         if quoted {
             let outside = read.rsplit('"').next().unwrap_or_default();
@@ -122,7 +125,7 @@ impl Iterator for Records<'_> {
             return None;
         }
         let line = self.line;
-        // The reader passes over blank lines, and in a table of one column they are rows.
+        // The reader skips blank lines, but they are rows in a single-column file.
         if let Some(rest) = after_line_end(self.rest) {
             self.rest = rest;
             self.line += 1;
@@ -154,26 +157,24 @@ impl Iterator for Records<'_> {
     }
 }
 
-/// The separator that a spreadsheet writes into a first line of its own, such as `sep=;`, and the text after
-/// that line.
-fn said_separator(text: &str) -> Option<(char, &str)> {
-    let said = text
+/// Parses a spreadsheet's `sep=;` line. Returns the separator and the remaining text.
+fn declared_separator(text: &str) -> Option<(char, &str)> {
+    let declared = text
         .strip_prefix("sep=")
         .or_else(|| text.strip_prefix("SEP="))?;
-    let mut chars = said.chars();
+    let mut chars = declared.chars();
     let separator = chars.next().filter(char::is_ascii)?;
     Some((separator, after_line_end(chars.as_str())?))
 }
 
-/// Finds the separator of a text: the one that divides the first rows into the same number of cells, and into
-/// the most. If there is none, it is one that occurs in some rows. Then the rows do not fit and an error says
-/// so, instead of each row becoming one cell.
+/// Detects the separator: the candidate that splits the first rows into the highest consistent number of cells. Failing
+/// that, it picks a candidate that occurs in some rows, so that the user gets an error instead of one cell per row.
 pub(super) fn separator(text: &str) -> char {
-    if let Some((said, _)) = said_separator(text) {
-        return said;
+    if let Some((declared, _)) = declared_separator(text) {
+        return declared;
     }
-    let fit = |separator: &char| {
-        let records = Records::of(text, *separator).take(LOOKED_AT);
+    let score = |separator: &char| {
+        let records = Records::new(text, *separator).take(SAMPLE_ROWS);
         let lengths: Vec<usize> = records
             .map_while(Result::ok)
             .filter(|record| !record.is_blank())
@@ -185,8 +186,8 @@ pub(super) fn separator(text: &str) -> char {
             most,
         )
     };
-    // Of equals the last one would be taken.
-    let best = SEPARATORS.into_iter().rev().max_by_key(fit);
+    // Reversed, because `max_by_key` returns the last of equal candidates.
+    let best = SEPARATORS.into_iter().rev().max_by_key(score);
     best.unwrap_or(',')
 }
 
@@ -218,12 +219,12 @@ mod tests {
             };
             (record.line, cells.map(shown).collect())
         };
-        let records = Records::of(text, separator).map(Result::unwrap);
+        let records = Records::new(text, separator).map(Result::unwrap);
         records.map(row).collect()
     }
 
     #[test]
-    fn cells_keep_what_is_in_quotes_and_rows_their_lines() {
+    fn quoted_text_and_line_numbers_are_preserved() {
         for end in ["\n", "\r\n", "\r"] {
             let text = "a,\"b\n;\"\"c\"\"\",\n\n\"\",é\n,".replace('\n', end);
             assert_eq!(
@@ -250,7 +251,7 @@ mod tests {
         );
         let long = format!("\"{}\";b", "x\"\"".repeat(9_000));
         assert_eq!(rows(&long, ';')[0].1[0].len(), 18_002);
-        let open = Records::of("a\n\"b\nc", ',').last().unwrap();
+        let open = Records::new("a\n\"b\nc", ',').last().unwrap();
         assert_eq!(open, Err(Unclosed { line: 2 }));
     }
 
@@ -265,7 +266,7 @@ mod tests {
             ("sep=;\r\na,b;c,d", ';'),
             ("a\n1", ','),
             ("", ','),
-            // Nothing fits.
+            // No separator gives a consistent number of cells.
             ("a;b;c\n1;2", ';'),
             ("A title\na;b\n1;2", ';'),
         ] {
@@ -276,13 +277,13 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn what_is_quoted_comes_back(cells in proptest::collection::vec("[a;,\"\r\né ]{0,6}", 1..5)) {
+        fn quoted_cells_round_trip(cells in proptest::collection::vec("[a;,\"\r\né ]{0,6}", 1..5)) {
             let quoted: Vec<String> = cells
                 .iter()
                 .map(|cell| format!("\"{}\"", cell.replace('"', "\"\"")))
                 .collect();
             let text = format!("{0}\r\n{0}", quoted.join(","));
-            let records: Vec<Record> = Records::of(&text, ',').map(Result::unwrap).collect();
+            let records: Vec<Record> = Records::new(&text, ',').map(Result::unwrap).collect();
             proptest::prop_assert_eq!(records.len(), 2);
             for record in &records {
                 let texts: Vec<&String> = record.cells.iter().map(|cell| &cell.text).collect();

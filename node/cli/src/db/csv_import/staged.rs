@@ -12,22 +12,22 @@ use orama_proto::sql::{OpKind, SqlOp, SqlValue};
 
 use super::columns::Column;
 use super::file::CsvFile;
-use super::rows_of;
+use super::query_rows;
 use crate::App;
 use crate::client::Client;
-use crate::db::import::{Batch, KEY_FAILED, Keys, StatementPosition, encoded};
+use crate::db::import::{Batch, FOREIGN_KEY_FAILED, ForeignKeys, StatementPosition, encoded};
 use crate::db::progress::Progress;
 use crate::db::{STATEMENT_TIMEOUT, Statement, exec};
 use crate::error::CliError;
 use crate::interrupt::Interrupt;
 
-/// Most bytes and most rows of an INSERT. Its last row may exceed the bytes.
+/// The size and row limits of one INSERT. Its last row may exceed the size.
 const INSERT_BYTES: usize = 64 << 10;
 const INSERT_ROWS: usize = 100;
-/// The error code of a transaction when a row does not fit into its table.
-const UNFIT: &str = "CONSTRAINT_VIOLATION";
-/// Those of one that takes more steps or memory than it may.
-const TOO_MUCH: [&str; 2] = ["DEADLINE_EXCEEDED", "PAYLOAD_TOO_LARGE"];
+/// The error code of a row that violates a constraint.
+const CONSTRAINT_VIOLATION: &str = "CONSTRAINT_VIOLATION";
+/// The error codes of a transaction that exceeds its step or memory limit.
+const TOO_LARGE: [&str; 2] = ["DEADLINE_EXCEEDED", "PAYLOAD_TOO_LARGE"];
 
 /// The result of removing rows that were sent.
 pub(super) enum RemovalResult {
@@ -42,41 +42,41 @@ pub(super) enum RemovalResult {
 /// Rows that are being added to a table.
 pub(super) struct Transfer<'a> {
     client: &'a Client,
-    sheet: &'a CsvFile,
+    csv_file: &'a CsvFile,
     table: &'a str,
     /// Whether the table exists.
     exists: bool,
     columns: &'a [Column],
-    /// Whether the rows may have been copied already.
-    arriving: Cell<bool>,
+    /// Whether the final transaction was sent.
+    commit_sent: Cell<bool>,
 }
 
 impl<'a> Transfer<'a> {
     /// Prepares all rows of a file for these columns. Sends nothing yet.
     pub(super) fn new(
         client: &'a Client,
-        sheet: &'a CsvFile,
+        csv_file: &'a CsvFile,
         table: &'a str,
         exists: bool,
         columns: &'a [Column],
     ) -> Self {
         Self {
             client,
-            sheet,
+            csv_file,
             table,
             exists,
             columns,
-            arriving: Cell::new(false),
+            commit_sent: Cell::new(false),
         }
     }
 
-    /// The name of the temporary table.
+    /// The quoted name of the staging table.
     pub(super) fn stage(&self) -> String {
         quoted(&format!("orama_import_{}", self.table))
     }
 
-    /// Creates the temporary table. It has the columns of a new table, or also the line of each row, so that a
-    /// row that does not fit can be found.
+    /// Creates the staging table. For a new table it has the final columns. For an existing table it also stores each
+    /// row's line number, so that a constraint violation can be located.
     ///
     /// # Errors
     /// When the table exists already or cannot be created.
@@ -84,7 +84,7 @@ impl<'a> Transfer<'a> {
         let stage = self.stage();
         let columns: Vec<String> = match self.exists {
             true => std::iter::once("line INTEGER PRIMARY KEY".to_owned())
-                .chain((0..self.columns.len()).map(place))
+                .chain((0..self.columns.len()).map(staging_column))
                 .collect(),
             false => self.columns.iter().map(Column::definition).collect(),
         };
@@ -98,7 +98,7 @@ impl<'a> Transfer<'a> {
                 ));
                 Err(CliError::Api(failure))
             }
-            made => made.map(drop),
+            result => result.map(drop),
         }
     }
 
@@ -107,27 +107,27 @@ impl<'a> Transfer<'a> {
     /// # Errors
     /// No row was added, unless [`Transfer::remove`] says otherwise.
     pub(super) async fn run(&self, app: &mut App) -> Result<(), CliError> {
-        let mut rows = self.sheet.rows(self.columns);
-        let mut batch = Batch::new(Keys::default());
-        let mut progress = Progress::begin(app, "rows", self.sheet.rows);
+        let mut rows = self.csv_file.rows(self.columns);
+        let mut batch = Batch::new(ForeignKeys::default());
+        let mut progress = Progress::begin(app, "rows", self.csv_file.rows);
         let mut sent = 0;
-        while sent < self.sheet.rows {
+        while sent < self.csv_file.rows {
             let (op, count) = self.insert(&mut rows)?;
             let (json, bytes) = encoded(&op);
-            if !batch.takes(&json, bytes) {
-                let full = std::mem::replace(&mut batch, Batch::new(Keys::default()));
+            if !batch.has_room_for(&json, bytes) {
+                let full = std::mem::replace(&mut batch, Batch::new(ForeignKeys::default()));
                 self.send(full).await?;
             }
             batch.push(&json, bytes, StatementPosition::default());
             sent += count;
             progress.reached(app, sent);
         }
-        if !batch.places.is_empty() {
+        if !batch.positions.is_empty() {
             self.send(batch).await?;
         }
-        self.arriving.set(true);
+        self.commit_sent.set(true);
         match self.exists {
-            true => self.take_over().await,
+            true => self.copy_to_table().await,
             false => {
                 let sql = format!(
                     "ALTER TABLE {} RENAME TO {}",
@@ -153,7 +153,7 @@ impl<'a> Transfer<'a> {
     /// wait only briefly.
     ///
     /// # Errors
-    /// The rows before the line that the error names are in.
+    /// The rows before the line that the error names are committed.
     pub(super) async fn in_chunks(
         &self,
         app: &mut App,
@@ -166,16 +166,17 @@ impl<'a> Transfer<'a> {
             names.join(", "),
             vec!["?"; names.len()].join(",")
         );
-        let mut progress = Progress::begin(app, "rows", self.sheet.rows);
+        let mut progress = Progress::begin(app, "rows", self.csv_file.rows);
         let (mut sent, mut stop) = (0, false);
-        let mut batch = Batch::only(Keys::default());
-        for row in self.sheet.rows(self.columns) {
-            let (line, args) = row.map_err(|wrong| CliError::Failed(wrong.to_string()))?;
+        let mut batch = Batch::with_max_size(ForeignKeys::default());
+        for row in self.csv_file.rows(self.columns) {
+            let (line, args) = row.map_err(|invalid| CliError::Failed(invalid.to_string()))?;
             let (sql, kind) = (sql.clone(), OpKind::Exec);
             let (json, bytes) = encoded(&SqlOp { kind, sql, args });
-            if !batch.takes(&json, bytes) {
-                let full = std::mem::replace(&mut batch, Batch::only(Keys::default()));
-                sent += self.part(full, interrupt, &mut stop).await?;
+            if !batch.has_room_for(&json, bytes) {
+                let full =
+                    std::mem::replace(&mut batch, Batch::with_max_size(ForeignKeys::default()));
+                sent += self.send_chunk(full, interrupt, &mut stop).await?;
                 if stop {
                     return Err(CliError::Interrupted(format!(
                         "interrupted; the rows before line {line} are committed: resume with --from {line}"
@@ -186,21 +187,24 @@ impl<'a> Transfer<'a> {
             let line = Some(line);
             batch.push(&json, bytes, StatementPosition { number: sent, line });
         }
-        match batch.places.is_empty() {
+        match batch.positions.is_empty() {
             true => Ok(()),
-            false => self.part(batch, interrupt, &mut stop).await.map(drop),
+            false => self.send_chunk(batch, interrupt, &mut stop).await.map(drop),
         }
     }
 
     /// Sends one chunk and returns its number of rows. An interrupt waits for the chunk to finish.
-    async fn part(
+    async fn send_chunk(
         &self,
         batch: Batch,
         interrupt: &mut Interrupt,
         stop: &mut bool,
     ) -> Result<usize, CliError> {
-        let places = batch.places.clone();
-        let first = places.first().and_then(|place| place.line).unwrap_or(0);
+        let positions = batch.positions.clone();
+        let first = positions
+            .first()
+            .and_then(|position| position.line)
+            .unwrap_or(0);
         let sending = self.send(batch);
         tokio::pin!(sending);
         let sent = loop {
@@ -210,11 +214,11 @@ impl<'a> Transfer<'a> {
             }
         };
         match sent {
-            Ok(()) => Ok(places.len()),
+            Ok(()) => Ok(positions.len()),
             Err(CliError::Api(failure)) if failure.changed_nothing() => {
-                let wrong = failure.failed_index.and_then(|at| places.get(at));
-                let error = match wrong {
-                    Some(place) => CliError::Api(failure).at(place),
+                let invalid = failure.failed_index.and_then(|at| positions.get(at));
+                let error = match invalid {
+                    Some(position) => CliError::Api(failure).at(position),
                     None => CliError::Api(failure),
                 };
                 Err(error.and(format_args!(
@@ -224,7 +228,7 @@ impl<'a> Transfer<'a> {
             Err(error) => Err(error.and(format_args!(
                 "the rows before line {first} are committed; the outcome of the next {} is unknown: check before \
                  you resume with --from",
-                places.len()
+                positions.len()
             ))),
         }
     }
@@ -236,11 +240,11 @@ impl<'a> Transfer<'a> {
     ) -> Result<(SqlOp, usize), CliError> {
         let (mut args, mut bytes, mut count) = (Vec::new(), 0, 0);
         let width = self.columns.len() + usize::from(self.exists);
-        let most = (SQL_PARAMETERS_MAX / width).clamp(1, INSERT_ROWS);
-        while count < most && bytes < INSERT_BYTES {
+        let rows_max = (SQL_PARAMETERS_MAX / width).clamp(1, INSERT_ROWS);
+        while count < rows_max && bytes < INSERT_BYTES {
             let Some(row) = rows.next() else { break };
-            let (line, values) = row.map_err(|wrong| CliError::Failed(wrong.to_string()))?;
-            args.extend(self.exists.then(|| whole(line)));
+            let (line, values) = row.map_err(|invalid| CliError::Failed(invalid.to_string()))?;
+            args.extend(self.exists.then(|| line_value(line)));
             for value in values {
                 bytes += match &value {
                     SqlValue::Text(text) => text.len(),
@@ -258,28 +262,28 @@ impl<'a> Transfer<'a> {
         Ok((SqlOp { kind, sql, args }, count))
     }
 
-    /// Copies the rows to the existing table. If one does not fit there, the transaction is tried again in
-    /// parts, whose errors show which part has it, until that part is one line.
-    async fn take_over(&self) -> Result<(), CliError> {
-        let mut parts = vec![1..=self.sheet.last_line];
+    /// Copies the staged rows to the existing table. After a constraint violation, it retries with ever smaller line
+    /// ranges until the error points at one line.
+    async fn copy_to_table(&self) -> Result<(), CliError> {
+        let mut parts = vec![1..=self.csv_file.last_line];
         loop {
             let failure = match self.try_parts(&parts).await {
-                Err(CliError::Api(failure)) if failure.code == UNFIT => failure,
+                Err(CliError::Api(failure)) if failure.code == CONSTRAINT_VIOLATION => failure,
                 done => return done,
             };
             let part = failure.failed_index.and_then(|at| parts.get(at)).cloned();
             let Some(part) = part else {
                 return Err(CliError::Api(failure));
             };
-            // A row may refer to later ones. Alone it would fail, although it is not wrong.
-            if failure.message.contains(KEY_FAILED) && self.refers_to_itself().await? {
+            // A valid row that refers to a later row would fail when it is inserted alone.
+            if failure.message.contains(FOREIGN_KEY_FAILED) && self.refers_to_itself().await? {
                 return Err(CliError::Api(failure));
             }
             if part.start() == part.end() {
                 return Err(CliError::Api(failure).at(format_args!("line {}", part.start())));
             }
             let before = 1..=part.start() - 1;
-            parts = std::iter::once(before).chain(divided(&part)).collect();
+            parts = std::iter::once(before).chain(split_range(&part)).collect();
         }
     }
 
@@ -287,24 +291,24 @@ impl<'a> Transfer<'a> {
     async fn try_parts(&self, parts: &[RangeInclusive<usize>]) -> Result<(), CliError> {
         let stage = self.stage();
         let names: Vec<String> = self.columns.iter().map(|c| quoted(&c.name)).collect();
-        let places: Vec<String> = (0..names.len()).map(place).collect();
+        let staged: Vec<String> = (0..names.len()).map(staging_column).collect();
         let insert = format!(
             "INSERT INTO {}({}) SELECT {} FROM {stage} WHERE line BETWEEN ? AND ? ORDER BY line",
             quoted(self.table),
             names.join(", "),
-            places.join(", ")
+            staged.join(", ")
         );
         let mut ops: Vec<(String, Vec<SqlValue>)> = parts
             .iter()
             .map(|part| {
                 (
                     insert.clone(),
-                    vec![whole(*part.start()), whole(*part.end())],
+                    vec![line_value(*part.start()), line_value(*part.end())],
                 )
             })
             .collect();
         ops.push((format!("DROP TABLE {stage}"), Vec::new()));
-        let mut batch = Batch::new(Keys::default());
+        let mut batch = Batch::new(ForeignKeys::default());
         for (sql, args) in ops {
             let kind = OpKind::Exec;
             let (json, bytes) = encoded(&SqlOp { kind, sql, args });
@@ -316,7 +320,7 @@ impl<'a> Transfer<'a> {
     async fn refers_to_itself(&self) -> Result<bool, CliError> {
         let sql = "SELECT 1 FROM pragma_foreign_key_list(?) WHERE \"table\" = ? COLLATE NOCASE";
         let found: Vec<serde::de::IgnoredAny> =
-            rows_of(self.client, sql, &[self.table, self.table]).await?;
+            query_rows(self.client, sql, &[self.table, self.table]).await?;
         Ok(!found.is_empty())
     }
 
@@ -330,10 +334,10 @@ impl<'a> Transfer<'a> {
     }
 
     /// Whether the rows were rejected because they are too many for one transaction.
-    pub(super) fn is_too_much(&self, error: &CliError) -> bool {
-        let arriving = self.exists && self.arriving.get();
-        arriving
-            && matches!(error, CliError::Api(failure) if TOO_MUCH.contains(&failure.code.as_str()))
+    pub(super) fn is_too_large(&self, error: &CliError) -> bool {
+        let commit_sent = self.exists && self.commit_sent.get();
+        commit_sent
+            && matches!(error, CliError::Api(failure) if TOO_LARGE.contains(&failure.code.as_str()))
     }
 
     /// Removes rows that were sent and not copied yet.
@@ -342,7 +346,7 @@ impl<'a> Transfer<'a> {
         match exec(self.client, &Statement::plain(&drop)).await {
             Ok(_) => RemovalResult::Yes,
             Err(CliError::Api(failure)) if failure.message.contains("no such table") => {
-                match self.arriving.get() {
+                match self.commit_sent.get() {
                     true => RemovalResult::Arrived,
                     false => RemovalResult::Yes,
                 }
@@ -352,17 +356,17 @@ impl<'a> Transfer<'a> {
     }
 }
 
-/// The name of a column in a temporary table that has lines.
-fn place(at: usize) -> String {
+/// The name of a data column in a staging table that stores line numbers.
+fn staging_column(at: usize) -> String {
     format!("c{at}")
 }
 
-fn whole(line: usize) -> SqlValue {
+fn line_value(line: usize) -> SqlValue {
     SqlValue::Integer(i64::try_from(line).unwrap_or(i64::MAX))
 }
 
-/// Divides lines into as many parts as one transaction has room for, besides its first and last statement.
-fn divided(lines: &RangeInclusive<usize>) -> impl Iterator<Item = RangeInclusive<usize>> {
+/// Splits a line range into as many parts as fit in one transaction, leaving room for two more statements.
+fn split_range(lines: &RangeInclusive<usize>) -> impl Iterator<Item = RangeInclusive<usize>> {
     let (start, end) = (*lines.start(), *lines.end());
     let each = (end + 1 - start).div_ceil(SQL_OPS_MAX - 2);
     let starts = (start..=end).step_by(each);
@@ -379,8 +383,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_are_divided_down_to_one() {
-        let parts: Vec<_> = divided(&(5..=1_000)).collect();
+    fn line_range_splits_into_contiguous_parts() {
+        let parts: Vec<_> = split_range(&(5..=1_000)).collect();
         assert!(parts.len() <= SQL_OPS_MAX - 2);
         assert_eq!(
             (parts[0].start(), parts.last().unwrap().end()),
@@ -389,7 +393,7 @@ mod tests {
         for pair in parts.windows(2) {
             assert_eq!(pair[0].end() + 1, *pair[1].start());
         }
-        let few: Vec<_> = divided(&(3..=4)).collect();
+        let few: Vec<_> = split_range(&(3..=4)).collect();
         assert_eq!(few, [3..=3, 4..=4]);
     }
 }

@@ -5,7 +5,7 @@ const SEPARATORS: [char; 7] = ['.', ',', ' ', '\u{a0}', '\u{202f}', '\'', '\u{20
 /// A REAL holds this many digits exactly.
 const DIGITS_MAX: usize = 15;
 
-/// A number without its separators and with a point, if `mark` stands before its decimals.
+/// Normalizes a number whose decimal mark is `mark`: removes its separators and uses a decimal point.
 pub(super) fn plain(text: &str, mark: char) -> Option<String> {
     let is_digits = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
     let (sign, text) = text.split_at(usize::from(text.starts_with('-')));
@@ -21,41 +21,45 @@ pub(super) fn plain(text: &str, mark: char) -> Option<String> {
     (!is_padded && digits.len() <= DIGITS_MAX && decimals.is_none_or(is_digits)).then(|| {
         format!(
             "{sign}{digits}{}",
-            decimals.map(|it| format!(".{it}")).unwrap_or_default()
+            decimals
+                .map(|candidate| format!(".{candidate}"))
+                .unwrap_or_default()
         )
     })
 }
 
-/// How the cells of a column read with one decimal mark.
+/// The result of parsing a column's cells with one decimal mark.
 #[derive(Debug, Clone, Default)]
-struct Reading {
+struct Interpretation {
     failures: usize,
     /// Whether a cell has both a separator and the mark.
     is_certain: bool,
-    /// Whether a cell has several separators. It is no decimal number then, but may be a phone number or a list.
+    /// Whether a cell has several separators. It then cannot be a decimal, but may be a phone number or a list.
     has_several: bool,
-    /// The lines and texts of the first cell with a separator, and of the first that is no number.
+    /// The line and text of the first cell with a separator, and of the first non-numeric cell.
     grouped: Option<(usize, String)>,
     failed: Option<(usize, String)>,
 }
 
 #[derive(Debug, Clone, Default)]
-pub(super) struct Thousands([Reading; 2]);
+pub(super) struct Thousands([Interpretation; 2]);
 
 impl Thousands {
     pub(super) fn cell(&mut self, line: usize, text: &str, shown: impl Fn() -> String) {
-        for (reading, mark) in self.0.iter_mut().zip(MARKS) {
+        for (interpretation, mark) in self.0.iter_mut().zip(MARKS) {
             match plain(text, mark) {
                 Some(number) if number.len() == text.len() => {}
                 Some(_) => {
-                    reading.is_certain |= text.contains(mark);
+                    interpretation.is_certain |= text.contains(mark);
                     let whole = text.split(mark).next().unwrap_or(text);
-                    reading.has_several |= whole.matches(SEPARATORS).count() > 1;
-                    reading.grouped.get_or_insert_with(|| (line, shown()));
+                    interpretation.has_several |= whole.matches(SEPARATORS).count() > 1;
+                    interpretation
+                        .grouped
+                        .get_or_insert_with(|| (line, shown()));
                 }
                 None => {
-                    reading.failures += 1;
-                    reading.failed.get_or_insert_with(|| (line, shown()));
+                    interpretation.failures += 1;
+                    interpretation.failed.get_or_insert_with(|| (line, shown()));
                 }
             }
         }
@@ -63,19 +67,20 @@ impl Thousands {
 
     /// The decimal mark, if the column certainly has numbers with separators. `is_numeric` says that its type is known.
     pub(super) fn mark(&self, is_numeric: bool) -> Option<char> {
-        let fits =
-            |it: &Reading| it.failures == 0 && (it.is_certain || is_numeric && it.has_several);
-        let mut readings = self.0.iter().zip(MARKS);
-        readings.find_map(|(it, mark)| fits(it).then_some(mark))
+        let fits = |candidate: &Interpretation| {
+            candidate.failures == 0 && (candidate.is_certain || is_numeric && candidate.has_several)
+        };
+        let mut interpretations = self.0.iter().zip(MARKS);
+        interpretations.find_map(|(candidate, mark)| fits(candidate).then_some(mark))
     }
 
-    /// The cell that keeps the column from having such numbers, and whether it is only ambiguous.
+    /// The cell that prevents parsing the column as grouped numbers, and whether it is merely ambiguous.
     pub(super) fn obstacle(&self, failures_max: usize) -> Option<(&(usize, String), bool)> {
-        let readings = self
+        let interpretations = self
             .0
             .iter()
-            .filter(|it| it.grouped.is_some() && it.failures <= failures_max);
-        let best = readings.min_by_key(|it| it.failures)?;
+            .filter(|candidate| candidate.grouped.is_some() && candidate.failures <= failures_max);
+        let best = interpretations.min_by_key(|candidate| candidate.failures)?;
         Some((
             best.failed.as_ref().or(best.grouped.as_ref())?,
             best.failures == 0,

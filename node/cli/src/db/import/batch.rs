@@ -6,7 +6,7 @@ use orama_proto::limits::{SQL_BODY_MAX_BYTES, SQL_OPS_MAX, SQL_TRANSACTION_OPS_M
 use orama_proto::sql::{SqlOp, SqlValue};
 use orama_sql::KeyPragma;
 
-/// Most bytes of texts and values in one transaction, which is below the server's limit.
+/// The size limit of the SQL and values in one transaction, which is below the server's limit.
 const BATCH_MAX_BYTES: usize = 900 << 10;
 /// The same limit for JSON, where a character may take six bytes.
 pub(super) const BATCH_MAX_JSON_BYTES: usize = SQL_BODY_MAX_BYTES - (64 << 10);
@@ -35,17 +35,17 @@ impl std::fmt::Display for StatementPosition {
 /// The state of the foreign key pragmas in a file. They apply to the statements after them, in whatever
 /// transaction these are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(in crate::db) struct Keys {
+pub(in crate::db) struct ForeignKeys {
     /// Whether references are not checked.
     pub(super) off: bool,
     /// Whether references are checked only at the end of the transaction.
     deferred: bool,
 }
 
-impl Keys {
+impl ForeignKeys {
     /// Applies a pragma of the file.
-    pub(super) fn apply_pragma(&mut self, said: KeyPragma) {
-        match said {
+    pub(super) fn apply_pragma(&mut self, pragma: KeyPragma) {
+        match pragma {
             KeyPragma::Enforce(on) => self.off = !on,
             KeyPragma::Defer(on) => self.deferred = on,
         }
@@ -67,22 +67,22 @@ const KEYS_DEFERRED: &str = r#"{"kind":"exec","sql":"PRAGMA defer_foreign_keys=O
 pub(in crate::db) struct Batch {
     /// The JSON so far, `{"ops":[…` without its end.
     json: String,
-    /// The positions of its statements, except those that it begins with by itself.
-    pub(in crate::db) places: Vec<StatementPosition>,
-    /// How many of them count as statements of the file.
+    /// The positions of the statements, excluding the leading pragmas.
+    pub(in crate::db) positions: Vec<StatementPosition>,
+    /// The number of statements that come from the file.
     pub(super) statements: usize,
     bytes: usize,
-    /// The state of foreign keys when it began.
-    pub(super) keys: Keys,
-    /// How many statements it may have.
+    /// The foreign key state at the start of the transaction.
+    pub(super) keys: ForeignKeys,
+    /// The limit on the number of statements.
     ops_max: usize,
 }
 
 impl Batch {
-    pub(in crate::db) fn new(keys: Keys) -> Self {
+    pub(in crate::db) fn new(keys: ForeignKeys) -> Self {
         let json = keys.ops().collect::<Vec<_>>().join(",");
         Self {
-            places: Vec::new(),
+            positions: Vec::new(),
             statements: 0,
             bytes: json.len(),
             json: format!("{{\"ops\":[{json}"),
@@ -92,23 +92,23 @@ impl Batch {
     }
 
     /// A batch that must hold a whole file, and so has the server's maximum size.
-    pub(in crate::db) fn only(keys: Keys) -> Self {
+    pub(in crate::db) fn with_max_size(keys: ForeignKeys) -> Self {
         Self {
-            // Two are left for whoever notes what was done.
+            // Leave room for the two statements that record a migration.
             ops_max: SQL_TRANSACTION_OPS_MAX - 2,
             ..Self::new(keys)
         }
     }
 
     /// The number of statements that do not come from the file.
-    pub(in crate::db) fn own_ops(&self) -> usize {
+    pub(in crate::db) fn leading_pragmas(&self) -> usize {
         self.keys.ops().count()
     }
 
     /// Applies a pragma of the file after the last statement. Returns whether the next statement may be in the
     /// same transaction, because a migration should happen as a whole.
-    pub(super) fn apply_pragma(&mut self, said: KeyPragma) -> bool {
-        let op = match said {
+    pub(super) fn apply_pragma(&mut self, pragma: KeyPragma) -> bool {
+        let op = match pragma {
             // This pragma has an effect only before all statements.
             KeyPragma::Enforce(false) => return false,
             KeyPragma::Enforce(true) => KEYS_ON,
@@ -116,36 +116,36 @@ impl Batch {
             // Deferred references are checked at the end of the transaction.
             KeyPragma::Defer(false) => return true,
         };
-        let Some(last) = self.places.last().copied() else {
+        let Some(last) = self.positions.last().copied() else {
             return false;
         };
-        let room = self.takes(op, op.len());
+        let room = self.has_room_for(op, op.len());
         if room {
             self.add(op, op.len(), last);
         }
         room
     }
 
-    /// Whether there is room for a statement. One alone always fits.
-    pub(in crate::db) fn takes(&self, json: &str, bytes: usize) -> bool {
-        self.places.is_empty()
-            || (self.own_ops() + self.places.len() < self.ops_max
+    /// Whether there is room for a statement. An empty batch accepts any statement.
+    pub(in crate::db) fn has_room_for(&self, json: &str, bytes: usize) -> bool {
+        self.positions.is_empty()
+            || (self.leading_pragmas() + self.positions.len() < self.ops_max
                 && self.bytes + bytes <= BATCH_MAX_BYTES
                 && self.json.len() + json.len() < BATCH_MAX_JSON_BYTES)
     }
 
-    pub(in crate::db) fn push(&mut self, json: &str, bytes: usize, place: StatementPosition) {
+    pub(in crate::db) fn push(&mut self, json: &str, bytes: usize, position: StatementPosition) {
         self.statements += 1;
-        self.add(json, bytes, place);
+        self.add(json, bytes, position);
     }
 
-    fn add(&mut self, json: &str, bytes: usize, place: StatementPosition) {
-        if self.own_ops() + self.places.len() > 0 {
+    fn add(&mut self, json: &str, bytes: usize, position: StatementPosition) {
+        if self.leading_pragmas() + self.positions.len() > 0 {
             self.json.push(',');
         }
         self.json.push_str(json);
         self.bytes += bytes;
-        self.places.push(place);
+        self.positions.push(position);
     }
 
     /// The transaction so far.
@@ -178,8 +178,8 @@ fn value(value: &SqlValue, bytes: &mut usize) -> String {
     *bytes += VALUE_FRAME_BYTES;
     match value {
         SqlValue::Null => "null".into(),
-        SqlValue::Integer(whole) => whole.to_string(),
-        // With a point or an exponent: without one it would be an integer.
+        SqlValue::Integer(integer) => integer.to_string(),
+        // `Debug` prints a point or an exponent, without which the server would read an integer.
         SqlValue::Real(real) => format!("{real:?}"),
         SqlValue::Text(text) => {
             *bytes += text.len();
@@ -198,7 +198,7 @@ mod tests {
 
     use super::*;
 
-    const OFF: Keys = Keys {
+    const OFF: ForeignKeys = ForeignKeys {
         off: true,
         deferred: false,
     };
@@ -230,18 +230,21 @@ mod tests {
     }
 
     #[test]
-    fn transactions_have_limits() {
-        let mut batch = Batch::new(Keys::default());
-        assert!(batch.takes(&"x".repeat(5 << 20), 5 << 20), "one alone");
+    fn batch_limits_statement_count_and_size() {
+        let mut batch = Batch::new(ForeignKeys::default());
+        assert!(
+            batch.has_room_for(&"x".repeat(5 << 20), 5 << 20),
+            "an empty batch accepts any statement"
+        );
         for n in 0..SQL_OPS_MAX {
-            assert!(batch.takes("{}", 10));
+            assert!(batch.has_room_for("{}", 10));
             batch.push("{}", 10, at(n));
         }
-        assert!(!batch.takes("{}", 10));
-        let mut batch = Batch::new(Keys::default());
+        assert!(!batch.has_room_for("{}", 10));
+        let mut batch = Batch::new(ForeignKeys::default());
         batch.push("{}", BATCH_MAX_BYTES - 10, at(1));
-        assert!(batch.takes("{}", 10) && !batch.takes("{}", 11));
-        assert!(!batch.takes(&"\\u0000".repeat(700_000), 10));
+        assert!(batch.has_room_for("{}", 10) && !batch.has_room_for("{}", 11));
+        assert!(!batch.has_room_for(&"\\u0000".repeat(700_000), 10));
         batch.push("{}", 1, at(2));
         assert_eq!(batch.into_body(), b"{\"ops\":[{},{}]}");
     }
@@ -250,10 +253,10 @@ mod tests {
     fn foreign_keys_are_turned_off_first() {
         let mut batch = Batch::new(OFF);
         for n in 1..SQL_OPS_MAX {
-            assert!(batch.takes("{}", 10));
+            assert!(batch.has_room_for("{}", 10));
             batch.push("{}", 10, at(n));
         }
-        assert!(!batch.takes("{}", 10));
+        assert!(!batch.has_room_for("{}", 10));
         let mut batch = Batch::new(OFF);
         batch.push("{}", 1, at(1));
         let body = String::from_utf8(batch.into_body()).unwrap();
@@ -261,14 +264,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_said_of_foreign_keys_stays_in_the_transaction_where_it_can() {
-        let mut keys = Keys::default();
+    fn foreign_key_pragmas_stay_in_the_batch_when_possible() {
+        let mut keys = ForeignKeys::default();
         keys.apply_pragma(KeyPragma::Defer(true));
         keys.apply_pragma(KeyPragma::Enforce(false));
         let mut batch = Batch::new(keys);
         assert!(
             !batch.apply_pragma(KeyPragma::Enforce(true)),
-            "nothing is in it"
+            "the batch is empty"
         );
         batch.push("{}", 1, at(1));
         assert!(
@@ -277,7 +280,7 @@ mod tests {
         );
         assert!(!batch.apply_pragma(KeyPragma::Enforce(false)));
         assert_eq!(
-            (batch.statements, &batch.places[..]),
+            (batch.statements, &batch.positions[..]),
             (1, &[at(1), at(1)][..])
         );
         let body = String::from_utf8(batch.into_body()).unwrap();

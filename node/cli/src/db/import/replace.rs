@@ -9,7 +9,7 @@ use orama_sql::KeyPragma;
 use tokio::sync::mpsc;
 
 use super::source::{FilePart, ReadError, Source};
-use super::{AHEAD, Batch, Keys, StatementPosition, TRANSACTION, encoded};
+use super::{Batch, ForeignKeys, READ_AHEAD, StatementPosition, TRANSACTION, encoded};
 use crate::App;
 use crate::client::Client;
 use crate::db::progress::Progress;
@@ -18,7 +18,7 @@ use crate::error::CliError;
 use crate::interrupt::Interrupt;
 
 /// The table through which a dump passes long values. Its name may have a suffix.
-const PIECES: &str = "orama_import_pieces";
+const CHUNK_TABLE: &str = "orama_import_pieces";
 /// The error codes of a table that is too large for a second copy, or for one transaction.
 const TOO_LARGE: [&str; 3] = [
     "DEADLINE_EXCEEDED",
@@ -63,8 +63,8 @@ pub(super) async fn run(
     if may_be_replaced && was_gone {
         return Ok(transactions);
     }
-    let pieces = format!("DROP TABLE IF EXISTS {stage}_pieces");
-    if !(dropped.is_ok() || was_gone) || run(pieces).await.is_err() {
+    let chunks = format!("DROP TABLE IF EXISTS {stage}_pieces");
+    if !(dropped.is_ok() || was_gone) || run(chunks).await.is_err() {
         app.out.warn(format_args!(
             "staging tables may be left: drop the tables whose names begin with {stage}"
         ));
@@ -84,9 +84,9 @@ async fn load(
     statements: usize,
     interrupt: &mut Interrupt,
 ) -> Result<(Batch, usize), CliError> {
-    let (to, mut batches) = mpsc::channel(AHEAD);
+    let (sender, mut batches) = mpsc::channel(READ_AHEAD);
     let stage = stage.to_owned();
-    let reading = tokio::task::spawn_blocking(move || split(&source, &stage, &to));
+    let reading = tokio::task::spawn_blocking(move || split(&source, &stage, &sender));
     let mut progress = Progress::begin(app, "statements", statements);
     let mut transactions = 0;
     loop {
@@ -96,7 +96,7 @@ async fn load(
             batch = batches.recv() => batch,
         };
         let Some(batch) = batch else { break };
-        let reached = batch.places.last().map_or(0, |last| last.number);
+        let reached = batch.positions.last().map_or(0, |last| last.number);
         send(client, batch).await?;
         transactions += 1;
         progress.reached(app, reached);
@@ -112,38 +112,38 @@ async fn send(client: &Client, batch: Batch) -> Result<(), CliError> {
     sent.await.map(drop)
 }
 
-/// Sends the rows of a dump to the staging table. Returns all its other statements as one transaction, with a copy of
-/// the staged rows in the place of the rows.
-fn split(source: &Source, stage: &str, to: &mpsc::Sender<Batch>) -> Result<Batch, ReadError> {
-    let mut keys = Keys::default();
+/// Sends the rows of a dump to the staging table. Returns the dump's other statements as one transaction, which copies
+/// the staged rows where the dump inserted them.
+fn split(source: &Source, stage: &str, sender: &mpsc::Sender<Batch>) -> Result<Batch, ReadError> {
+    let mut keys = ForeignKeys::default();
     // Otherwise dropping the live table would cascade to other tables.
     keys.apply_pragma(KeyPragma::Enforce(false));
-    let mut swap = Batch::only(keys);
+    let mut swap = Batch::with_max_size(keys);
     let mut add_to_swap = |op: &SqlOp| {
         let (json, bytes) = encoded(op);
         swap.push(&json, bytes, StatementPosition::default());
     };
-    let mut batch = Batch::new(Keys::default());
-    let mut add_to_stage = |op: &SqlOp, place: StatementPosition| -> Result<(), ReadError> {
+    let mut batch = Batch::new(ForeignKeys::default());
+    let mut add_to_stage = |op: &SqlOp, position: StatementPosition| -> Result<(), ReadError> {
         let (json, bytes) = encoded(op);
-        if !batch.takes(&json, bytes) {
-            let full = std::mem::replace(&mut batch, Batch::new(Keys::default()));
-            to.blocking_send(full).map_err(|_| ReadError::Closed)?;
+        if !batch.has_room_for(&json, bytes) {
+            let full = std::mem::replace(&mut batch, Batch::new(ForeignKeys::default()));
+            sender.blocking_send(full).map_err(|_| ReadError::Closed)?;
         }
-        batch.push(&json, bytes, place);
+        batch.push(&json, bytes, position);
         Ok(())
     };
-    let own_pieces = format!("{stage}_pieces");
-    let (mut pieces, mut has_rows) = (None::<String>, false);
+    let staged_chunks = format!("{stage}_pieces");
+    let (mut chunks, mut has_rows) = (None::<String>, false);
     source.each(|part| {
-        let FilePart::Statement(place, mut op) = part else {
+        let FilePart::Statement(position, mut op) = part else {
             return Ok(());
         };
         // The first two statements drop and create the table itself, whatever its name is.
-        if let Some(name) = pieces_table(&op.sql).filter(|_| place.number > 2) {
-            let name = pieces.insert(name.to_owned());
-            op.sql = op.sql.replacen(name.as_str(), &own_pieces, 1);
-            return add_to_stage(&op, place);
+        if let Some(name) = chunk_table(&op.sql).filter(|_| position.number > 2) {
+            let name = chunks.insert(name.to_owned());
+            op.sql = op.sql.replacen(name.as_str(), &staged_chunks, 1);
+            return add_to_stage(&op, position);
         }
         let Some((table, columns, values)) = row_parts(&op.sql) else {
             add_to_swap(&op);
@@ -152,25 +152,25 @@ fn split(source: &Source, stage: &str, to: &mpsc::Sender<Batch>) -> Result<Batch
         if !has_rows {
             has_rows = true;
             // Columns without a type store every value unchanged.
-            add_to_stage(&plain(format!("CREATE TABLE {stage}{columns}")), place)?;
+            add_to_stage(&plain(format!("CREATE TABLE {stage}{columns}")), position)?;
             add_to_swap(&plain(format!(
                 "INSERT INTO {table}{columns} SELECT * FROM {stage}"
             )));
         }
-        // The values are arguments, so no text of a user is in this part.
-        let values = match &pieces {
-            Some(name) => values.replace(name.as_str(), &own_pieces),
+        // The values are bound as arguments, so this part holds no user text.
+        let values = match &chunks {
+            Some(name) => values.replace(name.as_str(), &staged_chunks),
             None => values.to_owned(),
         };
         op.sql = format!("INSERT INTO {stage}{values}");
-        add_to_stage(&op, place)
+        add_to_stage(&op, position)
     })?;
     if !has_rows {
         let create = plain(format!("CREATE TABLE {stage}(unused)"));
         add_to_stage(&create, StatementPosition::default())?;
     }
     add_to_swap(&plain(format!("DROP TABLE {stage}")));
-    to.blocking_send(batch).map_err(|_| ReadError::Closed)?;
+    sender.blocking_send(batch).map_err(|_| ReadError::Closed)?;
     Ok(swap)
 }
 
@@ -179,8 +179,8 @@ fn plain(sql: String) -> SqlOp {
     SqlOp { kind, sql, args }
 }
 
-/// The name of the table of pieces, if a statement of a dump is about that table.
-fn pieces_table(sql: &str) -> Option<&str> {
+/// The name of the chunk table, if this statement of a dump uses that table.
+fn chunk_table(sql: &str) -> Option<&str> {
     let verbs = [
         "CREATE TABLE ",
         "INSERT INTO ",
@@ -189,7 +189,7 @@ fn pieces_table(sql: &str) -> Option<&str> {
     ];
     let rest = verbs.iter().find_map(|verb| sql.strip_prefix(verb))?;
     let name = rest.split('(').next()?;
-    name.starts_with(PIECES).then_some(name)
+    name.starts_with(CHUNK_TABLE).then_some(name)
 }
 
 /// Splits a row of a dump, `INSERT INTO "table"("columns") VALUES(…)`, before and after its column list.

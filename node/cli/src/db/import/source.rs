@@ -13,21 +13,21 @@ use orama_sql::{
 };
 use tokio::sync::mpsc;
 
-use super::batch::{BATCH_MAX_JSON_BYTES, Batch, Keys, StatementPosition, encoded};
+use super::batch::{BATCH_MAX_JSON_BYTES, Batch, ForeignKeys, StatementPosition, encoded};
 use crate::db::csv_import::quoted;
 use crate::db::line_ends;
 use crate::error::CliError;
 use crate::prompt::file_bytes;
 use crate::text::{CODE_PAGE, into_text};
 
-/// Largest file of SQL, which is read as a whole.
+/// The size limit of an SQL file, which is read into memory.
 const SQL_FILE_MAX_BYTES: usize = 1 << 30;
 /// The beginning of every SQLite file, unless it is encrypted.
 const MAGIC: &[u8; 16] = b"SQLite format 3\0";
 /// The beginning of dumps by the sqlite3 shell.
 const DUMP: &str = "PRAGMA foreign_keys=OFF;";
 /// Statements that cannot be in a transaction, by their first word.
-const REFUSED: [&str; 6] = [
+const UNSUPPORTED: [&str; 6] = [
     "attach",
     "detach",
     "vacuum",
@@ -36,7 +36,7 @@ const REFUSED: [&str; 6] = [
     "rollback",
 ];
 
-const TOO_MUCH: &str = "the migration exceeds the size of one transaction here: split the file, and load data with \
+const TOO_LARGE: &str = "the migration exceeds the size of one transaction here: split the file, and load data with \
     `orama db import`";
 
 const SHELL_DUMP: &str = "only a complete dump of the sqlite3 shell, up to its COMMIT, may write the schema table: \
@@ -56,9 +56,9 @@ impl Kind {
     ///
     /// # Errors
     /// For another extension.
-    pub(in crate::db) fn of(file: &Path) -> Result<Self, CliError> {
-        let ending = file.extension().and_then(|e| e.to_str()).unwrap_or("");
-        match ending.to_ascii_lowercase().as_str() {
+    pub(in crate::db) fn from_extension(file: &Path) -> Result<Self, CliError> {
+        let extension = file.extension().and_then(|e| e.to_str()).unwrap_or("");
+        match extension.to_ascii_lowercase().as_str() {
             "sql" => Ok(Self::Sql),
             "db" | "sqlite" | "sqlite3" => Ok(Self::Database),
             _ => Err(CliError::Usage(format!(
@@ -87,13 +87,13 @@ pub(super) enum ReadError {
 pub(super) struct FileSummary {
     pub(super) statements: usize,
     /// Statements that are left out, such as BEGIN and COMMIT.
-    pub(super) framed: usize,
+    pub(super) skipped: usize,
 }
 
 /// The next part of a file.
 pub(super) enum FilePart {
     Statement(StatementPosition, SqlOp),
-    Keys(KeyPragma),
+    ForeignKeys(KeyPragma),
 }
 
 /// The only table to import from an SQLite file.
@@ -106,7 +106,7 @@ pub(super) struct OneTable {
 /// An open file.
 pub(super) enum Source {
     Sql(String),
-    /// The database at the moment when it was opened, whatever is written to it meanwhile.
+    /// A snapshot of the database, taken when it was opened.
     Database(Box<Dump>, Option<OneTable>),
 }
 
@@ -114,20 +114,20 @@ impl Source {
     /// Opens a file. This blocks until all of it is read.
     ///
     /// # Errors
-    /// When the file cannot be read, or has another format than its name says.
+    /// When the file cannot be read, or its format does not match its extension.
     pub(super) fn open(
         file: &Path,
         encoding: Option<&'static Encoding>,
         table: Option<OneTable>,
     ) -> Result<Self, CliError> {
-        let kind = Kind::of(file)?;
+        let kind = Kind::from_extension(file)?;
         let meta = std::fs::metadata(file).map_err(CliError::file("cannot read", file))?;
-        let refused = |why: String| Err(CliError::Failed(format!("{}: {why}", file.display())));
+        let rejected = |why: String| Err(CliError::Failed(format!("{}: {why}", file.display())));
         if meta.is_dir() {
-            return refused("it is a directory".into());
+            return rejected("it is a directory".into());
         }
         let mut head = Vec::new();
-        // Opening what is no file, such as a pipe, would take its beginning away.
+        // Reading the header of a pipe would consume it.
         if meta.is_file() {
             std::fs::File::open(file)
                 .and_then(|file| file.take(MAGIC.len() as u64).read_to_end(&mut head))
@@ -135,7 +135,7 @@ impl Source {
         }
         match kind {
             Kind::Sql if head == MAGIC => {
-                refused("it is an SQLite database; give it a name that ends in .db".into())
+                rejected("it is an SQLite database; give it a name that ends in .db".into())
             }
             Kind::Sql => {
                 let bytes = file_bytes(file, SQL_FILE_MAX_BYTES)?;
@@ -143,24 +143,24 @@ impl Source {
                     Ok(Ok(text)) if is_dump_with_virtual_tables(&text) => {
                         match Dump::of_shell_dump(&text) {
                             Ok(dump) => Ok(Self::Database(Box::new(dump), None)),
-                            Err(error) => refused(error.to_string()),
+                            Err(error) => rejected(error.to_string()),
                         }
                     }
                     Ok(Ok(text)) => Ok(Self::Sql(text)),
-                    Ok(Err(error)) => refused(error.to_string()),
-                    Err(error) => refused(format!("{error}; {CODE_PAGE}")),
+                    Ok(Err(error)) => rejected(error.to_string()),
+                    Err(error) => rejected(format!("{error}; {CODE_PAGE}")),
                 }
             }
             Kind::Database if head.is_empty() => {
-                refused("it is empty; an SQLite database has a header".into())
+                rejected("it is empty; an SQLite database has a header".into())
             }
-            Kind::Database if head != MAGIC => refused(
+            Kind::Database if head != MAGIC => rejected(
                 "it is not an SQLite database, or it is encrypted; SQL text needs a name that ends in .sql"
                     .into(),
             ),
             Kind::Database => match Dump::open_selected(file, table.as_ref().map(|table| table.name.as_str())) {
                 Ok(dump) => Ok(Self::Database(Box::new(dump), table)),
-                Err(error) => refused(error.to_string()),
+                Err(error) => rejected(error.to_string()),
             },
         }
     }
@@ -182,89 +182,94 @@ impl Source {
     /// When something in the file cannot be imported.
     pub(super) fn check(&self) -> Result<FileSummary, ReadError> {
         let mut statements = 0;
-        let framed = self.each(|step| match step {
-            FilePart::Statement(place, op) => {
-                statements = place.number;
-                checked(place, &op).map(drop)
+        let skipped = self.each(|step| match step {
+            FilePart::Statement(position, op) => {
+                statements = position.number;
+                encode_checked(position, &op).map(drop)
             }
-            FilePart::Keys(_) => Ok(()),
+            FilePart::ForeignKeys(_) => Ok(()),
         })?;
-        Ok(FileSummary { statements, framed })
+        Ok(FileSummary {
+            statements,
+            skipped,
+        })
     }
 
-    /// Sends the statements in transactions, from this one on. Foreign keys are off for an SQLite file, because
-    /// its rows are in no order that would satisfy them. A file of SQL sets them itself.
+    /// Sends the statements in transactions, starting at number `from`. Foreign keys are off for an SQLite file,
+    /// because its rows are not in dependency order. An SQL file sets them itself.
     ///
     /// # Errors
     /// When the file cannot be read, or the receiver has ended.
-    pub(super) fn read(&self, from: usize, to: &mpsc::Sender<Batch>) -> Result<(), ReadError> {
-        let mut keys = Keys::default();
+    pub(super) fn read(&self, from: usize, sender: &mpsc::Sender<Batch>) -> Result<(), ReadError> {
+        let mut keys = ForeignKeys::default();
         let mut batch = Batch::new(keys);
         let next = |batch: &mut Batch, keys| {
-            to.blocking_send(std::mem::replace(batch, Batch::new(keys)))
+            sender
+                .blocking_send(std::mem::replace(batch, Batch::new(keys)))
                 .map_err(|_| ReadError::Closed)
         };
         self.each(|step| {
-            let (place, op) = match step {
-                FilePart::Statement(place, _) if place.number < from => return Ok(()),
-                FilePart::Statement(place, op) => (place, op),
-                FilePart::Keys(said) => {
-                    keys.apply_pragma(said);
-                    return match batch.apply_pragma(said) {
+            let (position, op) = match step {
+                FilePart::Statement(position, _) if position.number < from => return Ok(()),
+                FilePart::Statement(position, op) => (position, op),
+                FilePart::ForeignKeys(pragma) => {
+                    keys.apply_pragma(pragma);
+                    return match batch.apply_pragma(pragma) {
                         true => Ok(()),
                         false => next(&mut batch, keys),
                     };
                 }
             };
-            let (json, bytes) = checked(place, &op)?;
-            // An index has more steps in a transaction of its own. Statements that somebody wrote stay together.
+            let (json, bytes) = encode_checked(position, &op)?;
+            // An index build gets a higher step limit in its own transaction. Hand-written scripts are not split.
             let alone = self.is_dump() && builds_index(&op.sql);
-            if !batch.takes(&json, bytes) || (alone && !batch.places.is_empty()) {
+            if !batch.has_room_for(&json, bytes) || (alone && !batch.positions.is_empty()) {
                 next(&mut batch, keys)?;
             }
-            batch.push(&json, bytes, place);
+            batch.push(&json, bytes, position);
             match alone {
                 true => next(&mut batch, keys),
                 false => Ok(()),
             }
         })?;
-        to.blocking_send(batch).map_err(|_| ReadError::Closed)
+        sender.blocking_send(batch).map_err(|_| ReadError::Closed)
     }
 
-    /// All statements as one transaction. Where the file turns foreign keys off somewhere, they are off from the
-    /// beginning: later it has no effect.
+    /// Reads all statements as one transaction. If the file turns foreign keys off anywhere, they are off from the
+    /// start, because the pragma has no effect later.
     ///
     /// # Errors
     /// When something cannot be imported, or does not fit into one transaction.
     pub(super) fn read_whole(&self) -> Result<Batch, ReadError> {
-        let (mut keys, mut begun) = (Keys::default(), false);
+        let (mut keys, mut begun) = (ForeignKeys::default(), false);
         self.each(|step| {
             match step {
                 FilePart::Statement(..) => begun = true,
-                FilePart::Keys(said) if !begun || said == KeyPragma::Enforce(false) => {
-                    keys.apply_pragma(said);
+                FilePart::ForeignKeys(pragma) if !begun || pragma == KeyPragma::Enforce(false) => {
+                    keys.apply_pragma(pragma);
                 }
-                FilePart::Keys(_) => {}
+                FilePart::ForeignKeys(_) => {}
             }
             Ok(())
         })?;
-        let mut batch = Batch::only(keys);
-        let too_much = |place| Err(ReadError::Rejected(place, TOO_MUCH.into()));
+        let mut batch = Batch::with_max_size(keys);
+        let too_large = |position| Err(ReadError::Rejected(position, TOO_LARGE.into()));
         self.each(|step| {
             match step {
-                FilePart::Keys(said) => {
-                    let has_room = batch.apply_pragma(said) || said == KeyPragma::Enforce(false);
-                    // Before the first statement, the transaction begins with it.
-                    if let (false, Some(last)) = (has_room, batch.places.last()) {
-                        return too_much(*last);
+                FilePart::ForeignKeys(pragma) => {
+                    let has_room =
+                        batch.apply_pragma(pragma) || pragma == KeyPragma::Enforce(false);
+                    // A pragma before the first statement is already part of `keys`.
+                    if let (false, Some(last)) = (has_room, batch.positions.last()) {
+                        return too_large(*last);
                     }
                 }
-                FilePart::Statement(place, op) => {
-                    let (json, bytes) = checked(place, &op)?;
-                    if !batch.takes(&json, bytes) {
-                        return too_much(place);
+                FilePart::Statement(position, op) => {
+                    let (json, bytes) = encode_checked(position, &op)?;
+                    if !batch.has_room_for(&json, bytes) {
+                        return too_large(position);
                     }
-                    batch.push(&json, bytes, place);
+                    batch.push(&json, bytes, position);
                 }
             }
             Ok(())
@@ -272,61 +277,61 @@ impl Source {
         Ok(batch)
     }
 
-    /// Passes on all statements in order. Returns how many were left out.
+    /// Visits all statements in order. Returns how many were skipped.
     pub(super) fn each(
         &self,
         mut take: impl FnMut(FilePart) -> Result<(), ReadError>,
     ) -> Result<usize, ReadError> {
         let mut number = 0;
-        let mut framed = 0;
+        let mut skipped = 0;
         match self {
             Self::Sql(text) => {
                 let is_dump = self.is_dump();
-                for piece in sql_pieces(text) {
-                    if let Some(said) = KeyPragma::of(piece.sql) {
-                        take(FilePart::Keys(said))?;
+                for parsed in sql_pieces(text) {
+                    if let Some(pragma) = KeyPragma::of(parsed.sql) {
+                        take(FilePart::ForeignKeys(pragma))?;
                         continue;
                     }
-                    if piece.is_dump_frame() {
-                        framed += 1;
+                    if parsed.is_dump_frame() {
+                        skipped += 1;
                         continue;
                     }
                     number += 1;
-                    let line = Some(piece.line);
-                    let place = StatementPosition { number, line };
-                    let op = match is_dump && resets_counters(&piece) {
-                        true => shortened(&reset_of_its_counters(text)),
-                        false => of_piece(&piece),
+                    let line = Some(parsed.line);
+                    let position = StatementPosition { number, line };
+                    let op = match is_dump && resets_counters(&parsed) {
+                        true => bounded_op(&reset_dumped_counters(text)),
+                        false => import_op(&parsed),
                     };
-                    let op = op.map_err(|why| ReadError::Rejected(place, why))?;
-                    take(FilePart::Statement(place, op))?;
+                    let op = op.map_err(|why| ReadError::Rejected(position, why))?;
+                    take(FilePart::Statement(position, op))?;
                 }
             }
             Self::Database(dump, table) => {
-                take(FilePart::Keys(KeyPragma::Enforce(false)))?;
+                take(FilePart::ForeignKeys(KeyPragma::Enforce(false)))?;
                 // With foreign keys off, the drop does not cascade to other tables.
                 if let Some(table) = table.as_ref().filter(|table| table.replace) {
                     number += 1;
-                    let place = StatementPosition { number, line: None };
-                    let op = shortened(&format!("DROP TABLE IF EXISTS {}", quoted(&table.name)));
-                    let op = op.map_err(|why| ReadError::Rejected(place, why))?;
-                    take(FilePart::Statement(place, op))?;
+                    let position = StatementPosition { number, line: None };
+                    let op = bounded_op(&format!("DROP TABLE IF EXISTS {}", quoted(&table.name)));
+                    let op = op.map_err(|why| ReadError::Rejected(position, why))?;
+                    take(FilePart::Statement(position, op))?;
                 }
                 dump.each::<ReadError>(|statement| {
                     number += 1;
-                    let place = StatementPosition { number, line: None };
-                    // JSON has no word for infinity, SQL has a number for it.
+                    let position = StatementPosition { number, line: None };
+                    // JSON cannot represent infinity, so it is sent as an SQL literal.
                     let op = if statement.args().iter().all(is_finite) {
                         statement.into_op()
                     } else {
-                        shortened(&statement.to_sql())
-                            .map_err(|why| ReadError::Rejected(place, why))?
+                        bounded_op(&statement.to_sql())
+                            .map_err(|why| ReadError::Rejected(position, why))?
                     };
-                    take(FilePart::Statement(place, op))
+                    take(FilePart::Statement(position, op))
                 })?;
             }
         }
-        Ok(framed)
+        Ok(skipped)
     }
 }
 
@@ -335,26 +340,31 @@ fn is_finite(value: &SqlValue) -> bool {
 }
 
 /// A statement as JSON with its size, if it fits into one transaction.
-fn checked(place: StatementPosition, op: &SqlOp) -> Result<(String, usize), ReadError> {
+fn encode_checked(position: StatementPosition, op: &SqlOp) -> Result<(String, usize), ReadError> {
     let (json, bytes) = encoded(op);
-    let what = match table_of(&op.sql) {
+    let subject = match table_of(&op.sql) {
         Some(table) => format!("the row of table {table}"),
         None => "the statement".to_owned(),
     };
-    let refused = |why: String| Err(ReadError::Rejected(place, format!("{what} has {why}")));
+    let rejected = |why: String| {
+        Err(ReadError::Rejected(
+            position,
+            format!("{subject} has {why}"),
+        ))
+    };
     if op.sql.len() > SQL_STATEMENT_MAX_BYTES {
-        return refused(too_long(op.sql.len(), SQL_STATEMENT_MAX_BYTES));
+        return rejected(too_long(op.sql.len(), SQL_STATEMENT_MAX_BYTES));
     }
     if bytes > SQL_REQUEST_MAX_BYTES {
-        return refused(too_long(bytes, SQL_REQUEST_MAX_BYTES));
+        return rejected(too_long(bytes, SQL_REQUEST_MAX_BYTES));
     }
     if json.len() > BATCH_MAX_JSON_BYTES {
         let why = too_long(json.len(), BATCH_MAX_JSON_BYTES);
-        return refused(format!("control characters, and as JSON {why}"));
+        return rejected(format!("control characters, and as JSON {why}"));
     }
     if op.args.len() > SQL_PARAMETERS_MAX {
         let args = op.args.len();
-        return refused(format!("{args} values, the limit is {SQL_PARAMETERS_MAX}"));
+        return rejected(format!("{args} values, the limit is {SQL_PARAMETERS_MAX}"));
     }
     Ok((json, bytes))
 }
@@ -365,17 +375,17 @@ fn too_long(bytes: usize, limit: usize) -> String {
 
 /// Whether a statement resets the AUTOINCREMENT counters of all tables. Dumps of the sqlite3 shell do that,
 /// because they are made for an empty database.
-fn resets_counters(piece: &SqlPiece<'_>) -> bool {
-    is(piece, &["delete", "from", "sqlite_sequence"], 4)
+fn resets_counters(parsed: &SqlPiece<'_>) -> bool {
+    starts_with_words(parsed, &["delete", "from", "sqlite_sequence"], 4)
 }
 
 /// Resets only the counters that the file sets.
-fn reset_of_its_counters(text: &str) -> String {
+fn reset_dumped_counters(text: &str) -> String {
     let sets = ["insert", "into", "sqlite_sequence", "values"];
     let names: Vec<&str> = sql_pieces(text)
-        .filter(|piece| is(piece, &sets, sets.len()))
-        .filter_map(|piece| {
-            let (_, values) = piece.sql.split_once('(')?;
+        .filter(|parsed| starts_with_words(parsed, &sets, sets.len()))
+        .filter_map(|parsed| {
+            let (_, values) = parsed.sql.split_once('(')?;
             values.rsplit_once(',').map(|(name, _)| name)
         })
         .collect();
@@ -386,23 +396,27 @@ fn reset_of_its_counters(text: &str) -> String {
 }
 
 /// The sqlite3 shell dumps a virtual table as a row of the schema, followed by its shadow tables.
-fn writes_schema(piece: &SqlPiece<'_>) -> bool {
-    let writes = |table| is(piece, &["insert", "into", table], 3);
+fn writes_schema(parsed: &SqlPiece<'_>) -> bool {
+    let writes = |table| starts_with_words(parsed, &["insert", "into", table], 3);
     writes("sqlite_schema") || writes("sqlite_master")
 }
 
 /// Whether a text is a complete dump of the sqlite3 shell with a virtual table. A failed dump ends with ROLLBACK.
 fn is_dump_with_virtual_tables(text: &str) -> bool {
-    let mut pieces = sql_pieces(text);
-    let first = pieces.next().and_then(|piece| KeyPragma::of(piece.sql));
+    let mut statements = sql_pieces(text);
+    let first = statements
+        .next()
+        .and_then(|parsed| KeyPragma::of(parsed.sql));
     first == Some(KeyPragma::Enforce(false))
-        && pieces.any(|piece| writes_schema(&piece))
-        && pieces.last().is_some_and(|last| is(&last, &["commit"], 1))
+        && statements.any(|parsed| writes_schema(&parsed))
+        && statements
+            .last()
+            .is_some_and(|last| starts_with_words(&last, &["commit"], 1))
 }
 
 /// Whether a statement begins with these words.
-fn is(piece: &SqlPiece<'_>, words: &[&str], most: usize) -> bool {
-    let found: Vec<&str> = piece.words(most).collect();
+fn starts_with_words(parsed: &SqlPiece<'_>, words: &[&str], words_max: usize) -> bool {
+    let found: Vec<&str> = parsed.words(words_max).collect();
     found.len() == words.len()
         && found
             .iter()
@@ -410,32 +424,36 @@ fn is(piece: &SqlPiece<'_>, words: &[&str], most: usize) -> bool {
             .all(|(a, b)| a.eq_ignore_ascii_case(b))
 }
 
-/// A statement of a file of SQL, or why it cannot be imported.
-fn of_piece(piece: &SqlPiece<'_>) -> Result<SqlOp, String> {
-    if piece.sql.starts_with('.') {
+/// Converts a statement of an SQL file, or says why it cannot be imported.
+fn import_op(parsed: &SqlPiece<'_>) -> Result<SqlOp, String> {
+    if parsed.sql.starts_with('.') {
         return Err("commands of the sqlite3 shell are not SQL".into());
     }
-    let first = piece.words(1).next().unwrap_or_default();
-    if REFUSED.iter().any(|word| word.eq_ignore_ascii_case(first)) {
+    let first = parsed.words(1).next().unwrap_or_default();
+    if UNSUPPORTED
+        .iter()
+        .any(|word| word.eq_ignore_ascii_case(first))
+    {
         return Err(format!(
             "{} cannot be imported: an import has its own transactions, in one database",
             first.to_ascii_uppercase()
         ));
     }
-    if is(piece, &["create", "virtual", "table"], 3) && !is_search_table(piece.sql) {
+    if starts_with_words(parsed, &["create", "virtual", "table"], 3) && !is_search_table(parsed.sql)
+    {
         return Err("virtual tables other than fts5 and fts5vocab are not supported".into());
     }
-    if writes_schema(piece) {
+    if writes_schema(parsed) {
         return Err(SHELL_DUMP.into());
     }
-    match refused_pragma(piece.sql) {
+    match refused_pragma(parsed.sql) {
         Some(why) => Err(why),
-        None => shortened(piece.sql),
+        None => bounded_op(parsed.sql),
     }
 }
 
-/// A statement. If it is too long, its long values become arguments.
-fn shortened(sql: &str) -> Result<SqlOp, String> {
+/// Builds an operation. If the statement is too long, its long values become arguments.
+fn bounded_op(sql: &str) -> Result<SqlOp, String> {
     let (sql, args) = if sql.len() <= SQL_STATEMENT_MAX_BYTES {
         (sql.to_owned(), Vec::new())
     } else {
@@ -461,16 +479,16 @@ fn shortened(sql: &str) -> Result<SqlOp, String> {
 fn table_of(sql: &str) -> Option<&str> {
     /// Longest name of a table in messages.
     const NAME_MAX: usize = 200;
-    let piece = sql_pieces(sql).next()?;
-    let mut words = piece.words(4);
+    let parsed = sql_pieces(sql).next()?;
+    let mut words = parsed.words(4);
     let first = words.next()?;
     if !first.eq_ignore_ascii_case("insert") && !first.eq_ignore_ascii_case("replace") {
         return None;
     }
-    // INSERT [OR what] INTO
+    // INSERT [OR conflict-action] INTO
     let into = words.find(|word| word.eq_ignore_ascii_case("into"))?;
-    let at = (into.as_ptr() as usize).checked_sub(piece.sql.as_ptr() as usize)? + into.len();
-    let rest = piece.sql.get(at..)?.trim_start();
+    let at = (into.as_ptr() as usize).checked_sub(parsed.sql.as_ptr() as usize)? + into.len();
+    let rest = parsed.sql.get(at..)?.trim_start();
     let quote = rest.chars().next()?;
     let end = match quote {
         '"' | '`' | '\'' => rest.get(1..)?.find(quote)? + 2,

@@ -11,7 +11,7 @@ use crate::error::CliError;
 use crate::prompt::next_line;
 use crate::text;
 
-/// Largest script in UTF-16, which is read as a whole.
+/// The size limit of a UTF-16 script, which is read into memory.
 const SCRIPT_MAX_BYTES: u64 = 1 << 30;
 
 #[derive(Debug, PartialEq, Eq)]
@@ -33,7 +33,7 @@ pub(super) enum Input {
         interrupt: Option<Signal>,
     },
     #[cfg(test)]
-    Given(VecDeque<Event>),
+    Scripted(VecDeque<Event>),
 }
 
 impl Input {
@@ -48,7 +48,7 @@ impl Input {
             .name("stdin".into())
             .spawn(move || {
                 let stdin = std::io::stdin().lock();
-                // Whoever types writes what the terminal writes.
+                // Terminal input needs no encoding detection.
                 let mut stdin: Box<dyn BufRead> = match terminal {
                     true => Box::new(stdin),
                     false => match text::lines(stdin, SCRIPT_MAX_BYTES) {
@@ -84,7 +84,7 @@ impl Input {
                 }
             }
             #[cfg(test)]
-            Self::Given(events) => Ok(events.pop_front().unwrap_or(Event::End)),
+            Self::Scripted(events) => Ok(events.pop_front().unwrap_or(Event::End)),
         }
     }
 
@@ -93,7 +93,7 @@ impl Input {
         match self {
             Self::Stdin { interrupt, .. } => interrupted(interrupt).await,
             #[cfg(test)]
-            Self::Given(events) => {
+            Self::Scripted(events) => {
                 if events.front() != Some(&Event::Interrupt) {
                     return std::future::pending().await;
                 }

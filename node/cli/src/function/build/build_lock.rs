@@ -14,20 +14,20 @@ pub struct BuildLock(#[allow(dead_code)] Option<File>);
 impl BuildLock {
     /// Waits until no other process builds the project. The directory itself is locked, so that no lock file is
     /// left in it. File systems without locks are not protected.
-    pub async fn of(project: &Project, out: &mut Output) -> Self {
+    pub async fn acquire(project: &Project, out: &mut Output) -> Self {
         let Ok(dir) = File::open(&project.dir) else {
             return Self(None);
         };
-        let mut told = false;
+        let mut has_announced = false;
         loop {
             match dir.try_lock() {
                 Ok(()) => return Self(Some(dir)),
                 Err(TryLockError::Error(_)) => return Self(None),
                 Err(TryLockError::WouldBlock) => {}
             }
-            if !told {
+            if !has_announced {
                 out.progress("Waiting for another build of this project...");
-                told = true;
+                has_announced = true;
             }
             tokio::time::sleep(RETRY_DELAY).await;
         }

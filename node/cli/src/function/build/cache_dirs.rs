@@ -18,22 +18,22 @@ const PACKAGES: [(&str, &str); 2] = [("GOPATH", "go"), ("CARGO_HOME", ".cargo")]
 /// Sets these cache directories for a compiler, and those for fetched packages, unless the home directory can
 /// be used.
 pub fn set_cache_dirs(command: &mut Command, caches: &[&str]) -> Result<(), CliError> {
-    let given = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty());
-    let home = given("HOME").map(PathBuf::from);
-    let in_home = |place: &str| home.as_ref().map(|home| home.join(place));
+    let variable = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty());
+    let home = variable("HOME").map(PathBuf::from);
+    let in_home = |subdir: &str| home.as_ref().map(|home| home.join(subdir));
     let has_cache =
-        |name: &&str| in_home(".cache").is_some_and(|cache| may_be_written(&cache.join(name)));
-    if given("XDG_CACHE_HOME").is_none() && !caches.iter().all(has_cache) {
+        |name: &&str| in_home(".cache").is_some_and(|cache| is_writable(&cache.join(name)));
+    if variable("XDG_CACHE_HOME").is_none() && !caches.iter().all(has_cache) {
         let cache = temporary()?.join("cache");
-        if given("GOCACHE").is_none() {
+        if variable("GOCACHE").is_none() {
             command.env("GOCACHE", cache.join("go-build"));
         }
         command.env("XDG_CACHE_HOME", cache);
     }
-    for (name, place) in PACKAGES {
-        let usable = |dir: PathBuf| dir.is_dir() || may_be_written(&dir);
-        if given(name).is_none() && !in_home(place).is_some_and(usable) {
-            command.env(name, temporary()?.join(place));
+    for (name, subdir) in PACKAGES {
+        let usable = |dir: PathBuf| dir.is_dir() || is_writable(&dir);
+        if variable(name).is_none() && !in_home(subdir).is_some_and(usable) {
+            command.env(name, temporary()?.join(subdir));
         }
     }
     Ok(())
@@ -41,16 +41,16 @@ pub fn set_cache_dirs(command: &mut Command, caches: &[&str]) -> Result<(), CliE
 
 /// The directory, or this user's temporary one if it is not writable.
 pub fn or_temporary(dir: &Path) -> PathBuf {
-    match may_be_written(dir) {
+    match is_writable(dir) {
         true => dir.to_owned(),
         false => temporary().unwrap_or_else(|_| dir.to_owned()),
     }
 }
 
 /// Whether this user can write to the directory, or create it.
-fn may_be_written(dir: &Path) -> bool {
-    let there = dir.ancestors().find(|dir| dir.exists());
-    there.is_some_and(|dir| access(dir, Access::WRITE_OK | Access::EXEC_OK).is_ok())
+fn is_writable(dir: &Path) -> bool {
+    let existing = dir.ancestors().find(|dir| dir.exists());
+    existing.is_some_and(|dir| access(dir, Access::WRITE_OK | Access::EXEC_OK).is_ok())
 }
 
 /// A temporary directory of this user only. Otherwise other users could put files there that end up in a

@@ -1,4 +1,4 @@
-//! Rust: runs cargo, and finds what it builds.
+//! Builds a Rust project with cargo and locates the resulting module.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ use tokio::process::Command;
 use super::super::super::error::CliError;
 use super::super::project::Project;
 use super::cache_dirs::set_cache_dirs;
-use super::inputs::{Inputs, Record};
+use super::inputs::{BuildRecord, Inputs};
 use super::process_group::ProcessGroup;
 
 /// The result of a build by cargo.
@@ -32,7 +32,7 @@ pub async fn build(
     project: &Project,
     program: &Path,
     part: &Path,
-    record: &Record,
+    record: &BuildRecord,
 ) -> Result<CargoBuild, CliError> {
     let (target_dir, flags) = split_target_dir(&project.manifest.build.flags);
     let mut command = cargo(project, program)?;
@@ -49,23 +49,23 @@ pub async fn build(
             own_target_dir(&target, &found.workspace_root),
         );
         // Cargo may have another directory for intermediate files.
-        if let Some(between) = found.build_directory
-            && between != found.target_directory
+        if let Some(build_dir) = found.build_directory
+            && build_dir != found.target_directory
         {
             command.env(
                 "CARGO_BUILD_BUILD_DIR",
-                own_target_dir(&between, &found.workspace_root),
+                own_target_dir(&build_dir, &found.workspace_root),
             );
         }
     }
-    if let Some((past, ended)) = record.last() {
-        date_what_looks_old(&past.inputs, ended)?;
+    if let Some((last_build, ended)) = record.last() {
+        touch_backdated_changes(&last_build.inputs, ended)?;
     }
-    // `Command::output` would take stderr, where the compiler says what is wrong.
+    // `Command::output` would capture stderr and hide the compiler's errors.
     command.stdout(Stdio::piped()).stderr(Stdio::inherit());
-    let cannot = || CliError::file("cannot run", program);
-    let (running, group) = ProcessGroup::spawn(&mut command).map_err(cannot())?;
-    let output = running.wait_with_output().await.map_err(cannot())?;
+    let io_error = || CliError::file("cannot run", program);
+    let (running, group) = ProcessGroup::spawn(&mut command).map_err(io_error())?;
+    let output = running.wait_with_output().await.map_err(io_error())?;
     group.ended();
     if !output.status.success() {
         return Err(CliError::Build(format!(
@@ -87,12 +87,12 @@ pub async fn build(
     })
 }
 
-/// The directories of other local packages that the project is made from.
-pub async fn neighbours(project: &Project, program: &Path) -> Vec<PathBuf> {
+/// The directories of the project's local path dependencies.
+pub async fn path_dependencies(project: &Project, program: &Path) -> Vec<PathBuf> {
     let found = metadata(project, program, &["--offline"]).await;
     let packages = found.map_or_else(Vec::new, |metadata| metadata.packages);
-    let local = packages.into_iter().filter(|one| one.source.is_none());
-    let dirs = local.filter_map(|one| Some(one.manifest_path.parent()?.to_owned()));
+    let local = packages.into_iter().filter(|entry| entry.source.is_none());
+    let dirs = local.filter_map(|entry| Some(entry.manifest_path.parent()?.to_owned()));
     let own = resolved(&project.dir);
     dirs.filter(|dir| resolved(dir) != own).collect()
 }
@@ -123,7 +123,7 @@ struct Package {
     manifest_path: PathBuf,
 }
 
-/// Cargo's metadata of the project; `None` if the project is wrong, which the build will report.
+/// The project's cargo metadata; `None` if the project is invalid, which the build then reports.
 async fn metadata(project: &Project, program: &Path, words: &[&str]) -> Option<Metadata> {
     let mut command = cargo(project, program).ok()?;
     command.args(["metadata", "--format-version", "1"]);
@@ -163,13 +163,13 @@ fn own_target_dir(dir: &Path, workspace: &Path) -> PathBuf {
     dir.join("orama").join(name)
 }
 
-/// An absolute path without links and `..`, also when its end does not exist yet.
+/// Canonicalizes a path whose last components may not exist yet.
 fn resolved(path: &Path) -> PathBuf {
-    let real = path.ancestors().find_map(|there| {
-        let rest = path.strip_prefix(there).ok()?;
-        // Collecting leaves out the slash that joining nothing would add.
+    let real = path.ancestors().find_map(|ancestor| {
+        let rest = path.strip_prefix(ancestor).ok()?;
+        // Collecting the components drops the trailing slash that joining an empty path adds.
         Some(
-            fs::canonicalize(there)
+            fs::canonicalize(ancestor)
                 .ok()?
                 .join(rest)
                 .components()
@@ -179,9 +179,9 @@ fn resolved(path: &Path) -> PathBuf {
     real.unwrap_or_else(|| path.to_owned())
 }
 
-/// Gives files that have changed but look old the current time, for example a restored backup. Otherwise cargo
-/// would not build them again, because it compares times.
-fn date_what_looks_old(last: &Inputs, ended: SystemTime) -> Result<(), CliError> {
+/// Touches files that changed but have an old modification time, such as a restored backup. Cargo compares times, and
+/// would not rebuild them otherwise.
+fn touch_backdated_changes(last: &Inputs, ended: SystemTime) -> Result<(), CliError> {
     for (path, content) in &last.files {
         let Ok(modified) = fs::metadata(path).and_then(|file| file.modified()) else {
             continue;
@@ -231,7 +231,7 @@ fn artifact(messages: &[u8], dir: &Path) -> Option<(PathBuf, bool)> {
         }
     }
     match found.as_slice() {
-        [one] => Some(one.clone()),
+        [entry] => Some(entry.clone()),
         _ => None,
     }
 }
@@ -242,7 +242,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn the_package_s_own_module_is_found_in_cargo_s_messages() {
+    fn module_path_is_read_from_cargo_messages() {
         let dir = tempfile::tempdir().unwrap();
         let manifest = dir.path().join("Cargo.toml");
         fs::write(&manifest, "").unwrap();
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn names_with_spaces_are_found_in_a_rule() {
+    fn dependency_file_may_have_paths_with_spaces() {
         let files = prerequisites("/t/my\\ f.wasm: /a/x.rs /a/my\\ words.txt\n");
         assert_eq!(files, [Path::new("/a/x.rs"), Path::new("/a/my words.txt")]);
     }

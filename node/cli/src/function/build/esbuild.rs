@@ -77,12 +77,12 @@ pub async fn bundle(project: &Project, entry: &str, reason: &str) -> Result<Bund
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::inherit());
-    let lacks = |what: &str, hint: String| CliError::Toolchain {
-        message: format!("{reason}\nbundling needs {what}"),
+    let missing_tool = |tool: &str, hint: String| CliError::Toolchain {
+        message: format!("{reason}\nbundling needs {tool}"),
         hint,
     };
     let (child, group) = ProcessGroup::spawn(&mut command).map_err(|e| match e.kind() {
-        ErrorKind::NotFound => lacks(
+        ErrorKind::NotFound => missing_tool(
             "Node.js, which is not on PATH",
             "install Node.js 20 or newer from https://nodejs.org".into(),
         ),
@@ -118,7 +118,7 @@ pub async fn bundle(project: &Project, entry: &str, reason: &str) -> Result<Bund
                     message: "the script or one of its packages uses Node's streams, which need readable-stream".into(),
                     hint,
                 },
-                false => lacks("packages that are not installed", hint),
+                false => missing_tool("packages that are not installed", hint),
             })
         }
         Err(e) => Err(CliError::Build(format!(

@@ -15,9 +15,9 @@ use super::super::project::{Project, exports};
 use super::super::toolchain::{Tool, go_version};
 use super::cache_dirs::set_cache_dirs;
 use super::inputs::Inputs;
-use super::{BUILT_MAX_BYTES, finish};
+use super::{BUILT_MAX_BYTES, run_compiler};
 
-/// The first TinyGo that makes modules which are called several times.
+/// The first TinyGo version that builds WASI reactors, whose exports can be called repeatedly.
 const REACTORS_SINCE: (u32, u32) = (0, 34);
 
 /// A compiler of Go packages.
@@ -41,7 +41,7 @@ impl<'a> Compiler<'a> {
     }
 
     /// The compiler, if the tool is Go or TinyGo.
-    pub fn of(tool: &'a Tool) -> Option<Self> {
+    pub fn for_tool(tool: &'a Tool) -> Option<Self> {
         match tool {
             Tool::TinyGo(program) => Some(Self::tinygo(program)),
             Tool::Go(program) => Some(Self::go(program)),
@@ -63,7 +63,7 @@ impl<'a> Compiler<'a> {
         command.args(["build", "-o", part]);
         let name = if self.tiny {
             out.progress(format_args!("  with TinyGo ({})", self.program.display()));
-            // TinyGo optimises for size unless it is told otherwise. Flags of the project come later, and win.
+            // TinyGo optimises for size by default. The project's flags come later and override these.
             command.args(["-target", "wasi", "-opt=2", "-no-debug"]);
             "tinygo"
         } else {
@@ -72,8 +72,7 @@ impl<'a> Compiler<'a> {
                 "  with {version} ({})",
                 self.program.display()
             ));
-            // Without paths and revisions in it, the same source is the same
-            // module on every machine, under the same content id.
+            // Without embedded paths and revisions, the build is reproducible and has the same content id everywhere.
             command.args(["-trimpath", "-buildvcs=false", "-ldflags=-s -w"]);
             "go"
         };
@@ -82,9 +81,9 @@ impl<'a> Compiler<'a> {
             self.expect_reactors(project, "ws_persistent: true").await?;
             // A module that is called several times must not exit after `main`.
             command.arg("-buildmode=c-shared");
-            return finish(project, &mut command, name).await;
+            return run_compiler(project, &mut command, name).await;
         }
-        finish(project, &mut command, name).await?;
+        run_compiler(project, &mut command, name).await?;
         // A module that exports `handle` must be built as a reactor. Otherwise it also exports `_start`, `handle` is
         // never called, and an empty `main` returns nothing.
         let bytes = file_bytes(&project.dir.join(part), BUILT_MAX_BYTES)?;
@@ -92,7 +91,7 @@ impl<'a> Compiler<'a> {
             out.progress("  it exports `handle`: a reactor");
             self.expect_reactors(project, "an exported `handle`")
                 .await?;
-            finish(project, command.arg("-buildmode=c-shared"), name).await?;
+            run_compiler(project, command.arg("-buildmode=c-shared"), name).await?;
             let bytes = file_bytes(&project.dir.join(part), BUILT_MAX_BYTES)?;
             if !exports(&bytes, "malloc") && !exports(&bytes, "orama_alloc") {
                 out.warn("it exports no `malloc`, so `handle` gets no input; the package orama/fn has one: import _ \"orama/fn\"");
@@ -101,21 +100,22 @@ impl<'a> Compiler<'a> {
         Ok(())
     }
 
-    /// Checks that the compiler makes modules that are called several times. An older TinyGo would print all its
-    /// flags.
-    async fn expect_reactors(self, project: &Project, wanted_by: &str) -> Result<(), CliError> {
+    /// Checks that the compiler can build reactors. An older TinyGo would only print its usage text.
+    async fn expect_reactors(self, project: &Project, required_by: &str) -> Result<(), CliError> {
         if !self.tiny {
             return Ok(());
         }
-        let said = self.ask(self.program, project, &["version"]).await;
-        let said = String::from_utf8(said.unwrap_or_default()).unwrap_or_default();
-        let version = said.split_whitespace().nth(2).unwrap_or_default();
+        let output = self
+            .capture_output(self.program, project, &["version"])
+            .await;
+        let output = String::from_utf8(output.unwrap_or_default()).unwrap_or_default();
+        let version = output.split_whitespace().nth(2).unwrap_or_default();
         let mut numbers = version.split('.').map(str::parse::<u32>);
         match (numbers.next(), numbers.next()) {
             (Some(Ok(major)), Some(Ok(minor))) if (major, minor) < REACTORS_SINCE => {
                 let (major, minor) = REACTORS_SINCE;
                 Err(CliError::Build(format!(
-                    "{wanted_by} needs TinyGo {major}.{minor} or newer, and this is {version}; with \
+                    "{required_by} needs TinyGo {major}.{minor} or newer, and this is {version}; with \
                      `build: {{language: go}}` in function.yaml, Go 1.24 or newer compiles it"
                 )))
             }
@@ -123,8 +123,8 @@ impl<'a> Compiler<'a> {
         }
     }
 
-    /// The inputs of the project's module. `None` when they are not completely known: the project is wrong, or
-    /// some file refers to others that nobody lists.
+    /// The inputs of the project's module. Returns `None` if the project is invalid, or if a file may include other
+    /// files that the compiler does not list.
     pub async fn inputs(self, project: &Project) -> Option<Inputs> {
         let flags = &project.manifest.build.flags;
         let environment = self.environment(project).await?;
@@ -152,9 +152,9 @@ impl<'a> Compiler<'a> {
     /// The author's source files of the module, wherever they are.
     pub async fn sources(self, project: &Project) -> Option<Vec<PathBuf>> {
         let environment = self.environment(project).await?;
-        let fetched = environment.get("GOMODCACHE").and_then(Value::as_str);
+        let module_cache = environment.get("GOMODCACHE").and_then(Value::as_str);
         let packages = self.packages(project).await?;
-        Some(own_files(project, &packages, fetched.unwrap_or("")))
+        Some(own_files(project, &packages, module_cache.unwrap_or("")))
     }
 
     /// The compiler's version and its settings from the environment and files.
@@ -165,12 +165,14 @@ impl<'a> Compiler<'a> {
         } else {
             self.program
         };
-        let answer = self.ask(go, project, &["env", "-json"]).await?;
-        let mut environment: Map<String, Value> = serde_json::from_slice(&answer).ok()?;
+        let output = self.capture_output(go, project, &["env", "-json"]).await?;
+        let mut environment: Map<String, Value> = serde_json::from_slice(&output).ok()?;
         // This variable names a temporary directory that changes every time.
         environment.remove("GOGCCFLAGS");
         if self.tiny {
-            let version = self.ask(self.program, project, &["version"]).await?;
+            let version = self
+                .capture_output(self.program, project, &["version"])
+                .await?;
             environment.insert("version".into(), String::from_utf8(version).ok()?.into());
             for name in ["PATH", "TINYGOROOT", "WASMOPT", "WASMTOOLS"] {
                 environment.insert(name.into(), std::env::var(name).ok().into());
@@ -179,25 +181,30 @@ impl<'a> Compiler<'a> {
         Some(environment)
     }
 
-    /// The packages of the program, without those that belong to the compiler.
+    /// The program's packages, excluding the standard library.
     async fn packages(self, project: &Project) -> Option<Vec<Package>> {
-        let mut words = vec!["list", "-deps", "-json"];
+        let mut args = vec!["list", "-deps", "-json"];
         if self.tiny {
-            words.extend(["-target", "wasi"]);
+            args.extend(["-target", "wasi"]);
         }
-        words.extend(project.manifest.build.flags.iter().map(String::as_str));
-        words.push(".");
-        let answer = self.ask(self.program, project, &words).await?;
-        let packages = serde_json::Deserializer::from_slice(&answer).into_iter::<Package>();
+        args.extend(project.manifest.build.flags.iter().map(String::as_str));
+        args.push(".");
+        let output = self.capture_output(self.program, project, &args).await?;
+        let packages = serde_json::Deserializer::from_slice(&output).into_iter::<Package>();
         let mut packages: Vec<Package> = packages.collect::<Result<_, _>>().ok()?;
         packages.retain(|package| !package.standard);
         (!packages.is_empty()).then_some(packages)
     }
 
-    async fn ask(self, program: &Path, project: &Project, words: &[&str]) -> Option<Vec<u8>> {
+    async fn capture_output(
+        self,
+        program: &Path,
+        project: &Project,
+        args: &[&str],
+    ) -> Option<Vec<u8>> {
         let mut command = self.command(program, project).ok()?;
         command
-            .args(words)
+            .args(args)
             .stdin(Stdio::null())
             .kill_on_drop(true)
             .current_dir(&project.dir);
@@ -215,12 +222,12 @@ impl<'a> Compiler<'a> {
                 .env("CGO_ENABLED", "0");
         }
         let module = project.go_module();
-        if module.as_deref().is_some_and(is_left_out) {
+        if module.as_deref().is_some_and(is_unlisted_in_workspace) {
             command.env("GOWORK", "off");
         }
         if module.is_none() {
-            // Files without a go.mod are then a package too, and those for other compilers are
-            // left out, which they are not when files are named.
+            // This builds a directory without go.mod as a package. Naming the files instead would ignore build
+            // constraints.
             command.env("GO111MODULE", "off");
         }
         // Without go.sum there are no dependencies, so nothing is to be fetched: a missing
@@ -244,7 +251,7 @@ impl<'a> Compiler<'a> {
 struct Package {
     dir: PathBuf,
     import_path: String,
-    /// Whether the package belongs to the compiler.
+    /// Whether the package is in the standard library.
     standard: bool,
     go_files: Vec<String>,
     embed_files: Vec<String>,
@@ -284,10 +291,11 @@ impl Package {
     }
 }
 
-/// The files of these packages, without those in the directory `fetched`. Their path contains the version, so
+/// The files of these packages, without those in the directory `module_cache`. Their path contains the version, so
 /// they never change there.
-fn own_files(project: &Project, packages: &[Package], fetched: &str) -> Vec<PathBuf> {
-    let own = |package: &&Package| fetched.is_empty() || !package.dir.starts_with(fetched);
+fn own_files(project: &Project, packages: &[Package], module_cache: &str) -> Vec<PathBuf> {
+    let own =
+        |package: &&Package| module_cache.is_empty() || !package.dir.starts_with(module_cache);
     let files = packages.iter().filter(own).flat_map(Package::files);
     // Go optimises by this profile, if there is one.
     let profile = Some(project.dir.join("default.pgo")).filter(|file| file.is_file());
@@ -300,8 +308,8 @@ fn names_a_file(project: &Project, flag: &str) -> bool {
     project.dir.join(value).is_file()
 }
 
-/// Whether a module is below a Go workspace that does not list it. Go would refuse to build it there.
-fn is_left_out(module: &Path) -> bool {
+/// Whether a module is inside a Go workspace that does not list it. Go does not build such a module.
+fn is_unlisted_in_workspace(module: &Path) -> bool {
     let Ok(module) = module.canonicalize() else {
         return false;
     };
@@ -310,8 +318,8 @@ fn is_left_out(module: &Path) -> bool {
         Some((dir, text))
     });
     workspace.is_some_and(|(dir, text)| {
-        let mut words = text.split_whitespace().map(|word| word.trim_matches('"'));
-        !words.any(|word| {
+        let mut args = text.split_whitespace().map(|word| word.trim_matches('"'));
+        !args.any(|word| {
             dir.join(word)
                 .canonicalize()
                 .is_ok_and(|used| used == module)

@@ -1,5 +1,5 @@
-//! Records what a project's last build was made from, as hashes of its files. Times are not reliable: a copy, a
-//! backup or a synchronised file may be older than the module and still be new.
+//! Records the inputs of a project's last build as file hashes. Modification times are unreliable: a copied, restored
+//! or synchronised file may have changed and still be older than the module.
 
 use std::collections::BTreeMap;
 use std::fs::DirBuilder;
@@ -24,7 +24,7 @@ pub struct Inputs {
 }
 
 impl Inputs {
-    /// Reads the files. `rest` is a text that changes when anything else does.
+    /// Hashes the files. `rest` describes all other inputs.
     pub fn read(files: impl IntoIterator<Item = PathBuf>, rest: &str) -> io::Result<Self> {
         let content = |file: PathBuf| {
             let content = ContentId::of(&fs::read(&file)?);
@@ -46,11 +46,11 @@ pub struct LastBuild {
 
 /// The file that records a project's last build. It is in the user's directory, because a module that contained
 /// local paths would differ from machine to machine.
-pub struct Record(PathBuf);
+pub struct BuildRecord(PathBuf);
 
-impl Record {
-    /// `home` is the directory of the command line's own files.
-    pub fn of(project: &Project, home: &Path) -> Self {
+impl BuildRecord {
+    /// `home` is the CLI's home directory.
+    pub fn for_project(project: &Project, home: &Path) -> Self {
         let dir = fs::canonicalize(&project.dir).unwrap_or_else(|_| project.dir.clone());
         let name = ContentId::of(dir.as_os_str().as_encoded_bytes());
         Self(
@@ -65,13 +65,13 @@ impl Record {
         let ended = fs::metadata(&self.0)
             .and_then(|file| file.modified())
             .ok()?;
-        let past = serde_json::from_slice(&fs::read(&self.0).ok()?).ok()?;
-        Some((past, ended))
+        let last_build = serde_json::from_slice(&fs::read(&self.0).ok()?).ok()?;
+        Some((last_build, ended))
     }
 
     /// Records a build. An error is ignored, since it only causes another build.
-    pub fn keep(&self, past: &LastBuild) {
-        let Ok(text) = serde_json::to_vec(past) else {
+    pub fn save(&self, last_build: &LastBuild) {
+        let Ok(text) = serde_json::to_vec(last_build) else {
             return self.forget();
         };
         if let Some(dir) = self.0.parent() {
@@ -83,7 +83,7 @@ impl Record {
         }
     }
 
-    /// Makes the next build compile in any case.
+    /// Forces the next build to compile.
     pub fn forget(&self) {
         let _ = fs::remove_file(&self.0);
     }

@@ -5,13 +5,12 @@ use std::io;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::process::{Child, Command};
 
-/// The process group of a compiler. Dropping it asks all its processes to end, so that `go` removes its temporary files
-/// too.
+/// The process group of a compiler. Dropping it sends SIGTERM to the group, which lets `go` remove its temporary files.
 pub(super) struct ProcessGroup(Option<Pid>);
 
 impl ProcessGroup {
     pub(super) fn spawn(command: &mut Command) -> io::Result<(Child, Self)> {
-        // Killed at once, it could not tell its own processes.
+        // SIGKILL would not let the compiler stop its child processes.
         let child = command.process_group(0).kill_on_drop(false).spawn()?;
         let id = child.id().and_then(|id| i32::try_from(id).ok());
         Ok((child, Self(id.and_then(Pid::from_raw))))

@@ -15,9 +15,9 @@ use super::super::project::Project;
 use super::super::script_entry::{WORKERS_GUIDE, wrangler_file};
 use super::esbuild;
 
-/// What `build.command` leaves behind if it is a bundler.
+/// The output file of a `build.command` that runs a bundler.
 pub const BUNDLE: &str = "function.bundle.js";
-/// The bundle's source map, by which errors name the author's own lines.
+/// The bundle's source map, which maps errors to the original lines.
 pub const SOURCE_MAP: &str = "function.bundle.js.map";
 const NODE_ENV_FILE: &str = "function.node-env.js";
 /// The modules of the runtime that use the global `Buffer`, which only a bundle has.
@@ -80,7 +80,7 @@ impl Files for WithNodeEnv<'_> {
 
     fn read(&self, name: &str) -> Result<String, String> {
         Ok(match name {
-            // Imports run first wherever they stand, and at the end this one moves no position of the source map.
+            // Imports are hoisted. Appending this import leaves the source map's positions valid.
             BUNDLE => format!("{}\n;import './{NODE_ENV_FILE}';", self.0.read(name)?),
             NODE_ENV_FILE if esbuild::has_own_node_env(self.0) => {
                 "process.env.NODE_ENV ||= 'production'".into()
@@ -95,7 +95,7 @@ fn read_bundle(files: &impl Files) -> Result<Script, CliError> {
     Script::read(files, BUNDLE).map_err(|e| CliError::Build(e.to_string()))
 }
 
-/// Says why a script that could be read needs a bundler all the same.
+/// The reason why a valid script still needs a bundler, if any.
 fn reason_to_bundle(project: &Project, script: &Script) -> Option<String> {
     let dir = fs::canonicalize(&project.dir).ok()?;
     let is_installed = |specifier: &str| {

@@ -1,4 +1,4 @@
-//! Splits databases, modules and files into pieces, the chunks that a backup stores.
+//! Splits databases, modules and files into the chunks that a backup stores.
 
 use std::io::{self, Write};
 
@@ -6,10 +6,10 @@ use orama_proto::ContentId;
 use orama_proto::backup::{NamespaceBackup, PieceId, StoredFile};
 
 use super::key::BackupKey;
-use super::store::{PIECE_BYTES, Store};
+use super::store::{CHUNK_BYTES, Store};
 use crate::error::CliError;
 
-/// A module or file. The names of its pieces follow from its content id, so they are known before its bytes are.
+/// A module or file. Its chunk names derive from its content id, so they are known before it is downloaded.
 #[derive(Debug, Clone)]
 pub struct Content<'a> {
     kind: &'static str,
@@ -45,16 +45,16 @@ impl<'a> Content<'a> {
         &self.cid
     }
 
-    /// The names of its pieces, in their order.
-    pub fn pieces(&self, key: &BackupKey) -> Vec<PieceId> {
-        let count = self.bytes.div_ceil(PIECE_BYTES as u64).max(1);
+    /// The names of its chunks, in their order.
+    pub fn chunks(&self, key: &BackupKey) -> Vec<PieceId> {
+        let count = self.bytes.div_ceil(CHUNK_BYTES as u64).max(1);
         let id = |n: u64| key.name(self.kind, &[self.cid.as_bytes(), &n.to_le_bytes()]);
         (0..count).map(id).collect()
     }
 
-    /// Whether all of its pieces exist.
+    /// Whether all of its chunks exist.
     pub fn is_in(&self, store: &Store) -> Result<bool, CliError> {
-        for id in self.pieces(store.key()) {
+        for id in self.chunks(store.key()) {
             if !store.has(id)? {
                 return Ok(false);
             }
@@ -87,60 +87,60 @@ pub fn modules(backup: &NamespaceBackup) -> Vec<Content<'static>> {
     modules.into_iter().map(module).collect()
 }
 
-/// A writer that splits its input into pieces and stores them.
-pub struct PieceWriter<'a> {
+/// A writer that splits its input into chunks and stores them.
+pub struct ChunkWriter<'a> {
     store: &'a Store,
-    /// The names for the pieces. Without them, each piece is named after its bytes.
-    named: Option<Vec<PieceId>>,
-    piece: Vec<u8>,
-    /// The pieces so far.
+    /// The predetermined chunk names. Without them, each chunk is named by the hash of its bytes.
+    expected_ids: Option<Vec<PieceId>>,
+    chunk: Vec<u8>,
+    /// The chunks so far.
     ids: Vec<PieceId>,
-    /// Bytes of the pieces that did not exist before.
+    /// Bytes of the chunks that did not exist before.
     written: u64,
 }
 
-impl<'a> PieceWriter<'a> {
-    /// For a database.
+impl<'a> ChunkWriter<'a> {
+    /// Creates a writer for a database.
     pub fn new(store: &'a Store) -> Self {
         Self {
             store,
-            named: None,
-            piece: Vec::with_capacity(PIECE_BYTES),
+            expected_ids: None,
+            chunk: Vec::with_capacity(CHUNK_BYTES),
             ids: Vec::new(),
             written: 0,
         }
     }
 
-    /// For something with a content id.
-    pub fn of(store: &'a Store, content: &Content<'_>) -> Self {
+    /// Creates a writer for a module or a file.
+    pub fn for_content(store: &'a Store, content: &Content<'_>) -> Self {
         Self {
-            named: Some(content.pieces(store.key())),
+            expected_ids: Some(content.chunks(store.key())),
             ..Self::new(store)
         }
     }
 
     fn put(&mut self) -> Result<(), CliError> {
-        let (id, new) = match &self.named {
-            None => self.store.put_data(&self.piece)?,
+        let (id, new) = match &self.expected_ids {
+            None => self.store.put_data(&self.chunk)?,
             Some(names) => {
                 let id = names.get(self.ids.len()).copied().ok_or_else(|| {
                     CliError::Failed("the node sent more bytes than it announced".into())
                 })?;
-                (id, self.store.put(id, &self.piece)?)
+                (id, self.store.put(id, &self.chunk)?)
             }
         };
         self.ids.push(id);
         self.written += new;
-        self.piece.clear();
+        self.chunk.clear();
         Ok(())
     }
 
-    /// Stores the last piece. Returns all pieces, and the bytes that were new.
+    /// Stores the last chunk. Returns all chunks, and the bytes that were new.
     pub fn end(mut self) -> Result<(Vec<PieceId>, u64), CliError> {
-        if !self.piece.is_empty() || self.ids.is_empty() {
+        if !self.chunk.is_empty() || self.ids.is_empty() {
             self.put()?;
         }
-        match &self.named {
+        match &self.expected_ids {
             Some(names) if names.len() != self.ids.len() => Err(CliError::Failed(
                 "the node sent fewer bytes than it announced".into(),
             )),
@@ -149,18 +149,18 @@ impl<'a> PieceWriter<'a> {
     }
 }
 
-impl Write for PieceWriter<'_> {
+impl Write for ChunkWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let fits = bytes.len().min(PIECE_BYTES - self.piece.len());
-        let (now, _) = bytes.split_at(fits);
-        self.piece.extend_from_slice(now);
-        if self.piece.len() == PIECE_BYTES {
+        let length = bytes.len().min(CHUNK_BYTES - self.chunk.len());
+        let (head, _) = bytes.split_at(length);
+        self.chunk.extend_from_slice(head);
+        if self.chunk.len() == CHUNK_BYTES {
             self.put().map_err(|error| match error {
                 CliError::File { source, .. } => source,
                 other => io::Error::other(other.to_string()),
             })?;
         }
-        Ok(fits)
+        Ok(length)
     }
 
     fn flush(&mut self) -> io::Result<()> {
