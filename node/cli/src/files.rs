@@ -2,7 +2,7 @@
 //! them.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{ErrorKind, Write};
+use std::io::ErrorKind;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
@@ -10,6 +10,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::error::CliError;
+use super::new_file::replace_private;
 
 /// A larger file was not written by this program.
 const FILE_MAX_BYTES: u64 = 4 * 1024 * 1024;
@@ -112,22 +113,7 @@ impl Home {
         text.push(b'\n');
         // The lock guarantees that no other process uses this name.
         let part = self.0.join(format!(".{name}.part"));
-        let _ = fs::remove_file(&part);
-        let written = OpenOptions::new()
-            .create_new(true)
-            .write(true)
-            .mode(0o600)
-            .open(&part)
-            .and_then(|mut file| {
-                file.write_all(&text)?;
-                file.sync_all()
-            })
-            .and_then(|()| fs::rename(&part, &path))
-            .and_then(|()| File::open(&self.0)?.sync_all());
-        written.map_err(|e| {
-            let _ = fs::remove_file(&part);
-            CliError::file("cannot write", path)(e)
-        })
+        replace_private(&path, part, &text).map_err(CliError::file("cannot write", path))
     }
 }
 

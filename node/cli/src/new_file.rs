@@ -11,6 +11,8 @@ use super::error::CliError;
 
 /// How many temporary names are tried. A killed process leaves its file behind.
 const NAME_ATTEMPTS: u32 = 16;
+/// The permissions of a file that only its owner can read.
+pub const PRIVATE_MODE: u32 = 0o600;
 
 /// The file to write.
 pub struct Target {
@@ -72,23 +74,49 @@ impl Target {
     /// Makes a new file readable by its owner only.
     pub fn private(self) -> Self {
         Self {
-            mode: 0o600,
+            mode: PRIVATE_MODE,
             ..self
         }
     }
 
     fn dir(&self) -> &Path {
-        match self.file.parent() {
-            Some(dir) if !dir.as_os_str().is_empty() => dir,
-            _ => Path::new("."),
-        }
+        parent_dir(&self.file)
     }
+}
+
+fn parent_dir(file: &Path) -> &Path {
+    match file.parent() {
+        Some(dir) if !dir.as_os_str().is_empty() => dir,
+        _ => Path::new("."),
+    }
+}
+
+/// Atomically and durably replaces `path` with a file that only its owner can read. The caller must hold a lock that
+/// covers `temporary`, because a file that a crash left there is removed.
+pub fn replace_private(path: &Path, temporary: PathBuf, bytes: &[u8]) -> io::Result<()> {
+    let _ = fs::remove_file(&temporary);
+    let (partial, mut file) = PartialFile::create_at(temporary, PRIVATE_MODE)?;
+    file.write_all(bytes)?;
+    file.sync_all()?;
+    fs::rename(&partial.0, path)?;
+    File::open(parent_dir(path))?.sync_all()
 }
 
 /// An unfinished file, which is deleted unless it is published.
 pub struct PartialFile(pub PathBuf);
 
 impl PartialFile {
+    /// Creates the file at a path that must not exist.
+    pub fn create_at(path: PathBuf, mode: u32) -> io::Result<(Self, File)> {
+        let mut options = OpenOptions::new();
+        let file = options
+            .create_new(true)
+            .write(true)
+            .mode(mode)
+            .open(&path)?;
+        Ok((Self(path), file))
+    }
+
     /// Creates the file in the target's directory, so that it can be renamed.
     pub fn create(target: &Target, extension: &str) -> Result<(Self, File), CliError> {
         let name = target.file.file_name().unwrap_or_default();
@@ -98,14 +126,8 @@ impl PartialFile {
             hidden.push(name);
             hidden.push(format!(".{}-{tried}.{extension}", std::process::id()));
             let path = target.file.with_file_name(hidden);
-            let mut options = OpenOptions::new();
-            let made = options
-                .create_new(true)
-                .write(true)
-                .mode(target.mode)
-                .open(&path);
-            match made {
-                Ok(file) => return Ok((Self(path), file)),
+            match Self::create_at(path, target.mode) {
+                Ok(created) => return Ok(created),
                 Err(e) if e.kind() == ErrorKind::AlreadyExists && tried < NAME_ATTEMPTS => {
                     tried += 1
                 }
@@ -182,7 +204,7 @@ impl Drop for PartialFile {
 }
 
 /// Syncs a file to disk.
-pub fn synced(mut file: File, name: &Path) -> Result<(), CliError> {
+pub fn sync_file(mut file: File, name: &Path) -> Result<(), CliError> {
     file.flush()
         .and_then(|()| file.sync_all())
         .map_err(CliError::file("cannot write", name))
@@ -191,6 +213,17 @@ pub fn synced(mut file: File, name: &Path) -> Result<(), CliError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn replace_removes_the_leftover_of_a_crash() {
+        let dir = tempfile::tempdir().unwrap();
+        let (path, temporary) = (dir.path().join("a"), dir.path().join("a.part"));
+        fs::write(&path, "old").unwrap();
+        fs::write(&temporary, "leftover").unwrap();
+        replace_private(&path, temporary.clone(), b"new").unwrap();
+        assert_eq!(fs::read(&path).unwrap(), b"new");
+        assert!(!temporary.exists());
+    }
 
     #[test]
     fn concurrently_created_file_is_not_replaced() {

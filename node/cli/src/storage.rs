@@ -19,7 +19,7 @@ use super::App;
 use super::error::CliError;
 use super::interrupt::Interrupt;
 use super::logs::silent_nodes_warning;
-use super::new_file::{PartialFile, Target, synced};
+use super::new_file::{PartialFile, Target, sync_file};
 use super::output::{last_used, short_time};
 use super::table::Table;
 
@@ -224,7 +224,7 @@ async fn get(app: &mut App, cid: &str, file: &Path, force: bool) -> Result<(), C
         let bytes = client
             .download(&path, &mut to, &part.0, TRANSFER_TIMEOUT)
             .await?;
-        synced(to, &part.0)?;
+        sync_file(to, &part.0)?;
         part.publish(&target)?;
         Ok::<u64, CliError>(bytes)
     };

@@ -1,12 +1,12 @@
 //! The storage backend of backups: a directory or an S3 bucket. Both store small files by name.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
-use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use super::bucket::Bucket;
 use crate::error::CliError;
+use crate::new_file::replace_private;
 
 /// The prefix of a bucket URL.
 const S3: &str = "s3://";
@@ -139,14 +139,7 @@ fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
             File::open(ancestor)?.sync_all()?;
         }
     }
-    let part = path.with_extension(PART);
-    let mut open = OpenOptions::new();
-    let open = open.create(true).truncate(true).write(true).mode(0o600);
-    let mut file = open.open(&part)?;
-    file.write_all(bytes)?;
-    file.sync_all()?;
-    fs::rename(&part, path)?;
-    File::open(dir)?.sync_all()
+    replace_private(path, path.with_extension(PART), bytes)
 }
 
 fn list(root: &Path, dir: &Path, found: &mut Vec<(String, u64)>) -> io::Result<()> {

@@ -15,7 +15,7 @@ use crate::App;
 use crate::client::Client;
 use crate::error::CliError;
 use crate::interrupt::Interrupt;
-use crate::new_file::{PartialFile, Target, synced};
+use crate::new_file::{PartialFile, Target, sync_file};
 
 /// The timeout of the whole download.
 pub(super) const EXPORT_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -67,7 +67,7 @@ async fn write(
     let received = history::download(client, at, &mut to, &copy.0).await?;
     match kind {
         Kind::Database => {
-            synced(to, &copy.0)?;
+            sync_file(to, &copy.0)?;
             copy.publish(target)?;
             Ok(received)
         }
@@ -131,7 +131,7 @@ fn as_sql(from: &Path, to: File, name: &Path) -> Result<u64, CliError> {
         .into_inner()
         .map_err(|e| CliError::file("cannot write", name)(e.into_error()))?;
     let bytes = file.metadata().map(|meta| meta.len()).unwrap_or(0);
-    synced(file, name)?;
+    sync_file(file, name)?;
     Ok(bytes)
 }
 

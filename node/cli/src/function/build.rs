@@ -29,6 +29,7 @@ use self::process_group::ProcessGroup;
 use super::super::App;
 use super::super::error::CliError;
 use super::super::interrupt::Interrupt;
+use super::super::new_file::PartialFile;
 use super::super::output::{Output, seconds};
 use super::super::prompt::file_bytes;
 use super::project::{Project, WASM, check_wasm};
@@ -90,15 +91,6 @@ impl Display for BuildOutput {
     }
 }
 
-/// The compiler's output file, until it replaces the module.
-struct PartFile(PathBuf);
-
-impl Drop for PartFile {
-    fn drop(&mut self) {
-        let _ = fs::remove_file(&self.0);
-    }
-}
-
 /// Builds a project, unless its module is up to date. Dropping the future stops the compiler. `home` is the CLI's home
 /// directory. The caller holds the project's [`BuildLock`].
 ///
@@ -136,7 +128,7 @@ pub async fn build(
     out.progress(format_args!("Building {}...", shown.display()));
     // The file is next to the target, so that the rename is atomic. TinyGo requires the extension.
     let part_name = format!(".function-{}.part.wasm", std::process::id());
-    let PartFile(part) = &PartFile(project.dir.join(&part_name));
+    let PartialFile(part) = &PartialFile(project.dir.join(&part_name));
     let mut fresh = false;
     match tool {
         Tool::TinyGo(program) => {

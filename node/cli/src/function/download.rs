@@ -15,7 +15,7 @@ use super::project::WASM;
 use super::static_assets::{PUBLIC, unpack};
 use crate::App;
 use crate::error::CliError;
-use crate::new_file::{PartialFile, Target, synced};
+use crate::new_file::{PartialFile, Target, sync_file};
 
 pub async fn run(app: &mut App, name: &str, dir: Option<PathBuf>) -> Result<(), CliError> {
     let name = parse_versioned_name(name)?;
@@ -46,7 +46,7 @@ pub async fn run(app: &mut App, name: &str, dir: Option<PathBuf>) -> Result<(), 
     let path = ["functions", &version, "module"];
     let bytes = client.download(&path, &mut file, &wasm, DEPLOY_TIMEOUT);
     let bytes = bytes.await?;
-    synced(file, &wasm)?;
+    sync_file(file, &wasm)?;
     part.publish(&targets.1)?;
     if app.out.json() {
         return app
@@ -68,7 +68,7 @@ fn write(target: &Target, name: &Path, bytes: &[u8]) -> Result<(), CliError> {
     let (part, mut file) = PartialFile::create(target, "part")?;
     file.write_all(bytes)
         .map_err(CliError::file("cannot write", name))?;
-    synced(file, name)?;
+    sync_file(file, name)?;
     part.publish(target)
 }
 

@@ -1,9 +1,7 @@
 //! Decrypts a database of a backup into a temporary file, and sends its contents in batches.
 
-use std::fs::OpenOptions;
 use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use orama_proto::backup::PieceId;
 use orama_proto::limits::SQL_TRANSACTION_OPS_MAX;
@@ -15,6 +13,7 @@ use super::super::store::Store;
 use super::super::{PLATFORM_DATABASE, send};
 use crate::client::Client;
 use crate::error::CliError;
+use crate::new_file::{PRIVATE_MODE, PartialFile};
 
 /// Bytes of rows in one request. A log entry has at most 1 MiB.
 const BATCH_BYTES: usize = 900 << 10;
@@ -23,7 +22,7 @@ const AHEAD: usize = 2;
 
 /// A decrypted database file that only its owner can read. It is deleted on drop.
 pub(super) struct DatabaseFile {
-    pub(super) path: PathBuf,
+    pub(super) file: PartialFile,
     /// Names the database in errors.
     owner: String,
 }
@@ -35,18 +34,17 @@ impl DatabaseFile {
         owner: &str,
     ) -> Result<Self, CliError> {
         let name = format!("orama-restore-{}.db", uuid::Uuid::new_v4());
-        let database = Self {
-            path: std::env::temp_dir().join(name),
-            owner: owner.to_owned(),
-        };
-        let failed = || CliError::file("cannot write", &database.path);
-        let mut options = OpenOptions::new();
-        let options = options.create_new(true).write(true).mode(0o600);
-        let mut file = options.open(&database.path).map_err(failed())?;
+        let path = std::env::temp_dir().join(name);
+        let failed = || CliError::file("cannot write", &path);
+        let (file, mut writer) =
+            PartialFile::create_at(path.clone(), PRIVATE_MODE).map_err(failed())?;
         for id in chunks {
-            file.write_all(&store.get(*id, owner)?).map_err(failed())?;
+            writer
+                .write_all(&store.get(*id, owner)?)
+                .map_err(failed())?;
         }
-        Ok(database)
+        let owner = owner.to_owned();
+        Ok(Self { file, owner })
     }
 
     /// Runs `read` on another thread, and passes its items to `send` in batches of at most `max`.
@@ -63,7 +61,7 @@ impl DatabaseFile {
             items: Vec::new(),
             bytes: 0,
         };
-        let path = self.path.clone();
+        let path = self.file.0.clone();
         let reading = tokio::task::spawn_blocking(move || {
             read(&path, &mut batches)?;
             batches.flush()
@@ -75,12 +73,6 @@ impl DatabaseFile {
         let failed = |error: String| CliError::Failed(format!("{owner} cannot be read: {error}"));
         let read = reading.await.map_err(|error| failed(error.to_string()))?;
         read.map_err(|error| failed(error.to_string()))
-    }
-}
-
-impl Drop for DatabaseFile {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_file(&self.path);
     }
 }
 

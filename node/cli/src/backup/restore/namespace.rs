@@ -99,7 +99,7 @@ impl<'a> Target<'a> {
         let owner = format!("the database of {}", self.owner);
         let database = DatabaseFile::decrypt(self.store, &backup.database, &owner)?;
         let path = self.path(&["transaction"]);
-        import_through(app, self.client, &database.path, &path).await?;
+        import_through(app, self.client, &database.file.0, &path).await?;
         let path = self.path(&["rows"]);
         let write = async |rows| {
             let sent = send(self.client, self.store, &path, &OwnRows { rows }).await;
