@@ -1,24 +1,42 @@
-//! Tables with columns as wide as their widest cell. `db::grid` shows rows of a database in the same layout,
-//! but also shortens and aligns them.
+//! Lays out text tables: aligns the columns by their width on the screen, and can truncate them to fit a terminal.
 
-use unicode_width::UnicodeWidthStr;
+use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
 use super::output::printable;
 
 /// Space between columns.
-pub const GAP: usize = 2;
+const GAP: usize = 2;
+/// Columns are not made narrower than this.
+const COLUMN_MIN: usize = 8;
+/// Marks a value that was shortened.
+pub const ELLIPSIS: char = '…';
 
 pub struct Table {
-    head: Vec<&'static str>,
+    head: Vec<String>,
     rows: Vec<Vec<String>>,
+    /// Whether each column is aligned to the right.
+    align_right: Vec<bool>,
+    is_underlined: bool,
 }
 
 impl Table {
     /// Begins a table with these column names.
-    pub fn new(head: &[&'static str]) -> Self {
+    pub fn new(head: &[&str]) -> Self {
         Self {
-            head: head.to_vec(),
+            head: head.iter().map(|name| (*name).to_owned()).collect(),
             rows: Vec::new(),
+            align_right: vec![false; head.len()],
+            is_underlined: false,
+        }
+    }
+
+    /// A table with dashes under its header. The caller has escaped the cells.
+    pub fn underlined(head: Vec<String>, rows: Vec<Vec<String>>, align_right: Vec<bool>) -> Self {
+        Self {
+            head,
+            rows,
+            align_right,
+            is_underlined: true,
         }
     }
 
@@ -38,45 +56,85 @@ impl Table {
 
     /// The lines of the table, without spaces at their ends.
     pub fn render(&self) -> Vec<String> {
-        let head: Vec<String> = self.head.iter().map(|h| (*h).to_owned()).collect();
-        let widths = widths(&head, &self.rows);
-        std::iter::once(&head)
-            .chain(&self.rows)
-            .map(|row| {
-                line(
-                    row.iter()
-                        .zip(&widths)
-                        .map(|(cell, width)| (cell, *width, false)),
-                )
-            })
-            .collect()
+        self.lines(None).collect()
+    }
+
+    /// The lines, truncated to `total_width`; none without columns. They are produced lazily, because each is padded
+    /// to the length of the longest.
+    pub fn lines(&self, total_width: Option<usize>) -> impl Iterator<Item = String> {
+        let mut widths: Vec<usize> = self.head.iter().map(|cell| cell.width()).collect();
+        for row in &self.rows {
+            for (width, cell) in widths.iter_mut().zip(row) {
+                *width = (*width).max(cell.width());
+            }
+        }
+        if let Some(total) = total_width {
+            fit(&mut widths, total);
+        }
+        let mut head = vec![self.line(&self.head, &widths)];
+        if self.is_underlined {
+            let dashes: Vec<String> = widths.iter().map(|width| "-".repeat(*width)).collect();
+            head.push(self.line(&dashes, &widths));
+        }
+        let rows = self.rows.iter().map(move |row| self.line(row, &widths));
+        let lines = head.into_iter().chain(rows);
+        lines.filter(|_| !self.head.is_empty())
+    }
+
+    fn line(&self, cells: &[String], widths: &[usize]) -> String {
+        let mut line = String::new();
+        for ((cell, width), right) in cells.iter().zip(widths).zip(&self.align_right) {
+            let cell = truncate(cell, *width);
+            let pad = width.saturating_sub(cell.width());
+            let (before, after) = if *right { (pad, 0) } else { (0, pad) };
+            line.extend(std::iter::repeat_n(' ', before));
+            line.push_str(&cell);
+            line.extend(std::iter::repeat_n(' ', after + GAP));
+        }
+        line.truncate(line.trim_end().len());
+        line
     }
 }
 
-/// The width of each column on the screen.
-pub fn widths(head: &[String], rows: &[Vec<String>]) -> Vec<usize> {
-    let mut widths: Vec<usize> = head.iter().map(|cell| cell.width()).collect();
-    for row in rows {
-        for (width, cell) in widths.iter_mut().zip(row) {
-            *width = (*width).max(cell.width());
+/// Makes the widest columns narrower until all fit.
+fn fit(widths: &mut [usize], total: usize) {
+    let room = total.saturating_sub(GAP * widths.len().saturating_sub(1));
+    let used = |cap: usize| -> usize { widths.iter().map(|w| (*w).min(cap)).sum() };
+    let widest = widths.iter().copied().max().unwrap_or(0);
+    if used(widest) <= room {
+        return;
+    }
+    // The largest width that fits; used() grows with it.
+    let (mut low, mut high) = (COLUMN_MIN.min(widest), widest);
+    while low < high {
+        let middle = low + (high - low).div_ceil(2);
+        if used(middle) <= room {
+            low = middle;
+        } else {
+            high = middle - 1;
         }
     }
-    widths
+    for width in widths {
+        *width = (*width).min(low);
+    }
 }
 
-/// A line of cells, each with the width of its column and whether it is aligned to the right.
-pub fn line(cells: impl Iterator<Item = (impl AsRef<str>, usize, bool)>) -> String {
-    let mut line = String::new();
-    for (cell, width, right) in cells {
-        let cell = cell.as_ref();
-        let pad = width.saturating_sub(cell.width());
-        let (before, after) = if right { (pad, 0) } else { (0, pad) };
-        line.extend(std::iter::repeat_n(' ', before));
-        line.push_str(cell);
-        line.extend(std::iter::repeat_n(' ', after + GAP));
+/// Shortens a text to this width on the screen.
+fn truncate(text: &str, width: usize) -> String {
+    if text.width() <= width {
+        return text.to_owned();
     }
-    line.truncate(line.trim_end().len());
-    line
+    let mut shown = String::new();
+    let mut used = 1;
+    for c in text.chars() {
+        used += c.width().unwrap_or(0);
+        if used > width {
+            break;
+        }
+        shown.push(c);
+    }
+    shown.push(ELLIPSIS);
+    shown
 }
 
 #[cfg(test)]

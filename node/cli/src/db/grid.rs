@@ -1,134 +1,39 @@
-//! Shows rows as a table: aligned columns with numbers on the right, and `NULL` for missing values. Each value
-//! is on one line and may be shortened, so that rows fit the terminal and one long value does not widen all of
-//! them.
+//! Converts SQL results to tables, with numbers aligned right and `NULL` for missing values. Each value is put on one
+//! line and limited in length, so that one long value does not widen every row.
 
 use std::io::IsTerminal;
 
 use serde_json::value::RawValue;
-use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
+use unicode_width::UnicodeWidthChar;
 
-use super::response::{Row, Text};
+use super::response::{Items, Text};
 use crate::output::is_misleading;
-use crate::table::{GAP, line, widths};
+use crate::table::{ELLIPSIS, Table};
 
 /// Longest value that is shown, also without a terminal.
 pub(super) const CELL_MAX: usize = 1_000;
-/// Columns are not made narrower than this.
-const COLUMN_MIN: usize = 8;
 const NULL: &str = "NULL";
-/// Marks a value that was shortened.
-const ELLIPSIS: char = '…';
 
-/// Rows that are ready to be shown.
-pub(super) struct Grid {
-    columns: Vec<String>,
-    /// Whether each column has only numbers and NULL.
-    numbers: Vec<bool>,
-    rows: Vec<Vec<String>>,
-}
-
-impl Grid {
-    /// Arranges rows in these columns, or in those of the first row if there are none.
-    pub(super) fn of(columns: Vec<String>, rows: &[Row<'_>]) -> Self {
-        let columns = match rows.first() {
-            Some(Row(first)) if columns.is_empty() => {
-                first.iter().map(|(name, _)| name.to_string()).collect()
-            }
-            _ => columns,
-        };
-        let mut numbers = vec![true; columns.len()];
-        let cell = |(index, name): (usize, &String), row: &Row<'_>| {
-            row.value(index, name).map_or((String::new(), false), shown)
-        };
-        let shown_rows: Vec<Vec<String>> = rows
-            .iter()
-            .map(|row| {
-                let cells = columns.iter().enumerate().map(|at| {
-                    let index = at.0;
-                    let (text, number) = cell(at, row);
-                    if let Some(all) = numbers.get_mut(index) {
-                        *all &= number;
-                    }
-                    text
-                });
-                cells.collect()
-            })
-            .collect();
-        if rows.is_empty() {
-            numbers.fill(false);
+/// Builds the table of a result set.
+pub(super) fn table(result: &Items<'_>) -> Table {
+    let columns = result.columns();
+    let mut is_numeric = vec![!result.items.is_empty(); columns.len()];
+    let mut rows = Vec::new();
+    for row in &result.items {
+        let mut cells = Vec::new();
+        for (index, name) in columns.iter().enumerate() {
+            let (text, is_number) = row.value(index, name).map(cell).unwrap_or_default();
+            is_numeric[index] &= is_number;
+            cells.push(text);
         }
-        Self {
-            columns: columns.iter().map(|name| single_line(name)).collect(),
-            numbers,
-            rows: shown_rows,
-        }
+        rows.push(cells);
     }
-
-    /// The lines of the table; none without columns. They are made one by one, because each is as long as the
-    /// longest.
-    pub(super) fn render(&self, width: Option<usize>) -> impl Iterator<Item = String> {
-        let mut widths = widths(&self.columns, &self.rows);
-        if let Some(width) = width {
-            fit(&mut widths, width);
-        }
-        let rule: Vec<String> = widths.iter().map(|w| "-".repeat(*w)).collect();
-        let head = (!self.columns.is_empty())
-            .then(|| [self.line(&self.columns, &widths), self.line(&rule, &widths)]);
-        let rows = if head.is_some() { &self.rows[..] } else { &[] };
-        head.into_iter()
-            .flatten()
-            .chain(rows.iter().map(move |row| self.line(row, &widths)))
-    }
-
-    fn line(&self, cells: &[String], widths: &[usize]) -> String {
-        let cells = cells.iter().zip(widths).zip(&self.numbers);
-        line(cells.map(|((cell, width), number)| (truncate(cell, *width), *width, *number)))
-    }
-}
-
-/// Makes the widest columns narrower until all fit.
-fn fit(widths: &mut [usize], total: usize) {
-    let room = total.saturating_sub(GAP * widths.len().saturating_sub(1));
-    let used = |cap: usize| -> usize { widths.iter().map(|w| (*w).min(cap)).sum() };
-    let widest = widths.iter().copied().max().unwrap_or(0);
-    if used(widest) <= room {
-        return;
-    }
-    // The largest width that fits; used() grows with it.
-    let (mut low, mut high) = (COLUMN_MIN.min(widest), widest);
-    while low < high {
-        let middle = low + (high - low).div_ceil(2);
-        if used(middle) <= room {
-            low = middle;
-        } else {
-            high = middle - 1;
-        }
-    }
-    for width in widths {
-        *width = (*width).min(low);
-    }
-}
-
-/// Shortens a text to this width on the screen.
-fn truncate(text: &str, width: usize) -> String {
-    if text.width() <= width {
-        return text.to_owned();
-    }
-    let mut shown = String::new();
-    let mut used = 1;
-    for c in text.chars() {
-        used += c.width().unwrap_or(0);
-        if used > width {
-            break;
-        }
-        shown.push(c);
-    }
-    shown.push(ELLIPSIS);
-    shown
+    let head = columns.iter().map(|name| single_line(name)).collect();
+    Table::underlined(head, rows, is_numeric)
 }
 
 /// The text of a value, and whether it fits into a column of numbers.
-fn shown(value: &RawValue) -> (String, bool) {
+fn cell(value: &RawValue) -> (String, bool) {
     let json = value.get();
     match json.as_bytes().first() {
         Some(b'n') => (NULL.into(), true),
@@ -178,13 +83,13 @@ pub(super) fn terminal_width() -> Option<usize> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::response::Items;
+    use unicode_width::UnicodeWidthStr;
+
     use super::*;
 
     fn lines(json: &str, width: Option<usize>) -> Vec<String> {
         let items: Items<'_> = serde_json::from_str(json).unwrap();
-        let grid = Grid::of(items.columns, &items.items);
-        grid.render(width).collect()
+        table(&items).lines(width).collect()
     }
 
     #[test]

@@ -247,10 +247,7 @@ fn show_rows(
     took: Option<Duration>,
 ) -> Result<(), CliError> {
     let rows: response::Items<'_> = response.parse_borrowed()?;
-    let grid = grid::Grid::of(rows.columns, &rows.items);
-    for line in grid.render(grid::terminal_width()) {
-        out.line(line)?;
-    }
+    print_table(out, &rows)?;
     let count = match rows.items.len() {
         1 => "1 row".to_owned(),
         n => format!("{n} rows"),
@@ -264,13 +261,9 @@ fn show_effect(
     took: Option<Duration>,
 ) -> Result<(), CliError> {
     let done: response::Effect<'_> = response.parse_borrowed()?;
-    if let Some(rows) = &done.rows
-        && !rows.is_empty()
-    {
-        let grid = grid::Grid::of(Vec::new(), rows);
-        for line in grid.render(grid::terminal_width()) {
-            out.line(line)?;
-        }
+    if let Some(items) = done.rows {
+        let columns = Vec::new();
+        print_table(out, &response::Items { items, columns })?;
     }
     let mut text = match done.rows_affected {
         1 => "1 row affected".to_owned(),
@@ -280,6 +273,12 @@ fn show_effect(
         text.push_str(&format!(", last insert id {}", done.last_insert_id));
     }
     out.line(with_time(text, took))
+}
+
+fn print_table(out: &mut Output, rows: &response::Items<'_>) -> Result<(), CliError> {
+    grid::table(rows)
+        .lines(grid::terminal_width())
+        .try_for_each(|line| out.line(line))
 }
 
 fn with_time(text: String, took: Option<Duration>) -> String {
