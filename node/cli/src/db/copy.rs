@@ -3,9 +3,10 @@
 //! Only tables and rows are copied. Queued events, schedules, devices and secrets are not, so that a test environment
 //! sends nothing to real users.
 
+use orama_proto::sql::quote_identifier;
 use reqwest::Method;
 
-use super::csv_import::{query_rows, quoted};
+use super::csv_import::query_rows;
 use super::export::{EXPORT_TIMEOUT, temporary};
 use super::import;
 use crate::App;
@@ -100,7 +101,11 @@ pub(super) async fn run(
 
 /// Drops a table or a view, even if foreign keys refer to it.
 async fn drop_object(client: &Client, object: &SchemaObject) -> Result<(), CliError> {
-    let drop = format!("DROP {} IF EXISTS {}", object.kind, quoted(&object.name));
+    let drop = format!(
+        "DROP {} IF EXISTS {}",
+        object.kind,
+        quote_identifier(&object.name)
+    );
     let statements = ["PRAGMA foreign_keys=OFF", &drop];
     let body = serde_json::json!({"statements": statements});
     let path = ["rqlite", "transaction"];

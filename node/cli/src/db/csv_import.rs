@@ -3,18 +3,21 @@
 
 mod columns;
 mod file;
+mod inference;
+mod numbers;
 mod records;
 mod staged;
 mod thousands;
 
+use orama_proto::sql::quote_identifier;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use self::columns::Column;
 use self::file::{CsvFile, CsvOptions, TableColumn};
-pub(super) use self::staged::quoted;
-use self::staged::{RemovalResult, Transfer};
+use self::staged::Transfer;
 use super::import::blocking;
+use super::staging::AbortOutcome;
 use super::{Statement, progress, query, values};
 use crate::App;
 use crate::args::{ImportArgs, ReadArgs};
@@ -115,16 +118,16 @@ async fn import_atomically(
         () = interrupt.next() => Err(CliError::Interrupted("interrupted".into())),
     };
     let Err(error) = done else { return Ok(true) };
-    match transfer.remove().await {
-        RemovalResult::Arrived => Ok(true),
-        RemovalResult::Yes if transfer.is_too_large(&error) => {
+    match transfer.abort().await {
+        AbortOutcome::Committed => Ok(true),
+        AbortOutcome::Aborted if transfer.is_too_large(&error) => {
             app.out.warn(
                 "too many rows for one transaction: importing in chunks, each committed separately",
             );
             Ok(false)
         }
-        RemovalResult::Yes => Err(error.and(NOTHING)),
-        RemovalResult::Unknown(why) => Err(error.and(format_args!(
+        AbortOutcome::Aborted => Err(error.and(NOTHING)),
+        AbortOutcome::Unknown(why) => Err(error.and(format_args!(
             "cannot remove the staged rows ({why}): if table {} still exists, {NOTHING}, and you can drop it",
             transfer.stage()
         ))),
@@ -179,7 +182,7 @@ fn report(
     if let Some(columns) = new_columns {
         let columns: Vec<String> = columns.iter().map(Column::definition).collect();
         let verb = if dry_run { "Would create" } else { "Created" };
-        let table = staged::quoted(table);
+        let table = quote_identifier(table);
         app.out.line(format!(
             "{verb} table {table}({}). --types COLUMN=TYPE chooses another type.",
             columns.join(", ")

@@ -12,7 +12,7 @@ use std::path::Path;
 use encoding_rs::Encoding;
 use tokio::sync::mpsc;
 
-pub(super) use self::batch::{Batch, ForeignKeys, StatementPosition, encoded};
+pub(super) use self::batch::{Batch, ForeignKeys, StatementPosition};
 pub(super) use self::source::Kind;
 use self::source::{FileSummary, OneTable, ReadError, Source};
 use super::progress::{self, Progress};

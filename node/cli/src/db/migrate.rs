@@ -13,9 +13,9 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::import::{
-    Batch, StatementPosition, blocking, encoded, read_transaction, read_transaction_verbatim,
+    Batch, StatementPosition, blocking, read_transaction, read_transaction_verbatim,
 };
-use super::{STATEMENT_TIMEOUT, Statement, query};
+use super::{Statement, query};
 use crate::App;
 use crate::args::{MigrateArgs, ReadArgs};
 use crate::client::Client;
@@ -192,16 +192,9 @@ async fn apply(
         (CREATE_TABLE, vec![]),
         (record, vec![&migration.name[..], digest]),
     ] {
-        let (json, bytes) = encoded(&op(sql, &args));
-        batch.push(&json, bytes, StatementPosition::default());
+        batch.push_op(&op(sql, &args));
     }
-    let sent = client.bytes(
-        &["rqlite", "transaction"],
-        &[],
-        batch.into_body(),
-        STATEMENT_TIMEOUT,
-    );
-    if let Err(error) = sent.await {
+    if let Err(error) = batch.send(client).await {
         // Another run may have been faster, or the response was lost.
         let done = known(client).await;
         if done

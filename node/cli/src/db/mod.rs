@@ -15,6 +15,7 @@ mod response;
 mod scrub;
 mod shell;
 mod slow;
+mod staging;
 mod values;
 
 pub(crate) use import::import_through;

@@ -5,7 +5,8 @@ use encoding_rs::{Encoding, UTF_8};
 use orama_proto::limits::SQL_REQUEST_MAX_BYTES;
 use orama_proto::sql::SqlValue;
 
-use super::columns::{CellSummary, Column, Outlier};
+use super::columns::Column;
+use super::inference::{CellSummary, Outlier};
 use super::records::{Cell, Record, Records, Unclosed, separator};
 use crate::args::ColumnType;
 use crate::db::csv::needs_quotes;
@@ -271,7 +272,7 @@ impl CsvFile {
             match types.find(|given| given.name.eq_ignore_ascii_case(name)) {
                 Some(ColumnType { declared, .. }) => {
                     Column::with_type(name, declared, false, self.empty_texts, stats.has_commas())
-                        .for_cells(stats)
+                        .with_thousands(&stats.thousands)
                 }
                 None => stats.column(name, self.empty_texts),
             }
@@ -323,7 +324,10 @@ impl CsvFile {
             let (name, declared) = (&known.name, &known.declared);
             let commas = stats.has_commas();
             let empty_texts = self.empty_texts;
-            Ok(Column::with_type(name, declared, not_null, empty_texts, commas).for_cells(stats))
+            Ok(
+                Column::with_type(name, declared, not_null, empty_texts, commas)
+                    .with_thousands(&stats.thousands),
+            )
         };
         let named = self.names.iter().zip(&self.stats);
         let named = named.filter(|(name, _)| !name.is_empty());

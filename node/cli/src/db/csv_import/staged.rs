@@ -1,6 +1,4 @@
-//! Inserts any number of rows atomically, despite the size limit of a transaction. The rows are first sent to a staging
-//! table. One transaction then copies them to the target table and drops the staging table. The outcome is therefore
-//! known even if the response is lost: if the staging table still exists, nothing was copied.
+//! Inserts the rows of a CSV file atomically, through a staging table (see [`staging`]).
 //!
 //! Rows that are too many for that transaction go straight to the target table, in separately committed chunks.
 
@@ -8,16 +6,17 @@ use std::cell::Cell;
 use std::ops::RangeInclusive;
 
 use orama_proto::limits::{SQL_OPS_MAX, SQL_PARAMETERS_MAX};
-use orama_proto::sql::{OpKind, SqlOp, SqlValue};
+use orama_proto::sql::{OpKind, SqlOp, SqlValue, quote_identifier};
 
 use super::columns::Column;
 use super::file::CsvFile;
 use super::query_rows;
 use crate::App;
 use crate::client::Client;
-use crate::db::import::{Batch, FOREIGN_KEY_FAILED, ForeignKeys, StatementPosition, encoded};
+use crate::db::import::{Batch, FOREIGN_KEY_FAILED, ForeignKeys, StatementPosition};
 use crate::db::progress::Progress;
-use crate::db::{STATEMENT_TIMEOUT, Statement, exec};
+use crate::db::staging::{self, AbortOutcome};
+use crate::db::{Statement, exec};
 use crate::error::CliError;
 use crate::interrupt::Interrupt;
 
@@ -28,16 +27,6 @@ const INSERT_ROWS: usize = 100;
 const CONSTRAINT_VIOLATION: &str = "CONSTRAINT_VIOLATION";
 /// The error codes of a transaction that exceeds its step or memory limit.
 const TOO_LARGE: [&str; 2] = ["DEADLINE_EXCEEDED", "PAYLOAD_TOO_LARGE"];
-
-/// The result of removing rows that were sent.
-pub(super) enum RemovalResult {
-    /// None of them is left.
-    Yes,
-    /// They had already been copied to their table.
-    Arrived,
-    /// This is not known. The temporary table may still exist.
-    Unknown(CliError),
-}
 
 /// Rows that are being added to a table.
 pub(super) struct Transfer<'a> {
@@ -70,9 +59,14 @@ impl<'a> Transfer<'a> {
         }
     }
 
+    fn column_names(&self) -> Vec<String> {
+        let names = self.columns.iter().map(|column| column.name.as_str());
+        names.map(quote_identifier).collect()
+    }
+
     /// The quoted name of the staging table.
     pub(super) fn stage(&self) -> String {
-        quoted(&format!("orama_import_{}", self.table))
+        quote_identifier(&format!("orama_import_{}", self.table))
     }
 
     /// Creates the staging table. For a new table it has the final columns. For an existing table it also stores each
@@ -105,7 +99,7 @@ impl<'a> Transfer<'a> {
     /// Sends all rows and copies them to their table.
     ///
     /// # Errors
-    /// No row was added, unless [`Transfer::remove`] says otherwise.
+    /// No row was added, unless [`Transfer::abort`] says otherwise.
     pub(super) async fn run(&self, app: &mut App) -> Result<(), CliError> {
         let mut rows = self.csv_file.rows(self.columns);
         let mut batch = Batch::new(ForeignKeys::default());
@@ -113,17 +107,14 @@ impl<'a> Transfer<'a> {
         let mut sent = 0;
         while sent < self.csv_file.rows {
             let (op, count) = self.insert(&mut rows)?;
-            let (json, bytes) = encoded(&op);
-            if !batch.has_room_for(&json, bytes) {
-                let full = std::mem::replace(&mut batch, Batch::new(ForeignKeys::default()));
-                self.send(full).await?;
+            if let Some(full) = batch.push_or_rotate(&op, StatementPosition::default()) {
+                full.send(self.client).await?;
             }
-            batch.push(&json, bytes, StatementPosition::default());
             sent += count;
             progress.reached(app, sent);
         }
         if !batch.positions.is_empty() {
-            self.send(batch).await?;
+            batch.send(self.client).await?;
         }
         self.commit_sent.set(true);
         match self.exists {
@@ -132,7 +123,7 @@ impl<'a> Transfer<'a> {
                 let sql = format!(
                     "ALTER TABLE {} RENAME TO {}",
                     self.stage(),
-                    quoted(self.table)
+                    quote_identifier(self.table)
                 );
                 match exec(self.client, &Statement::plain(&sql)).await {
                     // A view or trigger uses the name.
@@ -159,10 +150,10 @@ impl<'a> Transfer<'a> {
         app: &mut App,
         interrupt: &mut Interrupt,
     ) -> Result<(), CliError> {
-        let names: Vec<String> = self.columns.iter().map(|c| quoted(&c.name)).collect();
+        let names = self.column_names();
         let sql = format!(
             "INSERT INTO {}({}) VALUES ({})",
-            quoted(self.table),
+            quote_identifier(self.table),
             names.join(", "),
             vec!["?"; names.len()].join(",")
         );
@@ -172,10 +163,11 @@ impl<'a> Transfer<'a> {
         for row in self.csv_file.rows(self.columns) {
             let (line, args) = row.map_err(|invalid| CliError::Failed(invalid.to_string()))?;
             let (sql, kind) = (sql.clone(), OpKind::Exec);
-            let (json, bytes) = encoded(&SqlOp { kind, sql, args });
-            if !batch.has_room_for(&json, bytes) {
-                let full =
-                    std::mem::replace(&mut batch, Batch::with_max_size(ForeignKeys::default()));
+            let position = StatementPosition {
+                number: sent,
+                line: Some(line),
+            };
+            if let Some(full) = batch.push_or_rotate(&SqlOp { kind, sql, args }, position) {
                 sent += self.send_chunk(full, interrupt, &mut stop).await?;
                 if stop {
                     return Err(CliError::Interrupted(format!(
@@ -184,8 +176,6 @@ impl<'a> Transfer<'a> {
                 }
                 progress.reached(app, sent);
             }
-            let line = Some(line);
-            batch.push(&json, bytes, StatementPosition { number: sent, line });
         }
         match batch.positions.is_empty() {
             true => Ok(()),
@@ -205,7 +195,7 @@ impl<'a> Transfer<'a> {
             .first()
             .and_then(|position| position.line)
             .unwrap_or(0);
-        let sending = self.send(batch);
+        let sending = batch.send(self.client);
         tokio::pin!(sending);
         let sent = loop {
             tokio::select! {
@@ -290,31 +280,23 @@ impl<'a> Transfer<'a> {
     /// Copies the rows of these lines in one transaction, part by part.
     async fn try_parts(&self, parts: &[RangeInclusive<usize>]) -> Result<(), CliError> {
         let stage = self.stage();
-        let names: Vec<String> = self.columns.iter().map(|c| quoted(&c.name)).collect();
+        let names = self.column_names();
         let staged: Vec<String> = (0..names.len()).map(staging_column).collect();
         let insert = format!(
             "INSERT INTO {}({}) SELECT {} FROM {stage} WHERE line BETWEEN ? AND ? ORDER BY line",
-            quoted(self.table),
+            quote_identifier(self.table),
             names.join(", "),
             staged.join(", ")
         );
-        let mut ops: Vec<(String, Vec<SqlValue>)> = parts
-            .iter()
-            .map(|part| {
-                (
-                    insert.clone(),
-                    vec![line_value(*part.start()), line_value(*part.end())],
-                )
-            })
-            .collect();
-        ops.push((format!("DROP TABLE {stage}"), Vec::new()));
         let mut batch = Batch::new(ForeignKeys::default());
-        for (sql, args) in ops {
-            let kind = OpKind::Exec;
-            let (json, bytes) = encoded(&SqlOp { kind, sql, args });
-            batch.push(&json, bytes, StatementPosition::default());
+        let kind = OpKind::Exec;
+        let mut push = |sql, args| batch.push_op(&SqlOp { kind, sql, args });
+        for part in parts {
+            let lines = vec![line_value(*part.start()), line_value(*part.end())];
+            push(insert.clone(), lines);
         }
-        self.send(batch).await
+        push(format!("DROP TABLE {stage}"), Vec::new());
+        batch.send(self.client).await
     }
 
     async fn refers_to_itself(&self) -> Result<bool, CliError> {
@@ -322,15 +304,6 @@ impl<'a> Transfer<'a> {
         let found: Vec<serde::de::IgnoredAny> =
             query_rows(self.client, sql, &[self.table, self.table]).await?;
         Ok(!found.is_empty())
-    }
-
-    async fn send(&self, batch: Batch) -> Result<(), CliError> {
-        let path = ["rqlite", "transaction"];
-        let sent = self
-            .client
-            .bytes(&path, &[], batch.into_body(), STATEMENT_TIMEOUT)
-            .await;
-        sent.map(drop)
     }
 
     /// Whether the rows were rejected because they are too many for one transaction.
@@ -341,18 +314,8 @@ impl<'a> Transfer<'a> {
     }
 
     /// Removes rows that were sent and not copied yet.
-    pub(super) async fn remove(&self) -> RemovalResult {
-        let drop = format!("DROP TABLE {}", self.stage());
-        match exec(self.client, &Statement::plain(&drop)).await {
-            Ok(_) => RemovalResult::Yes,
-            Err(CliError::Api(failure)) if failure.message.contains("no such table") => {
-                match self.commit_sent.get() {
-                    true => RemovalResult::Arrived,
-                    false => RemovalResult::Yes,
-                }
-            }
-            Err(error) => RemovalResult::Unknown(error),
-        }
+    pub(super) async fn abort(&self) -> AbortOutcome {
+        staging::abort(self.client, &self.stage(), self.commit_sent.get()).await
     }
 }
 
@@ -371,11 +334,6 @@ fn split_range(lines: &RangeInclusive<usize>) -> impl Iterator<Item = RangeInclu
     let each = (end + 1 - start).div_ceil(SQL_OPS_MAX - 2);
     let starts = (start..=end).step_by(each);
     starts.map(move |from| from..=end.min(from + each - 1))
-}
-
-/// Quotes a name for SQL.
-pub(in crate::db) fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
 }
 
 #[cfg(test)]

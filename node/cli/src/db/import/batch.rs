@@ -6,6 +6,11 @@ use orama_proto::limits::{SQL_BODY_MAX_BYTES, SQL_OPS_MAX, SQL_TRANSACTION_OPS_M
 use orama_proto::sql::{SqlOp, SqlValue};
 use orama_sql::KeyPragma;
 
+use super::TRANSACTION;
+use crate::client::Client;
+use crate::db::STATEMENT_TIMEOUT;
+use crate::error::CliError;
+
 /// The size limit of the SQL and values in one transaction, which is below the server's limit.
 const BATCH_MAX_BYTES: usize = 900 << 10;
 /// The same limit for JSON, where a character may take six bytes.
@@ -139,6 +144,37 @@ impl Batch {
         self.add(json, bytes, position);
     }
 
+    /// Adds a statement that has no position in the file, without checking the limits.
+    pub(in crate::db) fn push_op(&mut self, op: &SqlOp) {
+        let (json, bytes) = encoded(op);
+        self.push(&json, bytes, StatementPosition::default());
+    }
+
+    /// Adds a statement. If the batch is full, the statement starts a new batch and the full batch is returned.
+    #[must_use]
+    pub(in crate::db) fn push_or_rotate(
+        &mut self,
+        op: &SqlOp,
+        position: StatementPosition,
+    ) -> Option<Self> {
+        let (json, bytes) = encoded(op);
+        let full = (!self.has_room_for(&json, bytes)).then(|| {
+            let next = Self {
+                ops_max: self.ops_max,
+                ..Self::new(self.keys)
+            };
+            std::mem::replace(self, next)
+        });
+        self.push(&json, bytes, position);
+        full
+    }
+
+    /// Runs the transaction on the tenant's database.
+    pub(in crate::db) async fn send(self, client: &Client) -> Result<(), CliError> {
+        let sent = client.bytes(&TRANSACTION, &[], self.into_body(), STATEMENT_TIMEOUT);
+        sent.await.map(drop)
+    }
+
     fn add(&mut self, json: &str, bytes: usize, position: StatementPosition) {
         if self.leading_pragmas() + self.positions.len() > 0 {
             self.json.push(',');
@@ -205,6 +241,21 @@ mod tests {
 
     fn at(number: usize) -> StatementPosition {
         StatementPosition { number, line: None }
+    }
+
+    #[test]
+    fn full_batch_is_returned_and_its_successor_keeps_the_settings() {
+        let op = SqlOp {
+            kind: OpKind::Exec,
+            sql: "x".repeat(BATCH_MAX_BYTES),
+            args: Vec::new(),
+        };
+        let mut batch = Batch::with_max_size(OFF);
+        assert!(batch.push_or_rotate(&op, at(1)).is_none());
+        let full = batch.push_or_rotate(&op, at(2)).unwrap();
+        assert_eq!(full.positions, [at(1)]);
+        assert_eq!(batch.positions, [at(2)]);
+        assert_eq!((batch.keys, batch.ops_max), (OFF, full.ops_max));
     }
 
     #[test]

@@ -9,11 +9,12 @@ use orama_sql::KeyPragma;
 use tokio::sync::mpsc;
 
 use super::source::{FilePart, ReadError, Source};
-use super::{Batch, ForeignKeys, READ_AHEAD, StatementPosition, TRANSACTION, encoded};
+use super::{Batch, ForeignKeys, READ_AHEAD, StatementPosition};
 use crate::App;
 use crate::client::Client;
 use crate::db::progress::Progress;
-use crate::db::{STATEMENT_TIMEOUT, Statement, exec};
+use crate::db::staging::{self, AbortOutcome};
+use crate::db::{Statement, exec};
 use crate::error::CliError;
 use crate::interrupt::Interrupt;
 
@@ -42,7 +43,7 @@ pub(super) async fn run(
     let loaded = load(app, client, source, &stage, statements, interrupt).await;
     let transactions = loaded.as_ref().map_or(0, |(_, sent)| sent + 1);
     let (mut error, may_be_replaced) = match loaded {
-        Ok((swap, _)) => match send(client, swap).await {
+        Ok((swap, _)) => match swap.send(client).await {
             Ok(()) => return Ok(transactions),
             Err(error) => {
                 let known = matches!(&error, CliError::Api(failure) if failure.changed_nothing());
@@ -56,20 +57,18 @@ pub(super) async fn run(
     {
         failure.advice = Some(TOO_LARGE_ADVICE.to_owned());
     }
-    let run = async |sql: String| exec(client, &Statement::plain(&sql)).await;
-    // The last transaction drops the staging table too, so only one of the two can succeed.
-    let dropped = run(format!("DROP TABLE {stage}")).await;
-    let was_gone = matches!(&dropped, Err(CliError::Api(failure)) if failure.message.contains("no such table"));
-    if may_be_replaced && was_gone {
-        return Ok(transactions);
-    }
-    let chunks = format!("DROP TABLE IF EXISTS {stage}_pieces");
-    if !(dropped.is_ok() || was_gone) || run(chunks).await.is_err() {
+    let is_unknown = match staging::abort(client, &stage, may_be_replaced).await {
+        AbortOutcome::Committed => return Ok(transactions),
+        AbortOutcome::Aborted => false,
+        AbortOutcome::Unknown(_) => true,
+    };
+    let drop_chunks = Statement::plain(&format!("DROP TABLE IF EXISTS {stage}_pieces"));
+    if is_unknown || exec(client, &drop_chunks).await.is_err() {
         app.out.warn(format_args!(
             "staging tables may be left: drop the tables whose names begin with {stage}"
         ));
     }
-    Err(error.and(match may_be_replaced && dropped.is_err() {
+    Err(error.and(match may_be_replaced && is_unknown {
         true => "the table is either unchanged or completely replaced",
         false => "the existing table is unchanged",
     }))
@@ -97,7 +96,7 @@ async fn load(
         };
         let Some(batch) = batch else { break };
         let reached = batch.positions.last().map_or(0, |last| last.number);
-        send(client, batch).await?;
+        batch.send(client).await?;
         transactions += 1;
         progress.reached(app, reached);
     }
@@ -107,11 +106,6 @@ async fn load(
     Ok((swap.map_err(|e| failed(&e))?, transactions))
 }
 
-async fn send(client: &Client, batch: Batch) -> Result<(), CliError> {
-    let sent = client.bytes(&TRANSACTION, &[], batch.into_body(), STATEMENT_TIMEOUT);
-    sent.await.map(drop)
-}
-
 /// Sends the rows of a dump to the staging table. Returns the dump's other statements as one transaction, which copies
 /// the staged rows where the dump inserted them.
 fn split(source: &Source, stage: &str, sender: &mpsc::Sender<Batch>) -> Result<Batch, ReadError> {
@@ -119,20 +113,12 @@ fn split(source: &Source, stage: &str, sender: &mpsc::Sender<Batch>) -> Result<B
     // Otherwise dropping the live table would cascade to other tables.
     keys.apply_pragma(KeyPragma::Enforce(false));
     let mut swap = Batch::with_max_size(keys);
-    let mut add_to_swap = |op: &SqlOp| {
-        let (json, bytes) = encoded(op);
-        swap.push(&json, bytes, StatementPosition::default());
-    };
     let mut batch = Batch::new(ForeignKeys::default());
-    let mut add_to_stage = |op: &SqlOp, position: StatementPosition| -> Result<(), ReadError> {
-        let (json, bytes) = encoded(op);
-        if !batch.has_room_for(&json, bytes) {
-            let full = std::mem::replace(&mut batch, Batch::new(ForeignKeys::default()));
-            sender.blocking_send(full).map_err(|_| ReadError::Closed)?;
-        }
-        batch.push(&json, bytes, position);
-        Ok(())
-    };
+    let mut add_to_stage =
+        |op: &SqlOp, position: StatementPosition| match batch.push_or_rotate(op, position) {
+            Some(full) => sender.blocking_send(full).map_err(|_| ReadError::Closed),
+            None => Ok(()),
+        };
     let staged_chunks = format!("{stage}_pieces");
     let (mut chunks, mut has_rows) = (None::<String>, false);
     source.each(|part| {
@@ -146,14 +132,14 @@ fn split(source: &Source, stage: &str, sender: &mpsc::Sender<Batch>) -> Result<B
             return add_to_stage(&op, position);
         }
         let Some((table, columns, values)) = row_parts(&op.sql) else {
-            add_to_swap(&op);
+            swap.push_op(&op);
             return Ok(());
         };
         if !has_rows {
             has_rows = true;
             // Columns without a type store every value unchanged.
             add_to_stage(&plain(format!("CREATE TABLE {stage}{columns}")), position)?;
-            add_to_swap(&plain(format!(
+            swap.push_op(&plain(format!(
                 "INSERT INTO {table}{columns} SELECT * FROM {stage}"
             )));
         }
@@ -169,7 +155,7 @@ fn split(source: &Source, stage: &str, sender: &mpsc::Sender<Batch>) -> Result<B
         let create = plain(format!("CREATE TABLE {stage}(unused)"));
         add_to_stage(&create, StatementPosition::default())?;
     }
-    add_to_swap(&plain(format!("DROP TABLE {stage}")));
+    swap.push_op(&plain(format!("DROP TABLE {stage}")));
     sender.blocking_send(batch).map_err(|_| ReadError::Closed)?;
     Ok(swap)
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use encoding_rs::{Encoding, UTF_8};
 use orama_proto::limits::{SQL_PARAMETERS_MAX, SQL_REQUEST_MAX_BYTES, SQL_STATEMENT_MAX_BYTES};
-use orama_proto::sql::{OpKind, SqlOp, SqlValue};
+use orama_proto::sql::{OpKind, SqlOp, SqlValue, quote_identifier};
 use orama_sql::{
     Dump, DumpError, KeyPragma, SqlPiece, builds_index, is_search_table, refused_pragma,
     sql_pieces, with_arguments,
@@ -14,7 +14,6 @@ use orama_sql::{
 use tokio::sync::mpsc;
 
 use super::batch::{BATCH_MAX_JSON_BYTES, Batch, ForeignKeys, StatementPosition, encoded};
-use crate::db::csv_import::quoted;
 use crate::db::line_ends;
 use crate::error::CliError;
 use crate::prompt::file_bytes;
@@ -313,7 +312,10 @@ impl Source {
                 if let Some(table) = table.as_ref().filter(|table| table.replace) {
                     number += 1;
                     let position = StatementPosition { number, line: None };
-                    let op = bounded_op(&format!("DROP TABLE IF EXISTS {}", quoted(&table.name)));
+                    let op = bounded_op(&format!(
+                        "DROP TABLE IF EXISTS {}",
+                        quote_identifier(&table.name)
+                    ));
                     let op = op.map_err(|why| ReadError::Rejected(position, why))?;
                     take(FilePart::Statement(position, op))?;
                 }
