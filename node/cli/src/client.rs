@@ -41,10 +41,7 @@ impl Response {
 
     /// Parses the body as a type of the API.
     pub fn parse<T: DeserializeOwned>(&self) -> Result<T, CliError> {
-        serde_json::from_slice(&self.body).map_err(|e| CliError::BadResponse {
-            url: self.url.clone(),
-            reason: e.to_string(),
-        })
+        self.parse_borrowed()
     }
 
     /// Parses the body without copying its strings.
@@ -102,10 +99,7 @@ impl Client {
     }
 
     pub async fn get(&self, path: &[&str], query: &[(&str, &str)]) -> Result<Response, CliError> {
-        let mut url = self.path(path)?;
-        if !query.is_empty() {
-            url.query_pairs_mut().extend_pairs(query);
-        }
+        let url = self.endpoint(path, query)?;
         self.send(self.request(Method::GET, url, CALL_TIMEOUT))
             .await
     }
@@ -136,10 +130,7 @@ impl Client {
         path: &[&str],
         query: &[(&str, &str)],
     ) -> Result<Response, CliError> {
-        let mut url = self.path(path)?;
-        if !query.is_empty() {
-            url.query_pairs_mut().extend_pairs(query);
-        }
+        let url = self.endpoint(path, query)?;
         self.send(self.request(Method::DELETE, url, CALL_TIMEOUT))
             .await
     }
@@ -162,7 +153,7 @@ impl Client {
         body: &T,
         timeout: Duration,
     ) -> Result<Response, CliError> {
-        let url = self.path(path)?;
+        let url = self.endpoint(path, &[])?;
         self.send(self.request(method, url, timeout).json(body))
             .await
     }
@@ -175,10 +166,7 @@ impl Client {
         form: Form,
         timeout: Duration,
     ) -> Result<Response, CliError> {
-        let mut url = self.path(path)?;
-        if !query.is_empty() {
-            url.query_pairs_mut().extend_pairs(query);
-        }
+        let url = self.endpoint(path, query)?;
         self.send(self.request(Method::POST, url, timeout).multipart(form))
             .await
     }
@@ -191,10 +179,7 @@ impl Client {
         body: Vec<u8>,
         timeout: Duration,
     ) -> Result<Response, CliError> {
-        let mut url = self.path(path)?;
-        if !query.is_empty() {
-            url.query_pairs_mut().extend_pairs(query);
-        }
+        let url = self.endpoint(path, query)?;
         let request = self
             .request(Method::POST, url, timeout)
             .header(reqwest::header::CONTENT_TYPE, "application/json")
@@ -225,10 +210,7 @@ impl Client {
         name: &std::path::Path,
         timeout: Duration,
     ) -> Result<u64, CliError> {
-        let mut url = self.path(path)?;
-        if !query.is_empty() {
-            url.query_pairs_mut().extend_pairs(query);
-        }
+        let url = self.endpoint(path, query)?;
         let request = self.request(Method::GET, url, timeout);
         let mut response = request.send().await.map_err(|e| self.unreachable(&e))?;
         let status = response.status();
@@ -257,8 +239,8 @@ impl Client {
         }
     }
 
-    /// The URL of these path segments, each percent-encoded.
-    fn path(&self, segments: &[&str]) -> Result<Url, CliError> {
+    /// The URL of these path segments and query parameters, each percent-encoded.
+    fn endpoint(&self, segments: &[&str], query: &[(&str, &str)]) -> Result<Url, CliError> {
         // `Url` removes `.` and `..`, which would change the path.
         if segments.iter().any(|s| matches!(*s, "" | "." | "..")) {
             return Err(CliError::Usage("a name is empty, '.' or '..'".into()));
@@ -270,6 +252,9 @@ impl Client {
             }
             Err(()) => return Err(CliError::Usage(format!("{} has no path", self.base))),
         }
+        if !query.is_empty() {
+            url.query_pairs_mut().extend_pairs(query);
+        }
         Ok(url)
     }
 
@@ -280,10 +265,7 @@ impl Client {
         path: &[&str],
         query: &[(&str, &str)],
     ) -> Result<reqwest::RequestBuilder, CliError> {
-        let mut url = self.path(path)?;
-        if !query.is_empty() {
-            url.query_pairs_mut().extend_pairs(query);
-        }
+        let url = self.endpoint(path, query)?;
         Ok(self.request(method, url, CALL_TIMEOUT))
     }
 
