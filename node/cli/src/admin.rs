@@ -78,11 +78,8 @@ impl Viewer {
 /// Prints the response of a request that returns only a confirmation.
 // RENAME done print_confirmation
 pub(super) fn done(app: &mut App, response: &Response, sentence: String) -> Result<(), CliError> {
-    if app.out.json() {
-        return app.out.raw(&response.body);
-    }
-    let message = response.parse::<Message>().map(|m| m.message);
-    app.out.line(message.unwrap_or(sentence))
+    let message = response.parse::<Message>().map_or(sentence, |m| m.message);
+    app.out.body_or_line(response, message)
 }
 
 pub async fn namespace(app: &mut App, command: NamespaceCommand) -> Result<(), CliError> {
@@ -96,14 +93,11 @@ pub async fn namespace(app: &mut App, command: NamespaceCommand) -> Result<(), C
                 .await?;
             let created: CreateNamespaceResponse = response.parse()?;
             // Printed before it is stored, because the key is shown only this once.
-            if app.out.json() {
-                app.out.raw(&response.body)?;
-            } else {
-                app.out
-                    .line(format!("Namespace {:?} created.", created.namespace))?;
-                app.out
-                    .line(format!("API key (shown only now): {}", created.api_key))?;
-            }
+            let text = format!(
+                "Namespace {:?} created.\nAPI key (shown only now): {}",
+                created.namespace, created.api_key
+            );
+            app.out.body_or_line(&response, text)?;
             if save {
                 Credentials::update(&app.home, |all| {
                     all.set_key(
@@ -124,36 +118,34 @@ pub async fn namespace(app: &mut App, command: NamespaceCommand) -> Result<(), C
         NamespaceCommand::List => {
             let (_, client) = operator(app)?;
             let response = client.get(&["admin", "namespaces"], &[]).await?;
-            if app.out.json() {
-                return app.out.raw(&response.body);
-            }
-            let list: NamespaceList = response.parse()?;
-            let mut table = Table::new(&[
-                "NAME",
-                "STATE",
-                "FUNCTIONS",
-                "SECRETS",
-                "KEYS",
-                "CREATED",
-                "GROUP",
-            ]);
-            for entry in &list.namespaces {
-                table.row([
-                    entry.name.clone(),
-                    match entry.suspended {
-                        true => "suspended".to_owned(),
-                        false => entry.state.as_str().to_owned(),
-                    },
-                    entry.functions.to_string(),
-                    entry.secrets.to_string(),
-                    entry.api_keys.to_string(),
-                    short_time(entry.created_at),
-                    entry
-                        .data_group
-                        .map_or("-".into(), |id| orama_proto::GroupId(id).to_string()),
+            app.out.response(&response, |out, list: NamespaceList| {
+                let mut table = Table::new(&[
+                    "NAME",
+                    "STATE",
+                    "FUNCTIONS",
+                    "SECRETS",
+                    "KEYS",
+                    "CREATED",
+                    "GROUP",
                 ]);
-            }
-            app.out.table(&table, "No namespaces.")
+                for entry in &list.namespaces {
+                    table.row([
+                        entry.name.clone(),
+                        match entry.suspended {
+                            true => "suspended".to_owned(),
+                            false => entry.state.as_str().to_owned(),
+                        },
+                        entry.functions.to_string(),
+                        entry.secrets.to_string(),
+                        entry.api_keys.to_string(),
+                        short_time(entry.created_at),
+                        entry
+                            .data_group
+                            .map_or("-".into(), |id| orama_proto::GroupId(id).to_string()),
+                    ]);
+                }
+                out.table(&table, "No namespaces.")
+            })
         }
         NamespaceCommand::Usage(args) => super::usage::run(app, args).await,
         NamespaceCommand::Limits(args) => super::quotas::run(app, *args).await,
@@ -239,42 +231,37 @@ pub async fn key(app: &mut App, command: KeyCommand) -> Result<(), CliError> {
                     client.url()
                 )));
             }
-            if app.out.json() {
-                return app.out.raw(&response.body);
-            }
-            app.out.line(format!(
-                "Key {} of namespace {:?} created.",
-                created.id, created.namespace
-            ))?;
-            app.out
-                .line(format!("API key (shown only now): {}", created.api_key))
+            app.out.json_or(&response.body, |out| {
+                out.line(format!(
+                    "Key {} of namespace {:?} created.",
+                    created.id, created.namespace
+                ))?;
+                out.line(format!("API key (shown only now): {}", created.api_key))
+            })
         }
         KeyCommand::List => {
             let namespace = parse_namespace(target.namespace()?)?;
             let path = ["admin", "namespaces", namespace.as_str(), "keys"];
             let response = client.get(&path, &[]).await?;
-            if app.out.json() {
-                return app.out.raw(&response.body);
-            }
-            let list: KeyList = response.parse()?;
-            let mut table = Table::new(&["ID", "LABEL", "CREATED", "SCOPES", "ENDS"]);
-            for entry in &list.keys {
-                table.row([
-                    entry.id.clone(),
-                    entry.label.clone(),
-                    short_time(entry.created_at),
-                    scope_names(&entry.scopes),
-                    match entry.expires_at {
-                        Some(at) if at <= Timestamp::now() => {
-                            format!("{} (expired)", short_time(at))
-                        }
-                        Some(at) => short_time(at),
-                        None => "-".to_owned(),
-                    },
-                ]);
-            }
-            app.out
-                .table(&table, &format!("No API keys in namespace {namespace:?}."))
+            app.out.response(&response, |out, list: KeyList| {
+                let mut table = Table::new(&["ID", "LABEL", "CREATED", "SCOPES", "ENDS"]);
+                for entry in &list.keys {
+                    table.row([
+                        entry.id.clone(),
+                        entry.label.clone(),
+                        short_time(entry.created_at),
+                        scope_names(&entry.scopes),
+                        match entry.expires_at {
+                            Some(at) if at <= Timestamp::now() => {
+                                format!("{} (expired)", short_time(at))
+                            }
+                            Some(at) => short_time(at),
+                            None => "-".to_owned(),
+                        },
+                    ]);
+                }
+                out.table(&table, &format!("No API keys in namespace {namespace:?}."))
+            })
         }
         KeyCommand::Revoke { id, force } => {
             let namespace = parse_namespace(target.namespace()?)?;
@@ -300,26 +287,22 @@ pub async fn key(app: &mut App, command: KeyCommand) -> Result<(), CliError> {
 }
 
 fn print_master_keys(app: &mut App, response: &Response, rotated: bool) -> Result<(), CliError> {
-    if app.out.json() {
-        return app.out.raw(&response.body);
-    }
-    let status: MasterKeyStatus = response.parse()?;
-    if rotated {
-        app.out
-            .line(format!("Re-wrapped {} key(s).", status.rewrapped))?;
-    }
-    app.out
-        .line(format!("Active master key: {}", status.active))?;
-    let mut table = Table::new(&["MASTER KEY", "WRAPS", "STATE"]);
-    for (id, wraps) in &status.wrapped_by {
-        let state = if *id == status.active {
-            "active"
-        } else if *wraps > 0 {
-            "still needed"
-        } else {
-            "may be removed"
-        };
-        table.row([id.clone(), wraps.to_string(), state.to_owned()]);
-    }
-    app.out.table(&table, "Nothing is wrapped yet.")
+    app.out.response(response, |out, status: MasterKeyStatus| {
+        if rotated {
+            out.line(format!("Re-wrapped {} key(s).", status.rewrapped))?;
+        }
+        out.line(format!("Active master key: {}", status.active))?;
+        let mut table = Table::new(&["MASTER KEY", "WRAPS", "STATE"]);
+        for (id, wraps) in &status.wrapped_by {
+            let state = if *id == status.active {
+                "active"
+            } else if *wraps > 0 {
+                "still needed"
+            } else {
+                "may be removed"
+            };
+            table.row([id.clone(), wraps.to_string(), state.to_owned()]);
+        }
+        out.table(&table, "Nothing is wrapped yet.")
+    })
 }

@@ -46,11 +46,9 @@ pub async fn run(app: &mut App, command: AuthCommand) -> Result<(), CliError> {
             let response = client
                 .json(Method::POST, &["auth", "tokens"], &request)
                 .await?;
-            if app.out.json() {
-                return app.out.raw(&response.body);
-            }
-            app.out
-                .line(response.parse::<TokenResponse>()?.access_token)
+            app.out.response(&response, |out, token: TokenResponse| {
+                out.line(token.access_token)
+            })
         }
     }
 }
@@ -94,14 +92,12 @@ async fn login(app: &mut App, token: Token, is_admin: bool) -> Result<(), CliErr
                 .warn("ORAMA_TOKEN is set and overrides the stored credential");
         }
     }
-    if app.out.json() {
-        return app.out.raw(&response.body);
-    }
-    app.out.line(if identity.method == "admin" {
+    let text = if identity.method == "admin" {
         format!("Logged in to {url} as operator.")
     } else {
         format!("Logged in to {url}, namespace {namespace:?}.")
-    })
+    };
+    app.out.body_or_line(&response, text)
 }
 
 async fn whoami(app: &mut App) -> Result<(), CliError> {
@@ -116,37 +112,35 @@ async fn whoami(app: &mut App) -> Result<(), CliError> {
     let url = target.key();
     let client = Client::new(target.url, Some(token))?;
     let response = client.get(&["auth", "whoami"], &[]).await?;
-    if app.out.json() {
-        return app.out.raw(&response.body);
-    }
-    let identity: WhoAmI = response.parse()?;
-    let environment = target.environment.map(|e| format!(" ({e})"));
-    app.out.line(format!(
-        "Gateway:    {url}{}",
-        environment.unwrap_or_default()
-    ))?;
-    if !identity.authenticated {
-        return Err(CliError::Auth(format!(
-            "{url} does not accept the credential"
-        )));
-    }
-    app.out.line(format!("Method:     {}", identity.method))?;
-    let expires = identity
-        .expires_at
-        .map(|secs| short_time(orama_proto::Timestamp(secs.saturating_mul(1_000_000))));
-    let scopes = (!identity.scopes.is_empty()).then(|| scope_names(&identity.scopes));
-    for (label, value) in [
-        ("Namespace:  ", identity.namespace),
-        ("Subject:    ", identity.subject),
-        ("Key:        ", identity.api_key),
-        ("Scopes:     ", scopes),
-        ("Expires:    ", expires),
-    ] {
-        if let Some(value) = value {
-            app.out.line(format!("{label}{value}"))?;
+    app.out.response(&response, |out, identity: WhoAmI| {
+        let environment = target.environment.map(|e| format!(" ({e})"));
+        out.line(format!(
+            "Gateway:    {url}{}",
+            environment.unwrap_or_default()
+        ))?;
+        if !identity.authenticated {
+            return Err(CliError::Auth(format!(
+                "{url} does not accept the credential"
+            )));
         }
-    }
-    Ok(())
+        out.line(format!("Method:     {}", identity.method))?;
+        let expires = identity
+            .expires_at
+            .map(|secs| short_time(orama_proto::Timestamp(secs.saturating_mul(1_000_000))));
+        let scopes = (!identity.scopes.is_empty()).then(|| scope_names(&identity.scopes));
+        for (label, value) in [
+            ("Namespace:  ", identity.namespace),
+            ("Subject:    ", identity.subject),
+            ("Key:        ", identity.api_key),
+            ("Scopes:     ", scopes),
+            ("Expires:    ", expires),
+        ] {
+            if let Some(value) = value {
+                out.line(format!("{label}{value}"))?;
+            }
+        }
+        Ok(())
+    })
 }
 
 fn logout(app: &mut App) -> Result<(), CliError> {
@@ -159,13 +153,10 @@ fn logout(app: &mut App) -> Result<(), CliError> {
         app.out
             .warn("ORAMA_TOKEN is still set, and commands still use it");
     }
-    if app.out.json() {
-        return app
-            .out
-            .value(&json!({"gateway_url": url, "removed": removed}));
-    }
-    app.out.line(match removed {
+    let json = json!({"gateway_url": url, "removed": removed});
+    let text = match removed {
         0 => format!("No credential is stored for {url}."),
         n => format!("Removed {n} credential(s) for {url}."),
-    })
+    };
+    app.out.value_or_line(&json, text)
 }

@@ -67,20 +67,19 @@ pub async fn wallets(app: &mut App, command: WalletsCommand) -> Result<(), CliEr
         Some(settings) => client.json(Method::PUT, &path, &settings).await?,
         None => client.get(&path, &[]).await?,
     };
-    if app.out.json() {
-        return app.out.raw(&response.body);
-    }
-    let WalletSettings { enabled, domains } = response.parse()?;
-    let sites = match domains.is_empty() {
-        true => "any site".to_owned(),
-        false => domains.join(", "),
-    };
-    app.out.line(match enabled {
+    app.out
+        .response(&response, |out, WalletSettings { enabled, domains }| {
+            let sites = match domains.is_empty() {
+                true => "any site".to_owned(),
+                false => domains.join(", "),
+            };
+            out.line(match enabled {
         true => format!(
             "Anyone with a wallet can sign in on {sites} and invoke all non-internal functions."
         ),
         false => "Wallet sign-in is disabled.".to_owned(),
     })
+        })
 }
 
 pub async fn issuers(app: &mut App, command: IssuersCommand) -> Result<(), CliError> {
@@ -105,21 +104,20 @@ pub async fn issuers(app: &mut App, command: IssuersCommand) -> Result<(), CliEr
         IssuersCommand::List => client.get(&path, &[]).await?,
         IssuersCommand::Remove { name } => client.delete(&["auth", "issuers", &name]).await?,
     };
-    if app.out.json() {
-        return app.out.raw(&response.body);
-    }
-    let mut table = Table::new(&["NAME", "ISSUER", "AUDIENCE", "KEYS"]);
-    for provider in response.parse::<IssuerList>()?.issuers {
-        let audience = match provider.audience_claim {
-            Some(claim) => format!("{} ({claim})", provider.audience),
-            None => provider.audience,
-        };
-        table.row([
-            provider.name,
-            provider.issuer,
-            audience,
-            provider.jwks_uri.unwrap_or_default(),
-        ]);
-    }
-    app.out.table(&table, "No OIDC providers.")
+    app.out.response(&response, |out, list: IssuerList| {
+        let mut table = Table::new(&["NAME", "ISSUER", "AUDIENCE", "KEYS"]);
+        for provider in list.issuers {
+            let audience = match provider.audience_claim {
+                Some(claim) => format!("{} ({claim})", provider.audience),
+                None => provider.audience,
+            };
+            table.row([
+                provider.name,
+                provider.issuer,
+                audience,
+                provider.jwks_uri.unwrap_or_default(),
+            ]);
+        }
+        out.table(&table, "No OIDC providers.")
+    })
 }

@@ -126,10 +126,7 @@ pub async fn run(app: &mut App, command: CacheCommand) -> Result<(), CliError> {
         }
         CacheCommand::Delete(entry) => call(&client, "delete", &entry.into_request()).await?,
     };
-    match app.out.json() {
-        true => app.out.raw(&response.body),
-        false => Ok(()),
-    }
+    app.out.json_or(&response.body, |_| Ok(()))
 }
 
 /// Deletes all keys that match a pattern, in which `*` matches any text.
@@ -144,10 +141,9 @@ async fn clear(app: &mut App, client: &Client, pattern: Entry) -> Result<(), Cli
         cleared.deleted += more.deleted;
         cleared.truncated = more.truncated;
     }
-    match app.out.json() {
-        true => app.out.value(&json!({"deleted": cleared.deleted})),
-        false => app.out.line(format!("{} deleted", cleared.deleted)),
-    }
+    let text = format!("{} deleted", cleared.deleted);
+    app.out
+        .value_or_line(&json!({"deleted": cleared.deleted}), text)
 }
 
 /// Converts a `*` pattern to a regular expression.
@@ -176,34 +172,29 @@ async fn call(
 }
 
 fn value(app: &mut App, response: &Response) -> Result<(), CliError> {
-    if app.out.json() {
-        return app.out.raw(&response.body);
-    }
-    let found: CacheEntry = response.parse()?;
-    if let Some(base64) = found.value_base64 {
-        return app.out.line(base64);
-    }
-    let json = found.value.get();
-    let text = serde_json::from_str(json).unwrap_or_else(|_| json.to_owned());
-    match app.out.is_terminal() {
-        true => app.out.line(printable(&text)),
-        false => app.out.raw(text.as_bytes()),
-    }
+    app.out.response(response, |out, found: CacheEntry| {
+        if let Some(base64) = found.value_base64 {
+            return out.line(base64);
+        }
+        let json = found.value.get();
+        let text = serde_json::from_str(json).unwrap_or_else(|_| json.to_owned());
+        match out.is_terminal() {
+            true => out.line(printable(&text)),
+            false => out.raw(text.as_bytes()),
+        }
+    })
 }
 
 fn keys(app: &mut App, response: &Response) -> Result<(), CliError> {
-    if app.out.json() {
-        return app.out.raw(&response.body);
-    }
-    let found: CacheKeys = response.parse()?;
-    for key in &found.keys {
-        app.out.line(printable(key))?;
-    }
-    if found.truncated {
-        app.out
-            .warn("the list is truncated; narrow it with a regular expression");
-    }
-    Ok(())
+    app.out.response(response, |out, found: CacheKeys| {
+        for key in &found.keys {
+            out.line(printable(key))?;
+        }
+        if found.truncated {
+            out.warn("the list is truncated; narrow it with a regular expression");
+        }
+        Ok(())
+    })
 }
 
 #[cfg(test)]

@@ -11,8 +11,6 @@ pub(super) async fn run(app: &mut App) -> Result<(), CliError> {
     let (_, client) = operator(app)?;
     let (path, body) = (["admin", "console", "link"], serde_json::json!({}));
     let response = client.json(Method::POST, &path, &body).await?;
-    if app.out.json() {
-        return app.out.raw(&response.body);
-    }
-    app.out.line(response.parse::<ConsoleLink>()?.url)
+    app.out
+        .response(&response, |out, link: ConsoleLink| out.line(link.url))
 }

@@ -53,14 +53,13 @@ pub async fn run(app: &mut App, command: DomainCommand) -> Result<(), CliError> 
         }
         DomainCommand::List => {
             let response = client.get(&["admin", "domains"], &[]).await?;
-            if app.out.json() {
-                return app.out.raw(&response.body);
-            }
-            let mut table = Table::new(&["DOMAIN", "NAMESPACE"]);
-            for DomainInfo { domain, namespace } in response.parse::<DomainList>()?.domains {
-                table.row([domain, namespace]);
-            }
-            app.out.table(&table, "No domains.")
+            app.out.response(&response, |out, list: DomainList| {
+                let mut table = Table::new(&["DOMAIN", "NAMESPACE"]);
+                for DomainInfo { domain, namespace } in list.domains {
+                    table.row([domain, namespace]);
+                }
+                out.table(&table, "No domains.")
+            })
         }
         DomainCommand::Remove { domain } => {
             let response = client

@@ -57,10 +57,9 @@ pub fn run(app: &mut App, command: EnvCommand) -> Result<(), CliError> {
         EnvCommand::Current => current(app, false),
         EnvCommand::Remove { name } => {
             Environments::update(&app.home, |all| all.remove(&name))?;
-            if app.out.json() {
-                return app.out.value(&json!({"removed": name}));
-            }
-            app.out.line(format!("Environment {name:?} removed."))
+            let json = json!({"removed": name});
+            let text = format!("Environment {name:?} removed.");
+            app.out.value_or_line(&json, text)
         }
     }
 }

@@ -6,6 +6,10 @@ use std::fmt::Display;
 use std::io::{ErrorKind, IsTerminal, Write};
 use std::time::Duration;
 
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use super::client::Response;
 use super::error::CliError;
 use super::table::Table;
 
@@ -87,8 +91,43 @@ impl Output {
     }
 
     /// Prints a value as JSON.
-    pub fn value(&mut self, value: &serde_json::Value) -> Result<(), CliError> {
+    pub fn value(&mut self, value: &Value) -> Result<(), CliError> {
         self.raw(value.to_string().as_bytes())
+    }
+
+    /// Prints the result of a command: `json` with `--json`, and otherwise whatever `print_text` prints.
+    pub fn json_or(
+        &mut self,
+        json: &[u8],
+        print_text: impl FnOnce(&mut Self) -> Result<(), CliError>,
+    ) -> Result<(), CliError> {
+        match self.json {
+            true => self.raw(json),
+            false => print_text(self),
+        }
+    }
+
+    /// Prints an API response: its body with `--json`, and otherwise parses it for `print_text`.
+    pub fn response<T: DeserializeOwned>(
+        &mut self,
+        response: &Response,
+        print_text: impl FnOnce(&mut Self, T) -> Result<(), CliError>,
+    ) -> Result<(), CliError> {
+        self.json_or(&response.body, |out| print_text(out, response.parse()?))
+    }
+
+    /// Prints the body of a response with `--json`, and otherwise `line`.
+    pub fn body_or_line(
+        &mut self,
+        response: &Response,
+        line: impl Display,
+    ) -> Result<(), CliError> {
+        self.json_or(&response.body, |out| out.line(line))
+    }
+
+    /// Prints a value with `--json`, and otherwise `line`.
+    pub fn value_or_line(&mut self, value: &Value, line: impl Display) -> Result<(), CliError> {
+        self.json_or(value.to_string().as_bytes(), |out| out.line(line))
     }
 
     /// Prints a table, or `empty` when it has no rows.
@@ -206,6 +245,16 @@ pub fn last_used(at: Option<orama_proto::Timestamp>) -> String {
 mod tests {
     use super::*;
 
+    #[tokio::test]
+    async fn response_is_parsed_only_for_text_output() {
+        use crate::harness::run_mocked;
+        let json = run_mocked(&["domain", "list", "--json"], vec![(200, "7")]).await;
+        json.result.unwrap();
+        assert_eq!(json.out, "7\n");
+        let text = run_mocked(&["domain", "list"], vec![(200, "7")]).await;
+        assert!(matches!(text.result, Err(CliError::BadResponse { .. })));
+    }
+
     #[test]
     fn control_characters_are_escaped() {
         assert_eq!(printable("a\x1b[2Jb\tc\nd\r"), "a\\u{1b}[2Jb\tc\nd\\r");
@@ -246,10 +295,7 @@ mod tests {
             shown.contains(r"\u009b2J\u007f\u202e\udb40\udc41é"),
             "{shown}"
         );
-        assert_eq!(
-            serde_json::from_str::<serde_json::Value>(&shown).unwrap(),
-            body
-        );
+        assert_eq!(serde_json::from_str::<Value>(&shown).unwrap(), body);
         // Output to a pipe, and a function's own output, are not escaped.
         assert_eq!(printed(true, false, original.as_bytes()), original);
         assert_eq!(printed(false, true, original.as_bytes()), original);

@@ -48,10 +48,7 @@ pub async fn run(app: &mut App, command: PubsubCommand) -> Result<(), CliError> 
             let client = app.client()?;
             let path = ["pubsub", "publish"];
             let response = client.json(Method::POST, &path, &body).await?;
-            match app.out.json() {
-                true => app.out.raw(&response.body),
-                false => Ok(()),
-            }
+            app.out.json_or(&response.body, |_| Ok(()))
         }
         PubsubCommand::Subscribe { topic } => {
             let interrupt = Interrupt::new()?;
@@ -75,15 +72,14 @@ pub async fn run(app: &mut App, command: PubsubCommand) -> Result<(), CliError> 
 }
 
 fn show_allowed(app: &mut App, response: &Response) -> Result<(), CliError> {
-    if app.out.json() {
-        return app.out.raw(&response.body);
-    }
-    let mut table = Table::new(&["TOPICS", "USERS MAY"]);
-    for OpenTopic { pattern, publish } in response.parse::<OpenTopicList>()?.allowed {
-        let permissions = if publish { "listen, publish" } else { "listen" };
-        table.row([pattern, permissions.to_owned()]);
-    }
-    app.out.table(&table, "No topics are open to end users.")
+    app.out.response(response, |out, list: OpenTopicList| {
+        let mut table = Table::new(&["TOPICS", "USERS MAY"]);
+        for OpenTopic { pattern, publish } in list.allowed {
+            let permissions = if publish { "listen, publish" } else { "listen" };
+            table.row([pattern, permissions.to_owned()]);
+        }
+        out.table(&table, "No topics are open to end users.")
+    })
 }
 
 /// Prints messages until it is interrupted.

@@ -81,22 +81,17 @@ pub async fn run(app: &mut App, command: PushCommand) -> Result<(), CliError> {
             let client = app.client()?;
             prompt::confirm(app, force, "Remove the namespace's push settings?").await?;
             let response = client.delete(PATH).await?;
-            return match app.out.json() {
-                true => app.out.raw(&response.body),
-                false => app.out.line("Push settings removed."),
-            };
+            return app.out.body_or_line(&response, "Push settings removed.");
         }
     };
-    if app.out.json() {
-        return app.out.raw(&response.body);
-    }
-    let config: PushConfig = response.parse()?;
-    let set = |set| if set { "set" } else { "not set" };
-    let url = config.ntfy_base_url.as_deref().unwrap_or("not set");
-    app.out.line(format!("ntfy server:        {url}"))?;
-    let (ntfy, expo) = (config.has_ntfy_auth_token, config.has_expo_access_token);
-    app.out.line(format!("ntfy token:         {}", set(ntfy)))?;
-    app.out.line(format!("Expo access token:  {}", set(expo)))
+    app.out.response(&response, |out, config: PushConfig| {
+        let set = |set| if set { "set" } else { "not set" };
+        let url = config.ntfy_base_url.as_deref().unwrap_or("not set");
+        out.line(format!("ntfy server:        {url}"))?;
+        let (ntfy, expo) = (config.has_ntfy_auth_token, config.has_expo_access_token);
+        out.line(format!("ntfy token:         {}", set(ntfy)))?;
+        out.line(format!("Expo access token:  {}", set(expo)))
+    })
 }
 
 /// Takes the token from the argument, stdin or a file. Input from stdin or a file is trimmed.

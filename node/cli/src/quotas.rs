@@ -109,21 +109,19 @@ async fn send(app: &mut App, args: &LimitsArgs) -> Result<Response, CliError> {
 
 pub async fn run(app: &mut App, args: LimitsArgs) -> Result<(), CliError> {
     let response = send(app, &args).await?;
-    if app.out.json() {
-        return app.out.raw(&response.body);
-    }
-    let list: LimitList = response.parse()?;
-    app.out.line(match &list.namespace {
-        Some(name) if list.suspended => {
-            format!("Limits of namespace {name:?}, which is suspended:")
+    app.out.response(&response, |out, list: LimitList| {
+        out.line(match &list.namespace {
+            Some(name) if list.suspended => {
+                format!("Limits of namespace {name:?}, which is suspended:")
+            }
+            Some(name) => format!("Limits of namespace {name:?}:"),
+            None => "Default limits of all namespaces:".to_owned(),
+        })?;
+        let mut table = Table::new(&["LIMIT", "VALUE", "SET BY", "USED"]);
+        for limit in list.limits {
+            let [source, used] = [limit.source, limit.used].map(|cell| cell.unwrap_or("-".into()));
+            table.row([limit.name, limit.value, source, used]);
         }
-        Some(name) => format!("Limits of namespace {name:?}:"),
-        None => "Default limits of all namespaces:".to_owned(),
-    })?;
-    let mut table = Table::new(&["LIMIT", "VALUE", "SET BY", "USED"]);
-    for limit in list.limits {
-        let [source, used] = [limit.source, limit.used].map(|cell| cell.unwrap_or("-".into()));
-        table.row([limit.name, limit.value, source, used]);
-    }
-    app.out.table(&table, "No limits.")
+        out.table(&table, "No limits.")
+    })
 }

@@ -3,12 +3,13 @@
 use std::path::PathBuf;
 
 use orama_proto::SecretName;
-use orama_proto::api::{Message, SecretList, SetSecretRequest};
+use orama_proto::api::{SecretList, SetSecretRequest};
 use orama_proto::limits::SECRET_VALUE_MAX_BYTES;
 use reqwest::Method;
 use zeroize::{Zeroize, Zeroizing};
 
 use super::App;
+use super::admin::done;
 use super::args::SecretsCommand;
 use super::error::CliError;
 use super::logs::silent_nodes_warning;
@@ -40,38 +41,34 @@ pub async fn run(app: &mut App, command: SecretsCommand) -> Result<(), CliError>
             let response = client.json(Method::PUT, &path, &body).await;
             body.value.zeroize();
             let response = response?;
-            if app.out.json() {
-                return app.out.raw(&response.body);
-            }
-            app.out.line(format!("Secret \"{name}\" set successfully."))
+            let text = format!("Secret \"{name}\" set successfully.");
+            app.out.body_or_line(&response, text)
         }
         SecretsCommand::List { used } => {
             let client = app.client()?;
             let query: &[_] = if used { &[("used", "1")] } else { &[] };
             let response = client.get(&["functions", "secrets"], query).await?;
-            if app.out.json() {
-                return app.out.raw(&response.body);
-            }
-            let list: SecretList = response.parse()?;
-            if used {
-                if let Some(text) = silent_nodes_warning(&list.silent) {
-                    app.out.warn(text);
+            app.out.response(&response, |out, list: SecretList| {
+                if used {
+                    if let Some(text) = silent_nodes_warning(&list.silent) {
+                        out.warn(text);
+                    }
+                    let mut table = Table::new(&["NAME", "LAST USED"]);
+                    for name in list.secrets {
+                        let at = list.last_used.get(&name).copied();
+                        table.row([name, last_used(at)]);
+                    }
+                    return out.table(&table, "No secrets found.");
                 }
-                let mut table = Table::new(&["NAME", "LAST USED"]);
+                if list.secrets.is_empty() {
+                    return out.line("No secrets found.");
+                }
+                out.line(format!("Secrets ({}):", list.secrets.len()))?;
                 for name in list.secrets {
-                    let at = list.last_used.get(&name).copied();
-                    table.row([name, last_used(at)]);
+                    out.line(format!("  {name}"))?;
                 }
-                return app.out.table(&table, "No secrets found.");
-            }
-            if list.secrets.is_empty() {
-                return app.out.line("No secrets found.");
-            }
-            app.out.line(format!("Secrets ({}):", list.secrets.len()))?;
-            for name in list.secrets {
-                app.out.line(format!("  {name}"))?;
-            }
-            Ok(())
+                Ok(())
+            })
         }
         SecretsCommand::Delete { name, force } => {
             let name = parse_name(&name)?;
@@ -80,12 +77,7 @@ pub async fn run(app: &mut App, command: SecretsCommand) -> Result<(), CliError>
             prompt::confirm(app, force, &question).await?;
             let path = ["functions", "secrets", name.as_str()];
             let response = client.delete(&path).await?;
-            if app.out.json() {
-                return app.out.raw(&response.body);
-            }
-            let message = response.parse::<Message>().map(|m| m.message);
-            app.out
-                .line(message.unwrap_or_else(|_| "Secret deleted".into()))
+            done(app, &response, "Secret deleted".into())
         }
     }
 }

@@ -112,25 +112,20 @@ pub async fn run(app: &mut App, command: StorageCommand) -> Result<(), CliError>
                 .json(Method::POST, &["storage", "url"], &body)
                 .await?;
             let signed: FileUrl = response.parse()?;
-            done(
-                app,
-                &response.body,
-                &format!("{}{}", client.url(), signed.path),
-            )
+            app.out
+                .body_or_line(&response, format!("{}{}", client.url(), signed.path))
         }
         StorageCommand::List => list(app).await,
         StorageCommand::Status { cid } => {
             let response = app.client()?.get(&["storage", "status", &cid], &[]).await?;
-            if app.out.json() {
-                return app.out.raw(&response.body);
-            }
-            let file: FileStatus = response.parse()?;
-            app.out.line(format!("Name:    {}", file.name))?;
-            app.out.line(format!("Size:    {} bytes", file.size))?;
-            app.out.line(format!("Status:  {}", status(&file)))?;
-            let (has, wants) = (file.replication_factor, file.replication_max);
-            let nodes = file.peers.join(", ");
-            app.out.line(format!("Copies:  {has} of {wants}: {nodes}"))
+            app.out.response(&response, |out, file: FileStatus| {
+                out.line(format!("Name:    {}", file.name))?;
+                out.line(format!("Size:    {} bytes", file.size))?;
+                out.line(format!("Status:  {}", status(&file)))?;
+                let (has, wants) = (file.replication_factor, file.replication_max);
+                let nodes = file.peers.join(", ");
+                out.line(format!("Copies:  {has} of {wants}: {nodes}"))
+            })
         }
         StorageCommand::Pin { cid, name } => {
             let client = app.client()?;
@@ -138,11 +133,11 @@ pub async fn run(app: &mut App, command: StorageCommand) -> Result<(), CliError>
             let response = client
                 .json(Method::POST, &["storage", "pin"], &body)
                 .await?;
-            done(app, &response.body, "Pinned.")
+            app.out.body_or_line(&response, "Pinned.")
         }
         StorageCommand::Unpin { cid } => {
             let response = app.client()?.delete(&["storage", "unpin", &cid]).await?;
-            done(app, &response.body, "Removed.")
+            app.out.body_or_line(&response, "Removed.")
         }
     }
 }
@@ -152,13 +147,6 @@ fn whole_seconds(text: &str) -> Result<u64, &'static str> {
     seconds
         .filter(|seconds| *seconds > 0)
         .ok_or("expected a duration of at least one second, such as 90s, 1h or 7d")
-}
-
-fn done(app: &mut App, response: &[u8], text: &str) -> Result<(), CliError> {
-    match app.out.json() {
-        true => app.out.raw(response),
-        false => app.out.line(text),
-    }
 }
 
 async fn put(app: &mut App, file: &Path, name: Option<String>, pin: bool) -> Result<(), CliError> {
@@ -194,11 +182,8 @@ async fn put(app: &mut App, file: &Path, name: Option<String>, pin: bool) -> Res
     let response = client
         .form(&["storage", "upload"], &[], form, TRANSFER_TIMEOUT)
         .await?;
-    if app.out.json() {
-        return app.out.raw(&response.body);
-    }
-    let stored: Uploaded = response.parse()?;
-    app.out.line(stored.cid)
+    app.out
+        .response(&response, |out, stored: Uploaded| out.line(stored.cid))
 }
 
 fn stdin() -> std::io::Result<tokio::fs::File> {
@@ -235,14 +220,10 @@ async fn get(app: &mut App, cid: &str, file: &Path, force: bool) -> Result<(), C
             return Err(CliError::Failed(text));
         }
     };
-    if app.out.json() {
-        let file = file.display().to_string();
-        return app
-            .out
-            .value(&serde_json::json!({"file": file, "bytes": bytes}));
-    }
+    let file = file.display().to_string();
+    let json = serde_json::json!({"file": file, "bytes": bytes});
     app.out
-        .line(format!("Wrote {} ({bytes} bytes).", file.display()))
+        .value_or_line(&json, format!("Wrote {file} ({bytes} bytes)."))
 }
 
 async fn list(app: &mut App) -> Result<(), CliError> {

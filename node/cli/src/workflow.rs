@@ -191,12 +191,9 @@ async fn report_start(
         app.out.progress(summary);
         return await_output(app, client, &id).await;
     }
-    if app.out.json() {
-        return app.out.raw(&response.body);
-    }
     let orama = app.orama();
-    app.out
-        .line(format!("{summary}\nIts steps:  {orama} workflow show {id}"))
+    let text = format!("{summary}\nIts steps:  {orama} workflow show {id}");
+    app.out.body_or_line(response, text)
 }
 
 /// Prints the output of a run once it has finished.
@@ -244,91 +241,78 @@ fn explain_retry(app: &mut App, retried: &RunRetried) {
 }
 
 fn print_action(app: &mut App, response: &Response, action: &str) -> Result<(), CliError> {
-    if app.out.json() {
-        return app.out.raw(&response.body);
-    }
-    let WorkflowRun {
-        id,
-        function,
-        version,
-        ..
-    } = response.parse()?;
-    app.out
-        .line(format!("{action} run {id} of {function}@{version}"))
+    app.out.response(response, |out, run: WorkflowRun| {
+        let (id, function, version) = (run.id, run.function, run.version);
+        out.line(format!("{action} run {id} of {function}@{version}"))
+    })
 }
 
 fn list(app: &mut App, response: &Response) -> Result<(), CliError> {
-    if app.out.json() {
-        return app.out.raw(&response.body);
-    }
-    let RunList { runs, next } = response.parse()?;
-    let mut table = Table::new(&["RUN", "FUNCTION", "STATUS", "STARTED", "DETAILS"]);
-    for run in runs {
-        let wakes = run.wakes_at.map(|at| format!("until {}", short_time(at)));
-        table.row([
-            run.id,
-            format!("{}@{}", run.function, run.version),
-            run.status.as_str().to_owned(),
-            short_time(run.created_at),
-            run.error
-                .as_deref()
-                .map(first_line)
-                .or(wakes)
-                .unwrap_or_default(),
-        ]);
-    }
-    app.out.table(&table, "No runs found.")?;
-    match next {
-        Some(next) => app.out.line(format!("There are more: add --after {next}")),
-        None => Ok(()),
-    }
+    app.out.response(response, |out, RunList { runs, next }| {
+        let mut table = Table::new(&["RUN", "FUNCTION", "STATUS", "STARTED", "DETAILS"]);
+        for run in runs {
+            let wakes = run.wakes_at.map(|at| format!("until {}", short_time(at)));
+            table.row([
+                run.id,
+                format!("{}@{}", run.function, run.version),
+                run.status.as_str().to_owned(),
+                short_time(run.created_at),
+                run.error
+                    .as_deref()
+                    .map(first_line)
+                    .or(wakes)
+                    .unwrap_or_default(),
+            ]);
+        }
+        out.table(&table, "No runs found.")?;
+        match next {
+            Some(next) => out.line(format!("There are more: add --after {next}")),
+            None => Ok(()),
+        }
+    })
 }
 
 fn show(app: &mut App, response: &Response) -> Result<(), CliError> {
-    if app.out.json() {
-        return app.out.raw(&response.body);
-    }
-    let details: RunDetails = response.parse()?;
-    let run = details.run;
-    let signals: Vec<_> = details
-        .signals
-        .into_iter()
-        .map(|signal| signal.name)
-        .collect();
-    let signals = (!signals.is_empty())
-        .then(|| format!("{} (kept until a step waits for them)", signals.join(", ")));
-    let fields = [
-        ("Run:", Some(run.id)),
-        (
-            "Function:",
-            Some(format!("{}@{}", run.function, run.version)),
-        ),
-        ("Status:", Some(run.status.as_str().to_owned())),
-        ("Started:", Some(short_time(run.created_at))),
-        ("Wakes:", run.wakes_at.map(short_time)),
-        ("Ended:", run.ended_at.map(short_time)),
-        ("Input:", Some(abridged(&details.input))),
-        ("Output:", details.output.as_ref().map(abridged)),
-        ("Error:", run.error),
-        ("Signals:", signals),
-        (
-            "Trace:",
-            Some(format!("{} trace {}", app.orama(), run.request_id)),
-        ),
-    ];
-    for (label, value) in fields {
-        if let Some(value) = value {
-            app.out.line(format!("{label:<11}{}", printable(&value)))?;
+    let orama = app.orama();
+    app.out.response(response, |out, details: RunDetails| {
+        let run = details.run;
+        let signals: Vec<_> = details
+            .signals
+            .into_iter()
+            .map(|signal| signal.name)
+            .collect();
+        let signals = (!signals.is_empty())
+            .then(|| format!("{} (kept until a step waits for them)", signals.join(", ")));
+        let fields = [
+            ("Run:", Some(run.id)),
+            (
+                "Function:",
+                Some(format!("{}@{}", run.function, run.version)),
+            ),
+            ("Status:", Some(run.status.as_str().to_owned())),
+            ("Started:", Some(short_time(run.created_at))),
+            ("Wakes:", run.wakes_at.map(short_time)),
+            ("Ended:", run.ended_at.map(short_time)),
+            ("Input:", Some(abridged(&details.input))),
+            ("Output:", details.output.as_ref().map(abridged)),
+            ("Error:", run.error),
+            ("Signals:", signals),
+            ("Trace:", Some(format!("{orama} trace {}", run.request_id))),
+        ];
+        for (label, value) in fields {
+            if let Some(value) = value {
+                out.line(format!("{label:<11}{}", printable(&value)))?;
+            }
         }
-    }
-    let mut table = Table::new(&[
-        "STEP", "KIND", "STATUS", "ATTEMPTS", "STARTED", "TOOK", "RESULT",
-    ]);
-    for step in details.steps {
-        table.row(step_cells(step));
-    }
-    app.out.line("")?;
-    app.out.table(&table, "No steps have been recorded.")
+        let mut table = Table::new(&[
+            "STEP", "KIND", "STATUS", "ATTEMPTS", "STARTED", "TOOK", "RESULT",
+        ]);
+        for step in details.steps {
+            table.row(step_cells(step));
+        }
+        out.line("")?;
+        out.table(&table, "No steps have been recorded.")
+    })
 }
 
 fn step_cells(step: WorkflowStep) -> [String; 7] {

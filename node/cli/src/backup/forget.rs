@@ -79,13 +79,10 @@ pub async fn run(app: &mut App, store: &Store, force: bool) -> Result<(), CliErr
         "not removed: the audit and usage records of {namespace}, data that other namespaces have too, and copies \
          elsewhere, such as earlier object versions in a bucket or snapshots of a disk"
     ));
-    if app.out.json() {
-        let done =
-            serde_json::json!({ "changed": changed, "deleted": deleted, "bytes_freed": bytes });
-        return app.out.value(&done);
-    }
-    app.out.line(format!(
+    let done = serde_json::json!({ "changed": changed, "deleted": deleted, "bytes_freed": bytes });
+    let text = format!(
         "Removed {namespace} from {count} backup(s), and deleted {chunks} piece(s), {}.",
         format_size(bytes)
-    ))
+    );
+    app.out.value_or_line(&done, text)
 }

@@ -105,14 +105,12 @@ pub fn verify(app: &mut App, store: &Store) -> Result<(), CliError> {
         )));
     }
     let chunks = seen.len();
-    if app.out.json() {
-        let found = serde_json::json!({ "backups": count, "pieces": chunks, "bytes": bytes });
-        return app.out.value(&found);
-    }
-    let bytes = format_size(bytes);
-    app.out.line(format!(
-        "{count} backup(s) are intact: {chunks} pieces, {bytes}."
-    ))
+    let found = serde_json::json!({ "backups": count, "pieces": chunks, "bytes": bytes });
+    let text = format!(
+        "{count} backup(s) are intact: {chunks} pieces, {}.",
+        format_size(bytes)
+    );
+    app.out.value_or_line(&found, text)
 }
 
 /// Runs `orama backup prune`.
@@ -178,17 +176,15 @@ pub fn prune(
         store.delete_backup(name)?;
     }
     let (chunks, bytes) = store.sweep(&needed, &known)?;
-    if app.out.json() {
-        let kept: Vec<&str> = retained.iter().map(|(name, _)| name.as_str()).collect();
-        let done = serde_json::json!({ "deleted": old, "kept": kept, "bytes_freed": bytes });
-        return app.out.value(&done);
-    }
-    app.out.line(format!(
+    let kept: Vec<&str> = retained.iter().map(|(name, _)| name.as_str()).collect();
+    let done = serde_json::json!({ "deleted": old, "kept": kept, "bytes_freed": bytes });
+    let text = format!(
         "Deleted {} backup(s) and {chunks} piece(s), {}; {} backup(s) kept.",
         old.len(),
         format_size(bytes),
         retained.len()
-    ))
+    );
+    app.out.value_or_line(&done, text)
 }
 
 /// All chunks of these backups.

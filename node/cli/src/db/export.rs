@@ -40,14 +40,10 @@ pub(super) async fn run(
             )));
         }
     };
-    if app.out.json() {
-        let file = file.display().to_string();
-        return app
-            .out
-            .value(&serde_json::json!({"file": file, "bytes": bytes}));
-    }
+    let file = file.display().to_string();
+    let json = serde_json::json!({"file": file, "bytes": bytes});
     app.out
-        .line(format!("Wrote {} ({bytes} bytes).", file.display()))
+        .value_or_line(&json, format!("Wrote {file} ({bytes} bytes)."))
 }
 
 /// Creates a temporary file for a copy of a database.

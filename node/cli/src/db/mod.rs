@@ -74,23 +74,21 @@ pub async fn run(app: &mut App, command: DbCommand) -> Result<(), CliError> {
                 }
                 response => response.map_err(with_exec_hint)?,
             };
-            if app.out.json() {
-                return app.out.raw(&response.body);
-            }
-            if csv {
-                let rows: response::Items<'_> = response.parse_borrowed()?;
-                return writer.write(&mut app.out, &rows);
-            }
-            show_rows(&mut app.out, &response, Some(began.elapsed()))
+            app.out.json_or(&response.body, |out| {
+                if csv {
+                    let rows: response::Items<'_> = response.parse_borrowed()?;
+                    return writer.write(out, &rows);
+                }
+                show_rows(out, &response, Some(began.elapsed()))
+            })
         }
         DbCommand::Exec { statement } => {
             let statement = Statement::from_args(statement)?;
             let began = Instant::now();
             let response = exec(&client, &statement).await?;
-            if app.out.json() {
-                return app.out.raw(&response.body);
-            }
-            show_effect(&mut app.out, &response, Some(began.elapsed()))
+            app.out.json_or(&response.body, |out| {
+                show_effect(out, &response, Some(began.elapsed()))
+            })
         }
         DbCommand::Scrub { yes } => scrub::run(app, &client, yes).await,
         DbCommand::Shell { read } => shell::run(app, &client, read).await,

@@ -229,9 +229,7 @@ impl Shell {
         }
         statement.sql.push_str(" ORDER BY tbl_name, rowid");
         let response = query(client, &statement, &self.read).await?;
-        if app.out.json() {
-            return app.out.raw(&response.body);
-        }
+
         #[derive(serde::Deserialize)]
         struct SchemaRows {
             items: Vec<SchemaRow>,
@@ -240,15 +238,16 @@ impl Shell {
         struct SchemaRow {
             sql: String,
         }
-        let rows = response.parse::<SchemaRows>()?.items;
-        if let (Some(table), true) = (table, rows.is_empty()) {
-            return Err(CliError::Failed(format!("there is no table {table}")));
-        }
-        for row in rows {
-            app.out
-                .line(format!("{};", crate::output::printable(&row.sql)))?;
-        }
-        Ok(())
+        app.out
+            .response(&response, |out, SchemaRows { items: rows }| {
+                if let (Some(table), true) = (table, rows.is_empty()) {
+                    return Err(CliError::Failed(format!("there is no table {table}")));
+                }
+                for row in rows {
+                    out.line(format!("{};", crate::output::printable(&row.sql)))?;
+                }
+                Ok(())
+            })
     }
 
     /// Runs a statement and shows its error.
@@ -309,11 +308,10 @@ impl Shell {
                 Err(error) if writes(&error) => {}
                 response => {
                     let response = response?;
-                    if app.out.json() {
-                        return app.out.raw(&response.body);
-                    }
                     let took = self.timer.then(|| began.elapsed());
-                    return show_rows(&mut app.out, &response, took);
+                    return app
+                        .out
+                        .json_or(&response.body, |out| show_rows(out, &response, took));
                 }
             }
         }
@@ -321,11 +319,9 @@ impl Shell {
             true => exec(client, statement).await?,
             false => exec_unchecked(client, statement).await?,
         };
-        if app.out.json() {
-            return app.out.raw(&response.body);
-        }
         let took = self.timer.then(|| began.elapsed());
-        show_effect(&mut app.out, &response, took)
+        app.out
+            .json_or(&response.body, |out| show_effect(out, &response, took))
     }
 
     /// Shows an error on a terminal, or ends a script with it.

@@ -9,35 +9,32 @@ use crate::table::Table;
 
 pub(super) async fn run(app: &mut App, client: &Client, limit: usize) -> Result<(), CliError> {
     let response = client.get(&["rqlite", "statements"], &[]).await?;
-    if app.out.json() {
-        return app.out.raw(&response.body);
-    }
-    let list: StatementList = response.parse()?;
-    let mut table = Table::new(&["RUNS", "TOTAL", "MEAN", "LONGEST", "SCANNED", "STATEMENT"]);
-    for statement in list.statements.iter().take(limit) {
-        table.row([
-            statement.runs.to_string(),
-            format!("{:.0} ms", statement.total_ms),
-            format!("{:.2} ms", statement.mean_ms),
-            format!("{:.1} ms", statement.longest_ms),
-            match statement.scanned_rows {
-                0 => String::new(),
-                rows => rows.to_string(),
-            },
-            statement.sql.clone(),
-        ]);
-    }
-    app.out
-        .table(&table, "No statement has run since the nodes were started.")?;
-    match list
-        .statements
-        .iter()
-        .take(limit)
-        .any(|statement| statement.scanned_rows > 0)
-    {
-        true => app
-            .out
-            .line("\nSCANNED: rows that one run reads in a full scan because no index applies."),
-        false => Ok(()),
-    }
+    app.out.response(&response, |out, list: StatementList| {
+        let mut table = Table::new(&["RUNS", "TOTAL", "MEAN", "LONGEST", "SCANNED", "STATEMENT"]);
+        for statement in list.statements.iter().take(limit) {
+            table.row([
+                statement.runs.to_string(),
+                format!("{:.0} ms", statement.total_ms),
+                format!("{:.2} ms", statement.mean_ms),
+                format!("{:.1} ms", statement.longest_ms),
+                match statement.scanned_rows {
+                    0 => String::new(),
+                    rows => rows.to_string(),
+                },
+                statement.sql.clone(),
+            ]);
+        }
+        out.table(&table, "No statement has run since the nodes were started.")?;
+        match list
+            .statements
+            .iter()
+            .take(limit)
+            .any(|statement| statement.scanned_rows > 0)
+        {
+            true => out.line(
+                "\nSCANNED: rows that one run reads in a full scan because no index applies.",
+            ),
+            false => Ok(()),
+        }
+    })
 }

@@ -30,24 +30,22 @@ pub async fn run(app: &mut App, command: DeadLettersCommand) -> Result<(), CliEr
             let function = parse_name(&function)?;
             let path = ["functions", function.as_str(), "dead-letters", &event];
             let response = app.client()?.get(&path, &[]).await?;
-            if app.out.json() {
-                return app.out.raw(&response.body);
-            }
-            let letter: DeadLetter = response.parse()?;
-            let attempts = letter.attempts;
-            app.out.line(format!("Event:     {}", letter.event_id))?;
-            if let Some(key) = &letter.key {
-                app.out.line(format!("Key:       {}", printable(key)))?;
-            }
-            app.out.line(format!("Came:      {}", letter.created_at))?;
-            app.out.line(format!(
-                "Failed:    {} (attempt {attempts})",
-                letter.failed_at
-            ))?;
-            app.out.line(format!("Error:     {}", letter.error))?;
-            app.out.line("Input:")?;
-            let input = letter.input.or(letter.input_base64).unwrap_or_default();
-            app.out.raw(input.as_bytes())
+            app.out.response(&response, |out, letter: DeadLetter| {
+                let attempts = letter.attempts;
+                out.line(format!("Event:     {}", letter.event_id))?;
+                if let Some(key) = &letter.key {
+                    out.line(format!("Key:       {}", printable(key)))?;
+                }
+                out.line(format!("Came:      {}", letter.created_at))?;
+                out.line(format!(
+                    "Failed:    {} (attempt {attempts})",
+                    letter.failed_at
+                ))?;
+                out.line(format!("Error:     {}", letter.error))?;
+                out.line("Input:")?;
+                let input = letter.input.or(letter.input_base64).unwrap_or_default();
+                out.raw(input.as_bytes())
+            })
         }
         DeadLettersCommand::Retry {
             function,
@@ -195,9 +193,7 @@ fn show(
 }
 
 fn print_moved(app: &mut App, response: &Response) -> Result<(), CliError> {
-    if app.out.json() {
-        return app.out.raw(&response.body);
-    }
-    let moved: DeadLettersMoved = response.parse()?;
-    app.out.line(moved.message)
+    app.out.response(response, |out, moved: DeadLettersMoved| {
+        out.line(moved.message)
+    })
 }

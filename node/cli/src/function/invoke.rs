@@ -60,33 +60,29 @@ pub async fn run(app: &mut App, args: InvokeArgs) -> Result<(), CliError> {
         }
     }
     let request = request.header(CONTENT_TYPE, "application/json");
+    let orama = app.orama();
     let response = client
         .send(request.body(input).timeout(INVOKE_TIMEOUT))
         .await
-        .map_err(|error| with_advice(error, &app.orama(), &name))?;
-    if app.out.json() {
-        return app.out.raw(&response.body);
-    }
-    if args.later {
-        let accepted: InvocationAccepted = response.parse()?;
-        let (id, orama) = (accepted.invocation_id, app.orama());
-        app.out.line(format!("Invocation:  {id}"))?;
-        if accepted.duplicate {
-            app.out
-                .line("Duplicate:   this id was accepted before; nothing was queued")?;
+        .map_err(|error| with_advice(error, &orama, &name))?;
+    app.out.json_or(&response.body, |out| {
+        if args.later {
+            let accepted: InvocationAccepted = response.parse()?;
+            let id = accepted.invocation_id;
+            out.line(format!("Invocation:  {id}"))?;
+            if accepted.duplicate {
+                out.line("Duplicate:   this id was accepted before; nothing was queued")?;
+            }
+            return out.line(format!("Its result:  {orama} function result {id}"));
         }
-        return app
-            .out
-            .line(format!("Its result:  {orama} function result {id}"));
-    }
-    app.out
-        .line(format!("Request ID:  {}", response.header("x-request-id")))?;
-    app.out.line(format!(
-        "Duration:    {} ms",
-        response.header("x-duration-ms")
-    ))?;
-    app.out.line("Output:")?;
-    app.out.raw(&response.body)
+        out.line(format!("Request ID:  {}", response.header("x-request-id")))?;
+        out.line(format!(
+            "Duration:    {} ms",
+            response.header("x-duration-ms")
+        ))?;
+        out.line("Output:")?;
+        out.raw(&response.body)
+    })
 }
 
 /// `orama function result`: shows the output of a call that has ended, or its status. `wait` waits for its end.
@@ -107,50 +103,46 @@ pub async fn result(app: &mut App, id: &str, wait: bool) -> Result<(), CliError>
         let pause = Duration::from_micros(due_in).clamp(POLL_INTERVAL, SCHEDULED_POLL_MAX);
         tokio::time::sleep(pause).await;
     };
-    if app.out.json() {
-        return app.out.raw(&response.body);
-    }
-    let took = state
-        .duration_ms
-        .map_or(String::new(), |ms| format!(" in {ms} ms"));
-    let due = state
-        .run_at
-        .map_or(String::new(), |at| format!(" for {}", short_time(at)));
-    app.out.progress(format_args!(
-        "{}: {}{due}{took}",
-        state.function, state.status
-    ));
-    if state.status == "cancelled" {
-        return Err(CliError::Failed("the invocation was cancelled".into()));
-    }
-    if let Some(error) = state.error {
-        return Err(CliError::Failed(error));
-    }
-    match (state.output, state.output_base64) {
-        (Some(output), _) => app.out.raw(output.as_bytes()),
-        (None, Some(base64)) => app.out.line(base64),
-        (None, None) => Ok(()),
-    }
+    app.out.json_or(&response.body, |out| {
+        let took = state
+            .duration_ms
+            .map_or(String::new(), |ms| format!(" in {ms} ms"));
+        let due = state
+            .run_at
+            .map_or(String::new(), |at| format!(" for {}", short_time(at)));
+        out.progress(format_args!(
+            "{}: {}{due}{took}",
+            state.function, state.status
+        ));
+        if state.status == "cancelled" {
+            return Err(CliError::Failed("the invocation was cancelled".into()));
+        }
+        if let Some(error) = state.error {
+            return Err(CliError::Failed(error));
+        }
+        match (state.output, state.output_base64) {
+            (Some(output), _) => out.raw(output.as_bytes()),
+            (None, Some(base64)) => out.line(base64),
+            (None, None) => Ok(()),
+        }
+    })
 }
 
 /// `orama function cancel`
 pub async fn cancel(app: &mut App, id: &str) -> Result<(), CliError> {
     let (client, path) = (app.client()?, ["invocations", id, "cancel"]);
     let response = client.bytes(&path, &[], Vec::new(), CALL_TIMEOUT).await?;
-    if app.out.json() {
-        return app.out.raw(&response.body);
-    }
-    app.out.line(format!("Cancelled invocation {id}"))
+    let text = format!("Cancelled invocation {id}");
+    app.out.body_or_line(&response, text)
 }
 
 /// Deletes the results of asynchronous invocations at an API path.
 pub async fn delete_results(app: &mut App, path: &[&str]) -> Result<(), CliError> {
     let response = app.client()?.delete(path).await?;
-    if app.out.json() {
-        return app.out.raw(&response.body);
-    }
-    let ResultsDeleted { count } = response.parse()?;
-    app.out.line(format!("Deleted {count} result(s)"))
+    app.out
+        .response(&response, |out, ResultsDeleted { count }| {
+            out.line(format!("Deleted {count} result(s)"))
+        })
 }
 
 /// Adds a hint to read the log, which has the function's own messages.

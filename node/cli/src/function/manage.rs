@@ -25,12 +25,9 @@ use super::{parse_name, parse_versioned_name};
 
 pub async fn list(app: &mut App) -> Result<(), CliError> {
     let response = app.client()?.get(&["functions"], &[("calls", "1")]).await?;
-    if app.out.json() {
-        return app.out.raw(&response.body);
-    }
-    let list: FunctionList = response.parse()?;
+    app.out.response(&response, |out, list: FunctionList| {
     if let Some(text) = silent_nodes_warning(&list.silent) {
-        app.out.warn(text);
+        out.warn(text);
     }
     // The columns from CALLS to SLOWEST cover the last 24 hours.
     let mut table = Table::new(&[
@@ -66,9 +63,9 @@ pub async fn list(app: &mut App) -> Result<(), CliError> {
             last_used(info.last_used),
         ]);
     }
-    app.out.table(&table, "No functions deployed.")?;
+    out.table(&table, "No functions deployed.")?;
     if !table.is_empty() {
-        app.out.line(format!(
+        out.line(format!(
             "\nTotal: {} function(s); calls are those of the last 24 hours",
             list.functions.len()
         ))?;
@@ -79,23 +76,22 @@ pub async fn list(app: &mut App) -> Result<(), CliError> {
             .as_ref()
             .filter(|e| Release::of(e) < Release::of(own))
         {
-            app.out.line(format!(
+            out.line(format!(
                 "{name} runs on the JavaScript engine of release {}; redeploy it to use the engine of {own}",
                 printable(engine)
             ))?;
         }
     }
     Ok(())
+})
 }
 
 pub async fn get(app: &mut App, name: &str) -> Result<(), CliError> {
     let name = parse_versioned_name(name)?;
     let response = app.client()?.get(&["functions", &name], &[]).await?;
-    if app.out.json() {
-        return app.out.raw(&response.body);
-    }
-    let value: Value = response.parse()?;
-    app.out.line(format!("{value:#}"))
+    app.out.response(&response, |out, value: Value| {
+        out.line(format!("{value:#}"))
+    })
 }
 
 pub async fn delete(app: &mut App, name: &str, logs: bool, force: bool) -> Result<(), CliError> {

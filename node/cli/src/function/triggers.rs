@@ -1,12 +1,12 @@
 //! `orama function triggers …`: manages pub/sub and cron triggers.
 
 use orama_proto::FunctionName;
-use orama_proto::api::Message;
 use orama_proto::api::events::{AddTriggerRequest, AddTriggerResponse, TriggerInfo, TriggerList};
 use orama_proto::trigger::TriggerSource;
 use reqwest::Method;
 
 use super::super::App;
+use super::super::admin::done;
 use super::super::args::TriggersCommand;
 use super::super::error::CliError;
 use super::super::output::short_time;
@@ -38,27 +38,25 @@ pub async fn run(app: &mut App, command: TriggersCommand) -> Result<(), CliError
             };
             let path = ["functions", function.as_str(), "triggers"];
             let response = app.client()?.json(Method::POST, &path, &body).await?;
-            if app.out.json() {
-                return app.out.raw(&response.body);
-            }
-            let added: AddTriggerResponse = response.parse()?;
-            added.warnings.iter().for_each(|text| app.out.warn(text));
-            let id = &added.trigger_id;
-            let description = source(added.topic.as_deref(), added.cron_expression.as_deref());
-            app.out.line(format!(
-                "Trigger added: {description} → {function} (id: {id})"
-            ))
+            app.out
+                .response(&response, |out, added: AddTriggerResponse| {
+                    added.warnings.iter().for_each(|text| out.warn(text));
+                    let id = &added.trigger_id;
+                    let description =
+                        source(added.topic.as_deref(), added.cron_expression.as_deref());
+                    out.line(format!(
+                        "Trigger added: {description} → {function} (id: {id})"
+                    ))
+                })
         }
         TriggersCommand::List { function } => {
             let function = parse_name(&function)?;
             let path = ["functions", function.as_str(), "triggers"];
             let response = app.client()?.get(&path, &[]).await?;
-            if app.out.json() {
-                return app.out.raw(&response.body);
-            }
-            let list: TriggerList = response.parse()?;
-            let none = format!("No triggers for function \"{function}\".");
-            app.out.table(&table(&list.triggers), &none)
+            app.out.response(&response, |out, list: TriggerList| {
+                let none = format!("No triggers for function \"{function}\".");
+                out.table(&table(&list.triggers), &none)
+            })
         }
         TriggersCommand::Delete { function, id } => {
             let function = parse_name(&function)?;
@@ -73,12 +71,7 @@ pub async fn run(app: &mut App, command: TriggersCommand) -> Result<(), CliError
             };
             let [functions, name, triggers] = path;
             let response = client.delete(&[functions, name, triggers, &id]).await?;
-            if app.out.json() {
-                return app.out.raw(&response.body);
-            }
-            let message = response.parse::<Message>().map(|m| m.message);
-            app.out
-                .line(message.unwrap_or_else(|_| "Trigger deleted.".into()))
+            done(app, &response, "Trigger deleted.".into())
         }
     }
 }

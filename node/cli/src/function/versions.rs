@@ -21,43 +21,39 @@ pub async fn run(app: &mut App, name: &str, values: bool) -> Result<(), CliError
         false => &[("settings", "1")],
     };
     let response = app.client()?.get(&path, query).await?;
-    if app.out.json() {
-        return app.out.raw(&response.body);
-    }
-    let list: VersionList = response.parse()?;
-    let mut table = Table::new(&["VERSION", "WASM CID", "STATUS", "CREATED", "BY", "NOTE"]);
-    let before = list.versions.iter().skip(1).map(Some).chain([None]);
-    let existing = list
-        .versions
-        .iter()
-        .filter(|info| info.status != FunctionStatus::Deleted);
-    let current = existing.map(|info| info.version).max();
-    for (info, before) in list.versions.iter().zip(before) {
-        let mut note = Vec::new();
-        note.extend((Some(info.version) == current).then(|| "current".to_owned()));
-        note.extend(
-            info.rolled_back_from
-                .map(|from| format!("copy of version {from}")),
-        );
-        if let Some(before) = before {
-            note.extend(changes(before, info, values));
+    app.out.response(&response, |out, list: VersionList| {
+        let mut table = Table::new(&["VERSION", "WASM CID", "STATUS", "CREATED", "BY", "NOTE"]);
+        let before = list.versions.iter().skip(1).map(Some).chain([None]);
+        let existing = list
+            .versions
+            .iter()
+            .filter(|info| info.status != FunctionStatus::Deleted);
+        let current = existing.map(|info| info.version).max();
+        for (info, before) in list.versions.iter().zip(before) {
+            let mut note = Vec::new();
+            note.extend((Some(info.version) == current).then(|| "current".to_owned()));
+            note.extend(
+                info.rolled_back_from
+                    .map(|from| format!("copy of version {from}")),
+            );
+            if let Some(before) = before {
+                note.extend(changes(before, info, values));
+            }
+            table.row([
+                info.version.to_string(),
+                info.wasm_cid.clone(),
+                status(info.status).to_owned(),
+                short_time(info.created_at),
+                printable(info.deployed_by.as_deref().unwrap_or("-")),
+                printable(&note.join("; ")).replace('\n', "\\n"),
+            ]);
         }
-        table.row([
-            info.version.to_string(),
-            info.wasm_cid.clone(),
-            status(info.status).to_owned(),
-            short_time(info.created_at),
-            printable(info.deployed_by.as_deref().unwrap_or("-")),
-            printable(&note.join("; ")).replace('\n', "\\n"),
-        ]);
-    }
-    app.out
-        .table(&table, &format!("No versions of function \"{name}\"."))?;
-    if !table.is_empty() {
-        app.out
-            .line(format!("\nTotal: {} version(s)", list.versions.len()))?;
-    }
-    Ok(())
+        out.table(&table, &format!("No versions of function \"{name}\"."))?;
+        if !table.is_empty() {
+            out.line(format!("\nTotal: {} version(s)", list.versions.len()))?;
+        }
+        Ok(())
+    })
 }
 
 /// The differences between two versions, by their keys in `function.yaml`.

@@ -329,12 +329,8 @@ pub async fn delete_logs(
 ) -> Result<(), CliError> {
     let response = client.delete_with_query(&["logs"], parameters).await?;
     let deleted = response.parse::<LogsDeleted>()?;
-    match app.out.json() {
-        true => app.out.raw(&response.body)?,
-        false => app
-            .out
-            .line(format!("{} invocation(s) deleted.", deleted.deleted))?,
-    }
+    let text = format!("{} invocation(s) deleted.", deleted.deleted);
+    app.out.body_or_line(&response, text)?;
     match deleted.silent.is_empty() {
         true => Ok(()),
         // A user who deletes a leaked secret must learn that copies remain.
