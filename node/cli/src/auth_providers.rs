@@ -6,6 +6,7 @@ use reqwest::Method;
 
 use super::App;
 use super::error::CliError;
+use super::output::Output;
 use super::table::Table;
 
 /// `orama auth wallets …`
@@ -67,19 +68,20 @@ pub async fn wallets(app: &mut App, command: WalletsCommand) -> Result<(), CliEr
         Some(settings) => client.json(Method::PUT, &path, &settings).await?,
         None => client.get(&path, &[]).await?,
     };
-    app.out
-        .response(&response, |out, WalletSettings { enabled, domains }| {
-            let sites = match domains.is_empty() {
-                true => "any site".to_owned(),
-                false => domains.join(", "),
-            };
-            out.line(match enabled {
+    app.out.response(&response, print_wallet_settings)
+}
+
+fn print_wallet_settings(out: &mut Output, settings: WalletSettings) -> Result<(), CliError> {
+    let sites = match settings.domains.is_empty() {
+        true => "any site".to_owned(),
+        false => settings.domains.join(", "),
+    };
+    out.line(match settings.enabled {
         true => format!(
             "Anyone with a wallet can sign in on {sites} and invoke all non-internal functions."
         ),
         false => "Wallet sign-in is disabled.".to_owned(),
     })
-        })
 }
 
 pub async fn issuers(app: &mut App, command: IssuersCommand) -> Result<(), CliError> {

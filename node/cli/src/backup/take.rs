@@ -130,18 +130,16 @@ pub async fn run(app: &mut App, store: &Store, dir: &Path) -> Result<(), CliErro
         ));
     }
     let (count, read, written) = (manifest.namespaces.len(), run.read, run.written);
-    if app.out.json() {
-        app.out.value(&serde_json::json!({
-            "backup": name, "namespaces": count, "failed": failed, "bytes_read": read, "bytes_written": written,
-        }))?;
-    } else {
-        app.out.line(format!(
-            "Backup {name} of {count} namespace(s) is in {}: {} read, {} new.",
-            dir.display(),
-            format_size(read),
-            format_size(written)
-        ))?;
-    }
+    let json = serde_json::json!({
+        "backup": name, "namespaces": count, "failed": failed, "bytes_read": read, "bytes_written": written,
+    });
+    let text = format!(
+        "Backup {name} of {count} namespace(s) is in {}: {} read, {} new.",
+        dir.display(),
+        format_size(read),
+        format_size(written)
+    );
+    app.out.value_or_line(&json, text)?;
     if let Some(error) = platform_error {
         return Err(CliError::Failed(format!(
             "{PLATFORM_DATABASE} was not backed up ({error}); the backup holds its most recent earlier copy, if any"

@@ -28,39 +28,39 @@ const REPLAY_TIMEOUT: Duration = Duration::from_secs(660);
 pub(super) async fn list(app: &mut App, client: &Client, limit: usize) -> Result<(), CliError> {
     let response = client.get(&["rqlite", "history"], &[]).await?;
     let orama = app.orama();
-    app.out
-        .response(&response, |out, history: DatabaseHistory| {
-            let Some(since) = history.since else {
-                return out.line(
-            "The database has no history: the operator has turned point-in-time recovery off.",
-        );
+    let out = &mut app.out;
+    out.response(&response, |out, history: DatabaseHistory| {
+        let Some(since) = history.since else {
+            return out.line(
+                "The database has no history: the operator has turned point-in-time recovery off.",
+            );
+        };
+        let mut table = Table::new(&["TIME", "CHANGE", "ROWS", "STATEMENT"]);
+        for change in history.changes.iter().take(limit) {
+            let (kind, rows) = match change.kind {
+                ChangeKind::Rows => ("rows", change.rows_affected.to_string()),
+                ChangeKind::Schema => ("schema", String::new()),
+                ChangeKind::Restore => ("restore", String::new()),
             };
-            let mut table = Table::new(&["TIME", "CHANGE", "ROWS", "STATEMENT"]);
-            for change in history.changes.iter().take(limit) {
-                let (kind, rows) = match change.kind {
-                    ChangeKind::Rows => ("rows", change.rows_affected.to_string()),
-                    ChangeKind::Schema => ("schema", String::new()),
-                    ChangeKind::Restore => ("restore", String::new()),
-                };
-                let words: Vec<&str> = change.statement.split_whitespace().collect();
-                table.row([
-                    exact_time(change.at),
-                    kind.to_owned(),
-                    rows,
-                    words.join(" "),
-                ]);
-            }
-            out.table(&table, "No large changes or schema changes.")?;
-            if let older @ 1.. = history.changes.len().saturating_sub(limit) {
-                out.line(format!("({older} more; raise --limit to see them)"))?;
-            }
-            let kib = history.bytes.div_ceil(1024);
-            out.line(format!(
-                "\nHistory reaches back to {} ({kib} KiB).\n\
-         To return to the moment before a change: {orama} db restore --at TIME [--table NAME]",
-                exact_time(since)
-            ))
-        })
+            let words: Vec<&str> = change.statement.split_whitespace().collect();
+            table.row([
+                exact_time(change.at),
+                kind.to_owned(),
+                rows,
+                words.join(" "),
+            ]);
+        }
+        out.table(&table, "No large changes or schema changes.")?;
+        if let older @ 1.. = history.changes.len().saturating_sub(limit) {
+            out.line(format!("({older} more; raise --limit to see them)"))?;
+        }
+        let kib = history.bytes.div_ceil(1024);
+        out.line(format!(
+            "\nHistory reaches back to {} ({kib} KiB).\n\
+             To return to the moment before a change: {orama} db restore --at TIME [--table NAME]",
+            exact_time(since)
+        ))
+    })
 }
 
 pub(super) async fn restore(
@@ -94,23 +94,23 @@ pub(super) async fn restore(
             "`{orama} db history` lists the restore if it took place"
         )),
     })?;
-    app.out
-        .response(&response, |out, restored: DatabaseRestored| {
-            let mut undo = format!("{orama} db restore --at {}", exact_time(restored.undo_at));
-            for table in &restored.tables {
-                undo.push_str(&table_flag(table));
-            }
-            let mut kept = restored.tables.clone();
-            kept.retain(|table| !dropped.contains(&table.to_ascii_lowercase()));
-            if !kept.is_empty() || restored.tables.is_empty() {
-                out.line(format!("Restored {} to {at}.", describe_tables(&kept)))?;
-            }
-            if !dropped.is_empty() {
-                let dropped = describe_tables(&dropped);
-                out.line(format!("Dropped {dropped}, which did not exist at {at}."))?;
-            }
-            out.line(format!("To undo this: {undo}"))
-        })
+    let out = &mut app.out;
+    out.response(&response, |out, restored: DatabaseRestored| {
+        let mut undo = format!("{orama} db restore --at {}", exact_time(restored.undo_at));
+        for table in &restored.tables {
+            undo.push_str(&table_flag(table));
+        }
+        let mut kept = restored.tables.clone();
+        kept.retain(|table| !dropped.contains(&table.to_ascii_lowercase()));
+        if !kept.is_empty() || restored.tables.is_empty() {
+            out.line(format!("Restored {} to {at}.", describe_tables(&kept)))?;
+        }
+        if !dropped.is_empty() {
+            let dropped = describe_tables(&dropped);
+            out.line(format!("Dropped {dropped}, which did not exist at {at}."))?;
+        }
+        out.line(format!("To undo this: {undo}"))
+    })
 }
 
 fn describe_tables(tables: &[String]) -> String {

@@ -5,6 +5,7 @@
 
 mod batch;
 mod replace;
+mod shell_dump;
 mod source;
 
 use std::path::Path;
@@ -200,25 +201,15 @@ fn report(
     transactions: usize,
     dry_run: bool,
 ) -> Result<(), CliError> {
-    if app.out.json() {
-        let mut response = serde_json::json!({
-            "statements": if dry_run { summary.statements } else { statements },
-            "transactions": transactions,
-        });
-        if dry_run && let Some(response) = response.as_object_mut() {
-            response.insert("dry_run".into(), true.into());
-        }
-        return app.out.value(&response);
-    }
-    if dry_run {
-        return app.out.line(format!(
-            "{} statement(s) could be sent; nothing was imported.",
-            summary.statements
-        ));
-    }
-    app.out.line(format!(
-        "Imported {statements} statement(s) in {transactions} transaction(s)."
-    ))
+    let mut json = serde_json::json!({"statements": statements, "transactions": transactions});
+    let text = if dry_run {
+        let total = summary.statements;
+        (json["statements"], json["dry_run"]) = (total.into(), true.into());
+        format!("{total} statement(s) could be sent; nothing was imported.")
+    } else {
+        format!("Imported {statements} statement(s) in {transactions} transaction(s).")
+    };
+    app.out.value_or_line(&json, text)
 }
 
 /// An import in progress.

@@ -26,11 +26,11 @@ pub(super) async fn run(app: &mut App, client: &Client, yes: bool) -> Result<(),
     let body = serde_json::json!({});
     let sent = client.json_within(Method::POST, &["rqlite", "scrub"], &body, TIMEOUT);
     let response = sent.await?;
-    app.out.response(&response, |out, scrubbed: DatabaseScrubbed| {
-    out.line(format!(
-        "Scrubbed the database. The nodes erase its deleted rows from their files by {}.\nBackups and exports still \
-         have them.",
-        scrubbed.erased_by
-    ))
-})
+    app.out.response(&response, |out, done: DatabaseScrubbed| {
+        out.line(format!(
+            "Scrubbed the database. The nodes erase its deleted rows from their files by {}.\nBackups and exports \
+             still have them.",
+            done.erased_by
+        ))
+    })
 }

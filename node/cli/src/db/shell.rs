@@ -238,16 +238,16 @@ impl Shell {
         struct SchemaRow {
             sql: String,
         }
-        app.out
-            .response(&response, |out, SchemaRows { items: rows }| {
-                if let (Some(table), true) = (table, rows.is_empty()) {
-                    return Err(CliError::Failed(format!("there is no table {table}")));
-                }
-                for row in rows {
-                    out.line(format!("{};", crate::output::printable(&row.sql)))?;
-                }
-                Ok(())
-            })
+        let out = &mut app.out;
+        out.response(&response, |out, SchemaRows { items: rows }| {
+            if let (Some(table), true) = (table, rows.is_empty()) {
+                return Err(CliError::Failed(format!("there is no table {table}")));
+            }
+            for row in rows {
+                out.line(format!("{};", crate::output::printable(&row.sql)))?;
+            }
+            Ok(())
+        })
     }
 
     /// Runs a statement and shows its error.

@@ -72,7 +72,7 @@ macro_rules! accounts {
             "oauth": "sign-in with Google and GitHub",
             "security": "validation, token hashing and rate limits")
     };
-    (@ $base:ident, $extension:literal, $suffix:literal, [$($other:expr),*], $($file:literal: $description:literal),*) => {
+    (@ $base:ident, $extension:literal, $suffix:literal, [$($other:expr),*], $($file:literal: $about:literal),*) => {
         Template {
             project: &[
                 $((
@@ -83,7 +83,7 @@ macro_rules! accounts {
                 $($other),*
             ],
             shown: &[
-                $((concat!($file, ".", $extension), $description),)*
+                $((concat!($file, ".", $extension), $about),)*
                 ("migrations/", "the database schema"),
                 (YAML.0, "settings, including the mail service"),
             ],

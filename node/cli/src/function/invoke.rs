@@ -139,10 +139,10 @@ pub async fn cancel(app: &mut App, id: &str) -> Result<(), CliError> {
 /// Deletes the results of asynchronous invocations at an API path.
 pub async fn delete_results(app: &mut App, path: &[&str]) -> Result<(), CliError> {
     let response = app.client()?.delete(path).await?;
-    app.out
-        .response(&response, |out, ResultsDeleted { count }| {
-            out.line(format!("Deleted {count} result(s)"))
-        })
+    let out = &mut app.out;
+    out.response(&response, |out, ResultsDeleted { count }| {
+        out.line(format!("Deleted {count} result(s)"))
+    })
 }
 
 /// Adds a hint to read the log, which has the function's own messages.

@@ -17,7 +17,7 @@ use super::super::App;
 use super::super::client::{CALL_TIMEOUT, Client};
 use super::super::error::CliError;
 use super::super::logs::{delete_logs, silent_nodes_warning};
-use super::super::output::{last_used, printable, seconds};
+use super::super::output::{Output, last_used, printable, seconds};
 use super::super::prompt::confirm;
 use super::super::table::Table;
 use super::deploy::report_rollout;
@@ -25,7 +25,10 @@ use super::{parse_name, parse_versioned_name};
 
 pub async fn list(app: &mut App) -> Result<(), CliError> {
     let response = app.client()?.get(&["functions"], &[("calls", "1")]).await?;
-    app.out.response(&response, |out, list: FunctionList| {
+    app.out.response(&response, print_functions)
+}
+
+fn print_functions(out: &mut Output, list: FunctionList) -> Result<(), CliError> {
     if let Some(text) = silent_nodes_warning(&list.silent) {
         out.warn(text);
     }
@@ -83,7 +86,6 @@ pub async fn list(app: &mut App) -> Result<(), CliError> {
         }
     }
     Ok(())
-})
 }
 
 pub async fn get(app: &mut App, name: &str) -> Result<(), CliError> {

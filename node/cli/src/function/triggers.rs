@@ -38,16 +38,15 @@ pub async fn run(app: &mut App, command: TriggersCommand) -> Result<(), CliError
             };
             let path = ["functions", function.as_str(), "triggers"];
             let response = app.client()?.json(Method::POST, &path, &body).await?;
-            app.out
-                .response(&response, |out, added: AddTriggerResponse| {
-                    added.warnings.iter().for_each(|text| out.warn(text));
-                    let id = &added.trigger_id;
-                    let description =
-                        source(added.topic.as_deref(), added.cron_expression.as_deref());
-                    out.line(format!(
-                        "Trigger added: {description} → {function} (id: {id})"
-                    ))
-                })
+            let out = &mut app.out;
+            out.response(&response, |out, added: AddTriggerResponse| {
+                added.warnings.iter().for_each(|text| out.warn(text));
+                let id = &added.trigger_id;
+                let description = source(added.topic.as_deref(), added.cron_expression.as_deref());
+                out.line(format!(
+                    "Trigger added: {description} → {function} (id: {id})"
+                ))
+            })
         }
         TriggersCommand::List { function } => {
             let function = parse_name(&function)?;

@@ -14,6 +14,10 @@ use orama_sql::{
 use tokio::sync::mpsc;
 
 use super::batch::{BATCH_MAX_JSON_BYTES, Batch, ForeignKeys, StatementPosition, encoded};
+use super::shell_dump::{
+    is_dump_with_virtual_tables, reset_dumped_counters, resets_counters, starts_with_words,
+    writes_schema,
+};
 use crate::db::line_ends;
 use crate::error::CliError;
 use crate::prompt::file_bytes;
@@ -373,57 +377,6 @@ fn encode_checked(position: StatementPosition, op: &SqlOp) -> Result<(String, us
 
 fn too_long(bytes: usize, limit: usize) -> String {
     format!("{bytes} bytes, the limit is {limit}")
-}
-
-/// Whether a statement resets the AUTOINCREMENT counters of all tables. Dumps of the sqlite3 shell do that,
-/// because they are made for an empty database.
-fn resets_counters(parsed: &SqlPiece<'_>) -> bool {
-    starts_with_words(parsed, &["delete", "from", "sqlite_sequence"], 4)
-}
-
-/// Resets only the counters that the file sets.
-fn reset_dumped_counters(text: &str) -> String {
-    let sets = ["insert", "into", "sqlite_sequence", "values"];
-    let names: Vec<&str> = sql_pieces(text)
-        .filter(|parsed| starts_with_words(parsed, &sets, sets.len()))
-        .filter_map(|parsed| {
-            let (_, values) = parsed.sql.split_once('(')?;
-            values.rsplit_once(',').map(|(name, _)| name)
-        })
-        .collect();
-    format!(
-        "DELETE FROM sqlite_sequence WHERE name IN ({})",
-        names.join(",")
-    )
-}
-
-/// The sqlite3 shell dumps a virtual table as a row of the schema, followed by its shadow tables.
-fn writes_schema(parsed: &SqlPiece<'_>) -> bool {
-    let writes = |table| starts_with_words(parsed, &["insert", "into", table], 3);
-    writes("sqlite_schema") || writes("sqlite_master")
-}
-
-/// Whether a text is a complete dump of the sqlite3 shell with a virtual table. A failed dump ends with ROLLBACK.
-fn is_dump_with_virtual_tables(text: &str) -> bool {
-    let mut statements = sql_pieces(text);
-    let first = statements
-        .next()
-        .and_then(|parsed| KeyPragma::of(parsed.sql));
-    first == Some(KeyPragma::Enforce(false))
-        && statements.any(|parsed| writes_schema(&parsed))
-        && statements
-            .last()
-            .is_some_and(|last| starts_with_words(&last, &["commit"], 1))
-}
-
-/// Whether a statement begins with these words.
-fn starts_with_words(parsed: &SqlPiece<'_>, words: &[&str], words_max: usize) -> bool {
-    let found: Vec<&str> = parsed.words(words_max).collect();
-    found.len() == words.len()
-        && found
-            .iter()
-            .zip(words)
-            .all(|(a, b)| a.eq_ignore_ascii_case(b))
 }
 
 /// Converts a statement of an SQL file, or says why it cannot be imported.

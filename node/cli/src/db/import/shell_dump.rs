@@ -1,0 +1,54 @@
+//! Recognizes the statements in dumps of the sqlite3 shell that need special treatment.
+
+use orama_sql::{KeyPragma, SqlPiece, sql_pieces};
+
+/// Whether a statement resets the AUTOINCREMENT counters of all tables. Dumps of the sqlite3 shell do that,
+/// because they are made for an empty database.
+pub(super) fn resets_counters(parsed: &SqlPiece<'_>) -> bool {
+    starts_with_words(parsed, &["delete", "from", "sqlite_sequence"], 4)
+}
+
+/// Resets only the counters that the file sets.
+pub(super) fn reset_dumped_counters(text: &str) -> String {
+    let sets = ["insert", "into", "sqlite_sequence", "values"];
+    let names: Vec<&str> = sql_pieces(text)
+        .filter(|parsed| starts_with_words(parsed, &sets, sets.len()))
+        .filter_map(|parsed| {
+            let (_, values) = parsed.sql.split_once('(')?;
+            values.rsplit_once(',').map(|(name, _)| name)
+        })
+        .collect();
+    format!(
+        "DELETE FROM sqlite_sequence WHERE name IN ({})",
+        names.join(",")
+    )
+}
+
+/// The sqlite3 shell dumps a virtual table as a row of the schema, followed by its shadow tables.
+pub(super) fn writes_schema(parsed: &SqlPiece<'_>) -> bool {
+    let writes = |table| starts_with_words(parsed, &["insert", "into", table], 3);
+    writes("sqlite_schema") || writes("sqlite_master")
+}
+
+/// Whether a text is a complete dump of the sqlite3 shell with a virtual table. A failed dump ends with ROLLBACK.
+pub(super) fn is_dump_with_virtual_tables(text: &str) -> bool {
+    let mut statements = sql_pieces(text);
+    let first = statements
+        .next()
+        .and_then(|parsed| KeyPragma::of(parsed.sql));
+    first == Some(KeyPragma::Enforce(false))
+        && statements.any(|parsed| writes_schema(&parsed))
+        && statements
+            .last()
+            .is_some_and(|last| starts_with_words(&last, &["commit"], 1))
+}
+
+/// Whether a statement begins with these words.
+pub(super) fn starts_with_words(parsed: &SqlPiece<'_>, words: &[&str], words_max: usize) -> bool {
+    let found: Vec<&str> = parsed.words(words_max).collect();
+    found.len() == words.len()
+        && found
+            .iter()
+            .zip(words)
+            .all(|(a, b)| a.eq_ignore_ascii_case(b))
+}
