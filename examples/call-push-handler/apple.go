@@ -14,7 +14,7 @@ import (
 	"orama/fn"
 )
 
-// apple is a VoIP notification of the Apple Push Notification service.
+// apple builds a VoIP notification for the Apple Push Notification service.
 func apple(to device, call invite) (fn.Request, error) {
 	token, err := appleToken(time.Now())
 	return fn.Request{
@@ -29,7 +29,7 @@ func apple(to device, call invite) (fn.Request, error) {
 	}, err
 }
 
-// appleToken says who sends: a JSON web token, signed with the key that Apple gave.
+// appleToken creates the JWT that authenticates the sender, signed with the key from Apple.
 func appleToken(now time.Time) (string, error) {
 	keyID, err := fn.Secret("APNS_KEY_ID")
 	if err != nil {

@@ -1,4 +1,4 @@
-// call-push-handler rings the devices of whoever is called. It runs when a call invite such as
+// call-push-handler sends a push notification to the callee's devices. It runs when a call invite such as
 //
 //	{"calleeId": "ada", "callerName": "Charles", "callType": "video"}
 //
@@ -43,7 +43,7 @@ func ring(event fn.Event[invite]) (response, error) {
 			request = apple
 		}
 		if err := send(request, device, call); err != nil {
-			// The platform repeats the event, as `retry` of function.yaml says.
+			// The platform retries the event according to `retry` in function.yaml.
 			return response{}, fmt.Errorf("%s of %s: %w", device.DeviceType, call.CalleeID, err)
 		}
 	}
@@ -56,17 +56,17 @@ func send(request func(device, invite) (fn.Request, error), to device, call invi
 	if err != nil {
 		return err
 	}
-	answer, err := fn.Fetch(push)
+	reply, err := fn.Fetch(push)
 	if err != nil {
 		return err
 	}
-	if answer.Status != 200 {
-		return fmt.Errorf("the push service answered %d: %s", answer.Status, answer.Body)
+	if reply.Status != 200 {
+		return fmt.Errorf("the push service answered %d: %s", reply.Status, reply.Body)
 	}
 	return nil
 }
 
-// google is a message of Firebase Cloud Messaging.
+// google builds a message for Firebase Cloud Messaging.
 func google(to device, call invite) (fn.Request, error) {
 	key, err := fn.Secret("FCM_SERVER_KEY")
 	message := map[string]any{

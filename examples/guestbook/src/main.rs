@@ -1,4 +1,4 @@
-//! A guest book: who sends a name and a text signs it, and everybody gets the last entries.
+//! A guestbook. A request with a name and a text adds an entry, and every request returns the latest entries.
 
 use std::error::Error;
 use std::time::Duration;
@@ -6,8 +6,8 @@ use std::time::Duration;
 use orama_fn::{args, cache_add_for, db, typed};
 use serde::{Deserialize, Serialize};
 
-/// Entries of all guests together in a minute.
-const ENTRIES_A_MINUTE: i64 = 100;
+/// The rate limit, shared by all guests.
+const ENTRIES_PER_MINUTE: i64 = 100;
 
 /// The request. Without a name it only reads.
 #[derive(Deserialize)]
@@ -48,13 +48,13 @@ fn visit(visit: Visit) -> Result<Vec<Entry>, Box<dyn Error>> {
 }
 
 fn sign(entry: Entry) -> Result<(), Box<dyn Error>> {
-    if cache_add_for("guestbook:entries", 1, Duration::from_secs(60)) > ENTRIES_A_MINUTE {
+    if cache_add_for("guestbook:entries", 1, Duration::from_secs(60)) > ENTRIES_PER_MINUTE {
         return Err("too many guests sign just now: try again in a minute".into());
     }
     db::exec(
         "INSERT INTO guests (name, text, member) VALUES (?, ?, ?)",
         args![&entry.name, &entry.text, entry.member],
     )?;
-    // Pages that are open show it at once.
+    // Subscribers see the new entry immediately.
     Ok(typed::publish("guestbook", &entry)?)
 }

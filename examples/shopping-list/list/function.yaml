@@ -1,5 +1,5 @@
 name: list
-# Everybody gets the page. The function itself asks for a token.
+# The static assets are public. The function itself checks for a token.
 public: true
 site: true
 triggers:

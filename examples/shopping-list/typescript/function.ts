@@ -9,13 +9,13 @@ export default {
     const json = () => request.json().catch(() => fail(400, "the body must be JSON"));
     const route = `${request.method} ${path}`;
     if (route === "GET /api/lists") return Response.json({ me, lists: await lists(me) });
-    if (route === "POST /api/shares") return share(me, await json()).then(() => tell(me));
+    if (route === "POST /api/shares") return share(me, await json()).then(() => notify(me));
     const [, owner, id, picture] =
       /^PUT \/api\/lists\/([^/]+)\/items\/([^/]{1,64})(\/picture)?$/.exec(route) ?? fail(404, "no such request");
     if (me !== owner && !(await db.first`SELECT 1 FROM shares WHERE owner = ${owner} AND guest = ${me}`))
       fail(403, "this list is not shared with you");
     await (picture ? setPicture(owner, id, await request.blob()) : putItem(owner, id, await json()));
-    return tell(owner);
+    return notify(owner);
   },
 
   /** Deletes items that were bought more than a day ago, and the items and shares of deleted users. */
@@ -25,9 +25,9 @@ export default {
       RETURNING owner, picture`;
     const shares = await db.exec`WITH users AS (SELECT 'user_' || id FROM people)
       DELETE FROM shares WHERE owner NOT IN users OR guest NOT IN users RETURNING guest`;
-    for (const { guest } of shares.rows) await tell(guest);
+    for (const { guest } of shares.rows) await notify(guest);
     for (const { picture } of rows) await forgetPicture(picture);
-    for (const owner of new Set(rows.map((row) => row.owner))) await tell(owner);
+    for (const owner of new Set(rows.map((row) => row.owner))) await notify(owner);
   },
 } satisfies Handlers;
 
@@ -64,9 +64,9 @@ async function forgetPicture(cid: string | null) {
   if (cid && !(await db.first`SELECT 1 FROM items WHERE picture = ${cid}`)) await storage.delete(cid);
 }
 
-async function share(me: string, asked: { email?: unknown } | null) {
+async function share(me: string, body: { email?: unknown } | null) {
   const found =
-    await db.first`SELECT 'user_' || id AS guest FROM people WHERE email = ${String(asked?.email).trim().toLowerCase()}`;
+    await db.first`SELECT 'user_' || id AS guest FROM people WHERE email = ${String(body?.email).trim().toLowerCase()}`;
   const { guest } = found ?? fail(404, "nobody has signed up with this address");
   const { rowsAffected } = await db.exec`INSERT OR IGNORE INTO shares VALUES (${me}, ${guest})`;
   // Sharing succeeds even if the push notification fails.
@@ -75,7 +75,7 @@ async function share(me: string, asked: { email?: unknown } | null) {
 }
 
 /** Notifies the browsers of everyone who can see a list that it has changed. */
-async function tell(owner: string) {
+async function notify(owner: string) {
   for (const {
     person,
   } of await db.query`SELECT guest AS person FROM shares WHERE owner = ${owner} UNION SELECT ${owner}`)

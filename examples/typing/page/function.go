@@ -1,4 +1,4 @@
-// The page of the room.
+// Serves the HTML page of the chat room.
 package main
 
 import (

@@ -1,4 +1,4 @@
-// A room in which everybody sees who is typing.
+// A chat room that shows who is typing.
 package main
 
 import (
@@ -7,11 +7,11 @@ import (
 	"orama/fn"
 )
 
-// Everything about the room is said on this topic.
+// The topic for the room's messages and typing state.
 const room = "typing:lobby"
 
-// said is what the page sends: that somebody types, has stopped, or says something.
-type said struct {
+// update is a frame from the page: a user has started or stopped typing, or has sent a message.
+type update struct {
 	Name   string `json:"name"`
 	Typing bool   `json:"typing"`
 	Text   string `json:"text,omitempty"`
@@ -22,7 +22,7 @@ func init() {
 		if err := fn.Bridge(client, room); err != nil {
 			return err
 		}
-		// Those who type already; all others will be heard of.
+		// Send the current typing state. Later changes arrive through the topic.
 		typing, err := fn.States(room)
 		if err != nil {
 			return err
@@ -30,12 +30,12 @@ func init() {
 		return fn.Send(client, map[string]any{"typing": typing})
 	})
 	fn.OnFrame(func(client string, frame []byte) error {
-		var in said
+		var in update
 		if err := fn.ParseJSON(frame, &in); err != nil {
 			return err
 		}
 		if in.Typing {
-			// Whoever closes the page types no more: the platform clears it, and tells the others.
+			// If the user closes the page, the platform clears this state and notifies the other clients.
 			return fn.SetState(room, in.Name, nil, 30*time.Second)
 		}
 		if err := fn.ClearState(room, in.Name); err != nil || in.Text == "" {

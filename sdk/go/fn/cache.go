@@ -6,7 +6,7 @@ import "time"
 // counts as missing. A *[]byte or a *string receives the raw bytes; other types are decoded from JSON.
 func CacheGet(key string, value any) (bool, error) {
 	name, nameLen := text(key)
-	found := taken(turn(), cacheGet(name, nameLen))
+	found := takeResult(lockHost(), cacheGet(name, nameLen))
 	if len(found) == 0 {
 		return false, nil
 	}
@@ -19,23 +19,23 @@ func CacheGet(key string, value any) (bool, error) {
 // CacheSet stores a value in the namespace's cache. The TTL is rounded up to whole seconds; with 0 the entry stays
 // until it is deleted or evicted. A []byte or a string is stored as is, other types as JSON. If the value is
 // rejected, the log has the reason.
-func CacheSet(key string, value any, lives time.Duration) error {
+func CacheSet(key string, value any, ttl time.Duration) error {
 	data, err := encoded(value)
 	if err != nil {
 		return invalid("cache set", err)
 	}
-	if lives < 0 {
+	if ttl < 0 {
 		// The entry has already expired.
 		return CacheDelete(key)
 	}
 	name, nameLen := text(key)
 	bytes, bytesLen := raw(data)
-	return done("cache set", cachePut(name, nameLen, bytes, bytesLen, seconds(lives)))
+	return checkSuccess("cache set", cachePut(name, nameLen, bytes, bytesLen, seconds(ttl)))
 }
 
 // CacheSetIfAbsent is like CacheSet, but stores the value only if the key is missing, and reports whether it did.
 // Exactly one of several concurrent calls succeeds, so the key can serve as a lock.
-func CacheSetIfAbsent(key string, value any, lives time.Duration) (bool, error) {
+func CacheSetIfAbsent(key string, value any, ttl time.Duration) (bool, error) {
 	const call = "cache set if absent"
 	data, err := encoded(value)
 	if err != nil {
@@ -43,22 +43,22 @@ func CacheSetIfAbsent(key string, value any, lives time.Duration) (bool, error) 
 	}
 	name, nameLen := text(key)
 	bytes, bytesLen := raw(data)
-	answer := cachePutIfAbsent(name, nameLen, bytes, bytesLen, seconds(lives))
-	if answer == 2 {
+	response := cachePutIfAbsent(name, nameLen, bytes, bytesLen, seconds(ttl))
+	if response == 2 {
 		return false, nil
 	}
-	err = done(call, answer)
+	err = checkSuccess(call, response)
 	return err == nil, err
 }
 
 // seconds rounds up to whole seconds, so that nothing expires early.
-func seconds(lives time.Duration) int64 {
-	return int64((lives + time.Second - 1) / time.Second)
+func seconds(ttl time.Duration) int64 {
+	return int64((ttl + time.Second - 1) / time.Second)
 }
 
 // CacheDelete removes a key. A missing key is not an error.
 func CacheDelete(key string) error {
-	return done("cache delete", cacheDelete(text(key)))
+	return checkSuccess("cache delete", cacheDelete(text(key)))
 }
 
 // CacheAdd atomically increments a counter and returns the new value. A missing counter starts at 0. If the value
@@ -70,7 +70,7 @@ func CacheAdd(key string, by int64) int64 {
 
 // CacheAddFor is like CacheAdd, but sets a TTL, in whole seconds, if this call creates the counter. Use it for
 // fixed-window rate limits.
-func CacheAddFor(key string, by int64, lives time.Duration) int64 {
+func CacheAddFor(key string, by int64, ttl time.Duration) int64 {
 	name, nameLen := text(key)
-	return cacheIncrTTL(name, nameLen, by, seconds(lives))
+	return cacheIncrTTL(name, nameLen, by, seconds(ttl))
 }

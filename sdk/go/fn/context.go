@@ -15,21 +15,26 @@ type Identity struct {
 
 // Caller returns the identity of the caller.
 func Caller() Identity {
-	return Identity{Wallet: string(taken(turn(), getCallerWallet())), Subject: string(taken(turn(), getCallerJWTSubject()))}
+	return Identity{
+		Wallet:  string(takeResult(lockHost(), getCallerWallet())),
+		Subject: string(takeResult(lockHost(), getCallerJWTSubject())),
+	}
 }
 
 // Claim returns a custom claim of the caller's JWT, or "".
-func (Identity) Claim(name string) string { return string(taken(turn(), getCallerClaim(text(name)))) }
+func (Identity) Claim(name string) string {
+	return string(takeResult(lockHost(), getCallerClaim(text(name))))
+}
 
 // RequestID returns the request ID, as shown in the X-Request-ID response header and in the logs.
-func RequestID() string { return string(taken(turn(), getRequestID())) }
+func RequestID() string { return string(takeResult(lockHost(), getRequestID())) }
 
 // Env returns an environment variable from `env` in function.yaml, or "".
-func Env(name string) string { return string(taken(turn(), getEnv(text(name)))) }
+func Env(name string) string { return string(takeResult(lockHost(), getEnv(text(name)))) }
 
 // Secret returns a secret of the namespace. A missing or empty secret is an error.
 func Secret(name string) (string, error) {
-	secret := taken(turn(), getSecret(text(name)))
+	secret := takeResult(lockHost(), getSecret(text(name)))
 	if len(secret) == 0 {
 		return "", &Error{Call: "secret", Message: fmt.Sprintf(
 			"there is no %s; `orama function secrets set %s` sets it", name, name)}

@@ -34,34 +34,34 @@ type Result struct {
 // sql.Scanner, such as sql.NullString, are supported. Maps must be map[string]any, and hold int64, float64, string
 // and nil.
 func (Database) Query(rows any, sql string, args ...any) error {
-	given, err := arguments(args)
+	encodedArgs, err := arguments(args)
 	if err != nil {
 		return invalid("query", err)
 	}
 	query, queryLen := text(sql)
-	list, listLen := text(given)
-	answer, err := envelope("query", taken(turn(), dbQueryV2(query, queryLen, list, listLen)))
+	list, listLen := text(encodedArgs)
+	response, err := envelope("query", takeResult(lockHost(), dbQueryV2(query, queryLen, list, listLen)))
 	if err != nil {
 		return err
 	}
-	return answer.into(rows)
+	return response.into(rows)
 }
 
 // Exec runs a write statement, such as INSERT, UPDATE, DELETE or CREATE TABLE. An argument is nil, a bool, a
 // number, a string, a []byte, a time.Time, a pointer to any of these, or a driver.Valuer such as sql.NullString.
 // Structs, maps and other slices are stored as JSON.
 func (Database) Exec(sql string, args ...any) (Result, error) {
-	given, err := arguments(args)
+	encodedArgs, err := arguments(args)
 	if err != nil {
 		return Result{}, invalid("exec", err)
 	}
 	statement, statementLen := text(sql)
-	list, listLen := text(given)
-	answer, err := envelope("exec", taken(turn(), dbExecuteV2(statement, statementLen, list, listLen)))
+	list, listLen := text(encodedArgs)
+	response, err := envelope("exec", takeResult(lockHost(), dbExecuteV2(statement, statementLen, list, listLen)))
 	if err != nil {
 		return Result{}, err
 	}
-	return answer.result(), nil
+	return response.result(), nil
 }
 
 // Statement is an SQL statement with its arguments, as part of a batch.
@@ -94,11 +94,11 @@ func (Database) Transaction(statements ...Statement) ([]Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	answer, err := envelope("transaction", taken(turn(), dbTransaction(text(ops))))
+	response, err := envelope("transaction", takeResult(lockHost(), dbTransaction(text(ops))))
 	if err != nil {
 		return nil, err
 	}
-	return answer.committed(statements)
+	return response.committed(statements)
 }
 
 // Freshness is the read consistency of a Snapshot.
@@ -132,11 +132,11 @@ func (Database) Snapshot(freshness Freshness, queries ...Statement) error {
 	if err != nil {
 		return err
 	}
-	answer, err := envelope("snapshot", taken(turn(), dbQueryBatch(text(ops))))
+	response, err := envelope("snapshot", takeResult(lockHost(), dbQueryBatch(text(ops))))
 	if err != nil {
 		return err
 	}
-	return answer.rowsOf(queries)
+	return response.decodeRows(queries)
 }
 
 // reply is the response to any database host function.
@@ -189,12 +189,12 @@ func (r *reply) read(in *jsonReader) {
 	}
 }
 
-func envelope(call string, answer []byte) (*reply, error) {
-	if len(answer) == 0 {
+func envelope(call string, response []byte) (*reply, error) {
+	if len(response) == 0 {
 		return nil, &Error{Call: call, Message: "the platform returned no response"}
 	}
 	var out reply
-	in := jsonReader{data: answer}
+	in := jsonReader{data: response}
 	if out.read(&in); in.broken {
 		return nil, &Error{Call: call, Message: "invalid platform response: not the expected JSON"}
 	}
@@ -202,12 +202,12 @@ func envelope(call string, answer []byte) (*reply, error) {
 		if out.FailedIndex != nil {
 			call = fmt.Sprintf("%s, statement %d", call, *out.FailedIndex+1)
 		}
-		return nil, out.refused(call)
+		return nil, out.asError(call)
 	}
 	return &out, nil
 }
 
-func (r *reply) refused(call string) error {
+func (r *reply) asError(call string) error {
 	return &Error{Call: call, Code: r.Code, Message: r.Error, OutcomeUnknown: r.Unknown}
 }
 
@@ -222,10 +222,10 @@ func (r *reply) into(rows any) error {
 	return fill(rows, r.Rows)
 }
 
-func (r *reply) rowsOf(statements []Statement) error {
+func (r *reply) decodeRows(statements []Statement) error {
 	for i := range r.Results {
 		if r.Results[i].Error != "" {
-			return r.Results[i].refused(fmt.Sprintf("statement %d", i+1))
+			return r.Results[i].asError(fmt.Sprintf("statement %d", i+1))
 		}
 		if i < len(statements) && statements[i].rows != nil {
 			if err := r.Results[i].into(statements[i].rows); err != nil {
@@ -241,19 +241,19 @@ func (r *reply) committed(statements []Statement) ([]Result, error) {
 	for i := range r.Results {
 		results[i] = r.Results[i].result()
 	}
-	if err := r.rowsOf(statements); err != nil {
+	if err := r.decodeRows(statements); err != nil {
 		return results, fmt.Errorf("the transaction is committed, but its rows cannot be read: %w", err)
 	}
 	return results, nil
 }
 
-// operations is a request with several statements. Only queries have options: JSON members, each after a comma.
+// operations encodes a request with several statements. options, for queries only, holds comma-prefixed JSON members.
 func operations(call string, statements []Statement, options []byte) (_ string, err error) {
 	out := append(make([]byte, 0, 128*len(statements)), `{"ops":[`...)
 	for i, statement := range statements {
-		out = appendQuoted(append(separated(out), `{"sql":`...), statement.sql)
+		out = appendQuoted(append(appendComma(out), `{"sql":`...), statement.sql)
 		if options == nil {
-			// Reading or writing: an exec may do both.
+			// The kind "exec" allows both reads and writes.
 			out = append(out, `,"kind":"exec"`...)
 		}
 		if len(statement.args) > 0 {

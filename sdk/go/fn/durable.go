@@ -106,7 +106,7 @@ func durable(call string, encoded, payload []byte, result any) error {
 		Result      json.RawMessage
 		Error, Code string
 	}
-	if json.Unmarshal(taken(turn(), durableRequest(request, requestLen, bytes, bytesLen)), &response) != nil {
+	if json.Unmarshal(takeResult(lockHost(), durableRequest(request, requestLen, bytes, bytesLen)), &response) != nil {
 		return &Error{Call: call, Message: "the platform returned no response"}
 	}
 	if response.Error != "" {
@@ -125,7 +125,7 @@ func members(out []byte, pairs ...string) []byte {
 	}
 	for i := 0; i < len(pairs); i += 2 {
 		if pairs[i+1] != "" {
-			out = appendQuoted(append(appendQuoted(separated(out), pairs[i]), ':'), pairs[i+1])
+			out = appendQuoted(append(appendQuoted(appendComma(out), pairs[i]), ':'), pairs[i+1])
 		}
 	}
 	return append(out, '}')

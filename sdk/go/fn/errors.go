@@ -28,10 +28,10 @@ func (e *Error) Error() string {
 //
 //	if fn.Code(err) == "CONSTRAINT_VIOLATION" { … }
 func Code(err error) string {
-	// Not errors.As: it panics in programs of TinyGo before 0.41.
+	// errors.As is avoided, because it panics with TinyGo before 0.41.
 	for ; err != nil; err = errors.Unwrap(err) {
-		if refused, ok := err.(*Error); ok {
-			return refused.Code
+		if hostError, ok := err.(*Error); ok {
+			return hostError.Code
 		}
 	}
 	return ""
@@ -42,8 +42,8 @@ func invalid(call string, err error) error {
 	return &Error{Call: call, Code: "INVALID_ARGUMENT", Message: err.Error()}
 }
 
-// done converts the result of a host function that only reports success.
-func done(call string, success uint32) error {
+// checkSuccess converts the result of a host function that only reports success.
+func checkSuccess(call string, success uint32) error {
 	if success == 1 {
 		return nil
 	}
@@ -65,8 +65,8 @@ type failure struct {
 func (f *failure) Error() string { return f.message }
 func (f *failure) Unwrap() error { return f.cause }
 
-// ending returns the exit code and the last stderr line that report an error to the platform.
-func ending(err error) (code int, line string) {
+// exitStatus returns the exit code and the last stderr line that report an error to the platform.
+func exitStatus(err error) (code int, line string) {
 	for inner := err; inner != nil; inner = errors.Unwrap(inner) {
 		if f, ok := inner.(*failure); ok && f.status >= 400 && f.status <= 599 {
 			return f.status, strings.ReplaceAll(f.message, "\n", " ")

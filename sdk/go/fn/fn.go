@@ -37,8 +37,8 @@ func Run(handler func(input []byte) ([]byte, error)) {
 		code := 0
 		if err := run(os.Stdin, os.Stdout, handler); err != nil {
 			var line string
-			code, line = ending(err)
-			// The line before may be unfinished.
+			code, line = exitStatus(err)
+			// The previous line may lack its newline.
 			fmt.Fprintln(os.Stderr, "\n"+line)
 		}
 		// A goroutine that the handler left behind would run for the next caller.
@@ -57,14 +57,14 @@ func Run(handler func(input []byte) ([]byte, error)) {
 func Handle[In, Out any](handler func(In) (Out, error)) {
 	prepare[In]()
 	prepare[Out]()
-	Run(func(input []byte) ([]byte, error) { return handled(input, handler) })
+	Run(func(input []byte) ([]byte, error) { return callHandler(input, handler) })
 }
 
-func handled[In, Out any](input []byte, handler func(In) (Out, error)) ([]byte, error) {
+func callHandler[In, Out any](input []byte, handler func(In) (Out, error)) ([]byte, error) {
 	var in In
 	if len(input) > 0 {
 		if err := decode(input, &in); err != nil {
-			return nil, unreadable(err)
+			return nil, invalidInput(err)
 		}
 	}
 	out, err := handler(in)
@@ -107,11 +107,11 @@ func ParseJSON(input []byte, into any) error {
 		return Fail(400, "the input is empty, expected JSON")
 	}
 	if err := json.Unmarshal(input, into); err != nil {
-		return unreadable(err)
+		return invalidInput(err)
 	}
 	return nil
 }
 
-func unreadable(err error) error {
+func invalidInput(err error) error {
 	return &failure{400, "the input does not match the expected JSON: " + err.Error(), err}
 }

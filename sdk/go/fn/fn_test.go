@@ -15,7 +15,7 @@ func TestRunPassesBytesThrough(t *testing.T) {
 	}
 }
 
-func TestAFailedHandlerWritesNoAnswer(t *testing.T) {
+func TestFailedHandlerWritesNoOutput(t *testing.T) {
 	var out strings.Builder
 	wanted := errors.New("no such user")
 	err := run(strings.NewReader("{}"), &out, func([]byte) ([]byte, error) { return []byte("half"), wanted })
@@ -24,7 +24,7 @@ func TestAFailedHandlerWritesNoAnswer(t *testing.T) {
 	}
 }
 
-func TestParseJSONRefusesWhatIsNone(t *testing.T) {
+func TestParseJSONRejectsInvalidInput(t *testing.T) {
 	var v struct{ Name string }
 	if err := ParseJSON([]byte(`{"name":"x"}`), &v); err != nil || v.Name != "x" {
 		t.Fatalf("got %+v, %v", v, err)
@@ -37,8 +37,8 @@ func TestParseJSONRefusesWhatIsNone(t *testing.T) {
 }
 
 func TestACodeIsFoundInWrappedErrors(t *testing.T) {
-	refused := &Error{Call: "exec", Code: "CONSTRAINT_VIOLATION", Message: "UNIQUE"}
-	if got := Code(fmt.Errorf("saving: %w", refused)); got != "CONSTRAINT_VIOLATION" {
+	rejected := &Error{Call: "exec", Code: "CONSTRAINT_VIOLATION", Message: "UNIQUE"}
+	if got := Code(fmt.Errorf("saving: %w", rejected)); got != "CONSTRAINT_VIOLATION" {
 		t.Errorf("got %q", got)
 	}
 	if got := Code(errors.New("other")) + Code(nil); got != "" {
@@ -46,13 +46,13 @@ func TestACodeIsFoundInWrappedErrors(t *testing.T) {
 	}
 }
 
-func TestOnlyAnExpectedFailureEndsWithItsStatus(t *testing.T) {
+func TestOnlyFailSetsTheExitStatus(t *testing.T) {
 	for err, wanted := range map[error]string{
 		fmt.Errorf("row 7: %w", Fail(404, "no such\nitem")): "404 no such item",
 		Fail(200, "fine"):  "1 error: fine",
 		errors.New("boom"): "1 error: boom",
 	} {
-		if code, line := ending(err); fmt.Sprint(code, " ", line) != wanted {
+		if code, line := exitStatus(err); fmt.Sprint(code, " ", line) != wanted {
 			t.Errorf("got %d %q, wanted %q", code, line, wanted)
 		}
 	}

@@ -29,7 +29,7 @@ func at(start unsafe.Pointer, length uint32) []byte {
 	return append([]byte{}, unsafe.Slice((*byte)(start), length)...)
 }
 
-type nodeAnswer struct {
+type nodeResult struct {
 	Bytes   []byte `json:"bytes"`
 	Number  int64  `json:"number"`
 	Warning string `json:"warning"`
@@ -39,13 +39,13 @@ func nodeURL() string { return strings.TrimRight(os.Getenv("ORAMA_API_URL"), "/"
 
 // onNode calls a host function with arguments of the types []byte and int64. It panics when the node
 // does not respond, since a test would mistake that for an empty cache.
-func onNode(function string, arguments ...any) (answer nodeAnswer) {
+func onNode(function string, arguments ...any) (result nodeResult) {
 	if nodeURL() == "" {
 		if function == "storage_size" {
 			// 0 would be the size of an empty file.
-			answer.Number = -1
+			result.Number = -1
 		}
-		return answer
+		return result
 	}
 	texts, numbers := []any{}, []any{}
 	for _, argument := range arguments {
@@ -56,16 +56,16 @@ func onNode(function string, arguments ...any) (answer nodeAnswer) {
 		}
 	}
 	call := map[string]any{"function": function, "bytes": texts, "numbers": numbers}
-	if err := postToNode(call, &answer); err != nil {
+	if err := postToNode(call, &result); err != nil {
 		panic(fmt.Sprintf("%s at ORAMA_API_URL, with the API key in ORAMA_TOKEN: %v", function, err))
 	}
-	if answer.Warning != "" {
-		fmt.Fprintln(os.Stderr, answer.Warning)
+	if result.Warning != "" {
+		fmt.Fprintln(os.Stderr, result.Warning)
 	}
-	return answer
+	return result
 }
 
-func postToNode(call any, answer *nodeAnswer) error {
+func postToNode(call any, result *nodeResult) error {
 	body, err := json.Marshal(call)
 	if err != nil {
 		return err
@@ -86,32 +86,32 @@ func postToNode(call any, answer *nodeAnswer) error {
 	if response.StatusCode != http.StatusOK {
 		return fmt.Errorf("%s: %s", response.Status, body)
 	}
-	return json.Unmarshal(body, answer)
+	return json.Unmarshal(body, result)
 }
 
 // A native pointer does not fit into a packed result, so byte results are stored here under a handle.
-var waiting = struct {
+var pending = struct {
 	sync.Mutex
 	last    uint64
-	answers map[uint64][]byte
-}{answers: map[uint64][]byte{}}
+	results map[uint64][]byte
+}{results: map[uint64][]byte{}}
 
-func (answer nodeAnswer) kept() uint64 {
-	if len(answer.Bytes) == 0 {
+func (result nodeResult) kept() uint64 {
+	if len(result.Bytes) == 0 {
 		return 0
 	}
-	waiting.Lock()
-	defer waiting.Unlock()
-	waiting.last++
-	waiting.answers[waiting.last] = answer.Bytes
-	return waiting.last
+	pending.Lock()
+	defer pending.Unlock()
+	pending.last++
+	pending.results[pending.last] = result.Bytes
+	return pending.last
 }
 
-func turn() struct{} { return struct{}{} }
+func lockHost() struct{} { return struct{}{} }
 
-func taken(_ struct{}, answer uint64) []byte {
-	waiting.Lock()
-	defer waiting.Unlock()
-	defer delete(waiting.answers, answer)
-	return waiting.answers[answer]
+func takeResult(_ struct{}, result uint64) []byte {
+	pending.Lock()
+	defer pending.Unlock()
+	defer delete(pending.results, result)
+	return pending.results[result]
 }

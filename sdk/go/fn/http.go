@@ -51,12 +51,12 @@ func Fetch(request Request) (Response, error) {
 	url, urlLen := text(request.URL)
 	list, listLen := raw(headers)
 	bytes, bytesLen := raw(body)
-	return answered(taken(turn(), httpFetch(method, methodLen, url, urlLen, list, listLen, bytes, bytesLen)))
+	return parseResponse(takeResult(lockHost(), httpFetch(method, methodLen, url, urlLen, list, listLen, bytes, bytesLen)))
 }
 
-// answered decodes the result of http_fetch.
-func answered(answer []byte) (Response, error) {
-	var told struct {
+// parseResponse decodes the result of http_fetch.
+func parseResponse(data []byte) (Response, error) {
+	var parsed struct {
 		Status  int                 `json:"status"`
 		Headers map[string][]string `json:"headers"`
 		Body    string              `json:"body"`
@@ -64,19 +64,19 @@ func answered(answer []byte) (Response, error) {
 		Bytes []byte `json:"body_base64"`
 		Error string `json:"error"`
 	}
-	if len(answer) == 0 {
+	if len(data) == 0 {
 		return Response{}, &Error{Call: "fetch", Message: "the platform returned no response"}
 	}
-	if err := json.Unmarshal(answer, &told); err != nil {
+	if err := json.Unmarshal(data, &parsed); err != nil {
 		return Response{}, &Error{Call: "fetch", Message: "invalid platform response: " + err.Error()}
 	}
-	if told.Error != "" {
-		return Response{Status: told.Status}, &Error{Call: "fetch", Message: told.Error}
+	if parsed.Error != "" {
+		return Response{Status: parsed.Status}, &Error{Call: "fetch", Message: parsed.Error}
 	}
-	if told.Bytes == nil {
-		told.Bytes = []byte(told.Body)
+	if parsed.Bytes == nil {
+		parsed.Bytes = []byte(parsed.Body)
 	}
-	return Response{Status: told.Status, Headers: told.Headers, Body: told.Bytes}, nil
+	return Response{Status: parsed.Status, Headers: parsed.Headers, Body: parsed.Bytes}, nil
 }
 
 // SetResponse sets the status, headers and body of the HTTP response, which replaces the function's output. It
@@ -96,7 +96,7 @@ func SetResponseHeaders(status int, headers map[string][]string, body any) error
 
 // Stream appends to the body of the response that SetResponse started. With `stream: true` in function.yaml the
 // data is sent immediately, and Stream blocks while the client is not reading.
-func Stream(data []byte) error { return done("stream", streamHTTPResponse(raw(data))) }
+func Stream(data []byte) error { return checkSuccess("stream", streamHTTPResponse(raw(data))) }
 
 func setResponse[Value string | []string](status int, headers map[string]Value, body any) error {
 	list, content, err := message(headers, body)
@@ -105,7 +105,7 @@ func setResponse[Value string | []string](status int, headers map[string]Value, 
 	}
 	fields, fieldsLen := raw(list)
 	bytes, bytesLen := raw(content)
-	return done("set response", setHTTPResponse(uint32(status), fields, fieldsLen, bytes, bytesLen))
+	return checkSuccess("set response", setHTTPResponse(uint32(status), fields, fieldsLen, bytes, bytesLen))
 }
 
 // message encodes the headers, as a JSON object, and the body.
@@ -139,7 +139,7 @@ func message[Value string | []string](headers map[string]Value, body any) (list,
 			}
 			name, hasType = "Content-Type", true
 		}
-		list = append(appendQuoted(separated(list), name), ':')
+		list = append(appendQuoted(appendComma(list), name), ':')
 		switch value := any(value).(type) {
 		case string:
 			list = appendQuoted(list, value)
@@ -150,13 +150,13 @@ func message[Value string | []string](headers map[string]Value, body any) (list,
 			}
 			list = append(list, '[')
 			for _, one := range value {
-				list = appendQuoted(separated(list), one)
+				list = appendQuoted(appendComma(list), one)
 			}
 			list = append(list, ']')
 		}
 	}
 	if isJSON && !hasType {
-		list = append(separated(list), `"Content-Type":"application/json"`...)
+		list = append(appendComma(list), `"Content-Type":"application/json"`...)
 	}
 	return append(list, '}'), content, nil
 }

@@ -15,17 +15,17 @@ func Invoke(name string, input, output any) error {
 	}
 	function, functionLen := text(name)
 	bytes, bytesLen := raw(data)
-	// One turn covers the call and its error, so that another goroutine cannot replace the error.
-	own := turn()
+	// One lock covers the call and its error, so that another goroutine cannot replace the error.
+	lock := lockHost()
 	result := functionInvoke(function, functionLen, bytes, bytesLen)
 	if result == 0 {
-		return invokeError(name+" failed", taken(own, functionInvokeLastError()))
+		return invokeError(name+" failed", takeResult(lock, functionInvokeLastError()))
 	}
-	answer := taken(own, result)
+	response := takeResult(lock, result)
 	if output == nil {
 		return nil
 	}
-	if err := decode(answer, output); err != nil {
+	if err := decode(response, output); err != nil {
 		return &Error{Call: "invoke", Message: "the output of " + name + ": " + err.Error()}
 	}
 	return nil
@@ -39,11 +39,11 @@ func InvokeAsync(name string, input any) error {
 	}
 	function, functionLen := text(name)
 	bytes, bytesLen := raw(data)
-	own := turn()
+	lock := lockHost()
 	if functionInvokeAsync(function, functionLen, bytes, bytesLen) != 1 {
-		return invokeError("refused", taken(own, functionInvokeLastError()))
+		return invokeError("refused", takeResult(lock, functionInvokeLastError()))
 	}
-	taken(own, 0)
+	takeResult(lock, 0)
 	return nil
 }
 

@@ -13,7 +13,7 @@ import (
 type jsonReader struct {
 	data []byte
 	at   int
-	// broken tells that the data ended early, or that a value had another type than expected.
+	// broken is true if the data ended early, or a value had an unexpected type.
 	broken bool
 }
 
@@ -131,8 +131,8 @@ func appendQuoted(out []byte, text string) []byte {
 	return append(append(out, text[start:]...), '"')
 }
 
-// separated appends a comma, unless an array or object has just begun.
-func separated(out []byte) []byte {
+// appendComma appends a comma, unless an array or object has just begun.
+func appendComma(out []byte) []byte {
 	if last := out[len(out)-1]; last == '[' || last == '{' {
 		return out
 	}

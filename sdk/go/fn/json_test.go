@@ -93,13 +93,13 @@ func TestRepliesAreReadAsByEncodingJSON(t *testing.T) {
 			"error": want.Error, "code": want.Code, "outcome_unknown": want.Unknown, "seq": want.Seq,
 			"publish_error": want.PublishError, "failed_index": n,
 		}}})
-		answer, err := envelope("query", data)
-		if err != nil || !reflect.DeepEqual(answer.Results, []reply{{}, want}) {
-			t.Fatalf("%s: got %+v, %v", data, answer, err)
+		response, err := envelope("query", data)
+		if err != nil || !reflect.DeepEqual(response.Results, []reply{{}, want}) {
+			t.Fatalf("%s: got %+v, %v", data, response, err)
 		}
 		var got, standard struct{ Rows []item }
 		_ = json.Unmarshal(data, &standard)
-		if err := answer.into(&got.Rows); err != nil || !reflect.DeepEqual(got, standard) {
+		if err := response.into(&got.Rows); err != nil || !reflect.DeepEqual(got, standard) {
 			t.Fatalf("%s: got %+v, %v", data, got, err)
 		}
 		if _, err := envelope("query", data[:s.Intn(len(data))]); err == nil {

@@ -8,7 +8,7 @@ import (
 )
 
 // Keeps the buffers from malloc alive until they are taken.
-var given = map[uint32][]byte{}
+var allocations = map[uint32][]byte{}
 
 // The allocator that the host calls for byte results.
 //
@@ -19,29 +19,29 @@ func malloc(size uint32) unsafe.Pointer {
 	}
 	memory := make([]byte, size)
 	start := unsafe.Pointer(unsafe.SliceData(memory))
-	given[uint32(uintptr(start))] = memory
+	allocations[uint32(uintptr(start))] = memory
 	return start
 }
 
-var answering sync.Mutex
+var hostMutex sync.Mutex
 
-// turn waits until no other goroutine is receiving a result. While the host calls the allocator, Go may collect
+// lockHost waits until no other goroutine is receiving a result. While the host calls the allocator, Go may collect
 // garbage and run other goroutines, whose host calls could not return bytes.
-func turn() struct{} {
-	answering.Lock()
+func lockHost() struct{} {
+	hostMutex.Lock()
 	return struct{}{}
 }
 
-// taken returns the result of a host call and ends its turn.
-func taken(_ struct{}, answer uint64) []byte {
-	defer answering.Unlock()
-	return owned(answer)
+// takeResult returns the result of a host call and releases the lock.
+func takeResult(_ struct{}, packed uint64) []byte {
+	defer hostMutex.Unlock()
+	return takeBuffer(packed)
 }
 
-// owned takes ownership of a byte result: pointer<<32 | length, or 0 for none.
-func owned(answer uint64) []byte {
-	start := uint32(answer >> 32)
-	memory := given[start]
-	delete(given, start)
-	return memory[:uint32(answer)]
+// takeBuffer takes ownership of a byte result: pointer<<32 | length, or 0 for none.
+func takeBuffer(packed uint64) []byte {
+	start := uint32(packed >> 32)
+	memory := allocations[start]
+	delete(allocations, start)
+	return memory[:uint32(packed)]
 }

@@ -9,18 +9,18 @@ import "unsafe"
 //export free
 func free(start unsafe.Pointer)
 
-// turn is needed only in standard Go, which may run other goroutines while the host calls the allocator.
-func turn() struct{} { return struct{}{} }
+// lockHost is needed only in standard Go, which may run other goroutines while the host calls the allocator.
+func lockHost() struct{} { return struct{}{} }
 
-func taken(_ struct{}, answer uint64) []byte { return owned(answer) }
+func takeResult(_ struct{}, packed uint64) []byte { return takeBuffer(packed) }
 
-// owned takes ownership of a byte result: pointer<<32 | length, or 0 for none.
-func owned(answer uint64) []byte {
-	if answer == 0 {
+// takeBuffer takes ownership of a byte result: pointer<<32 | length, or 0 for none.
+func takeBuffer(packed uint64) []byte {
+	if packed == 0 {
 		return nil
 	}
-	start := unsafe.Pointer(uintptr(answer >> 32))
-	bytes := append([]byte{}, unsafe.Slice((*byte)(start), uint32(answer))...)
+	start := unsafe.Pointer(uintptr(packed >> 32))
+	bytes := append([]byte{}, unsafe.Slice((*byte)(start), uint32(packed))...)
 	free(start)
 	return bytes
 }

@@ -36,7 +36,7 @@ func Publish(topic string, data any) error {
 	}
 	to, toLen := text(topic)
 	bytes, bytesLen := raw(message)
-	return done("publish", pubsubPublish(to, toLen, bytes, bytesLen))
+	return checkSuccess("publish", pubsubPublish(to, toLen, bytes, bytesLen))
 }
 
 // PublishBatch publishes up to 100 messages. It is not atomic: after an error, some may have been sent.
@@ -58,7 +58,7 @@ func PublishBatch(messages ...Message) error {
 	if err != nil {
 		return invalid("publish", err)
 	}
-	return done("publish", pubsubPublishBatch(raw(request)))
+	return checkSuccess("publish", pubsubPublishBatch(raw(request)))
 }
 
 // Committed is the result of ExecAndPublish.
@@ -86,13 +86,14 @@ func ExecAndPublish(topic string, message any, statements ...Statement) (Committ
 	list, listLen := text(ops)
 	to, toLen := text(topic)
 	template, templateLen := raw(data)
-	answer, err := envelope(call, taken(turn(), execAndPublish(list, listLen, to, toLen, template, templateLen)))
+	result := takeResult(lockHost(), execAndPublish(list, listLen, to, toLen, template, templateLen))
+	response, err := envelope(call, result)
 	if err != nil {
 		return Committed{}, err
 	}
-	results, err := answer.committed(statements)
-	if err == nil && answer.PublishError != "" {
-		err = &Error{Call: call, Message: "the statements are committed, the message is not sent: " + answer.PublishError}
+	results, err := response.committed(statements)
+	if err == nil && response.PublishError != "" {
+		err = &Error{Call: call, Message: "the statements are committed, the message is not sent: " + response.PublishError}
 	}
-	return Committed{Results: results, Seq: answer.Seq}, err
+	return Committed{Results: results, Seq: response.Seq}, err
 }

@@ -7,32 +7,32 @@ import (
 	"testing"
 )
 
-func TestHandlersTakeAndGiveValues(t *testing.T) {
+func TestHandlerInputAndOutputAreConverted(t *testing.T) {
 	type pair struct{ A, B int }
 	sum := func(in pair) (int, error) { return in.A + in.B, nil }
 	for input, want := range map[string]string{`{"a":1,"b":2}`: "3", "": "0"} {
-		if got, err := handled([]byte(input), sum); err != nil || string(got) != want {
+		if got, err := callHandler([]byte(input), sum); err != nil || string(got) != want {
 			t.Errorf("%q: got %s, %v", input, got, err)
 		}
 	}
-	if _, err := handled([]byte("[1]"), sum); err == nil || !strings.Contains(err.Error(), "match the expected JSON") {
+	if _, err := callHandler([]byte("[1]"), sum); err == nil || !strings.Contains(err.Error(), "match the expected JSON") {
 		t.Errorf("got %v", err)
 	}
 	echo := func(in string) ([]byte, error) { return []byte(in), nil }
-	if got, err := handled([]byte("no { JSON"), echo); err != nil || string(got) != "no { JSON" {
+	if got, err := callHandler([]byte("no { JSON"), echo); err != nil || string(got) != "no { JSON" {
 		t.Errorf("got %s, %v", got, err)
 	}
 	nothing := func(any) (any, error) { return nil, nil }
-	if got, err := handled([]byte("[]"), nothing); err != nil || string(got) != "null" {
+	if got, err := callHandler([]byte("[]"), nothing); err != nil || string(got) != "null" {
 		t.Errorf("got %s, %v", got, err)
 	}
-	refuse := func(any) (any, error) { return 1, errors.New("no") }
-	if got, err := handled(nil, refuse); err == nil || got != nil {
+	reject := func(any) (any, error) { return 1, errors.New("no") }
+	if got, err := callHandler(nil, reject); err == nil || got != nil {
 		t.Errorf("got %s, %v", got, err)
 	}
 }
 
-func TestEventsHaveTheirData(t *testing.T) {
+func TestEventFieldsAreDecoded(t *testing.T) {
 	input := `{"event_id":"e1","topic":"calls:invite","data":{"Callee":"ada"},"namespace":"n","trigger_depth":2,"timestamp":1708972800}`
 	var event Event[struct{ Callee string }]
 	if err := decode([]byte(input), &event); err != nil {
@@ -44,7 +44,7 @@ func TestEventsHaveTheirData(t *testing.T) {
 	}
 }
 
-func TestJSONIsDeclaredWhenNothingElseIs(t *testing.T) {
+func TestJSONBodyGetsADefaultContentType(t *testing.T) {
 	for _, c := range []struct {
 		headers       map[string]string
 		body          any
@@ -67,28 +67,28 @@ func TestJSONIsDeclaredWhenNothingElseIs(t *testing.T) {
 }
 
 func TestResponsesKeepTheirBytes(t *testing.T) {
-	got, err := answered([]byte(`{"status":404,"headers":{"Set-Cookie":["a","b"]},"body":"é"}`))
+	got, err := parseResponse([]byte(`{"status":404,"headers":{"Set-Cookie":["a","b"]},"body":"é"}`))
 	want := Response{Status: 404, Headers: map[string][]string{"Set-Cookie": {"a", "b"}}, Body: []byte("é")}
 	if err != nil || !reflect.DeepEqual(got, want) || got.Header("set-cookie") != "a" || got.Header("Etag") != "" {
 		t.Errorf("got %+v, %v", got, err)
 	}
-	if got, err := answered([]byte(`{"status":200,"body":"\ufffd","body_base64":"/w=="}`)); err != nil || string(got.Body) != "\xff" {
+	if got, err := parseResponse([]byte(`{"status":200,"body":"\ufffd","body_base64":"/w=="}`)); err != nil || string(got.Body) != "\xff" {
 		t.Errorf("got %+v, %v", got, err)
 	}
-	if _, err := answered([]byte(`{"status":0,"error":"refused"}`)); err == nil || err.Error() != "fetch: refused" {
+	if _, err := parseResponse([]byte(`{"status":0,"error":"refused"}`)); err == nil || err.Error() != "fetch: refused" {
 		t.Errorf("got %v", err)
 	}
-	if _, err := answered(nil); err == nil {
+	if _, err := parseResponse(nil); err == nil {
 		t.Error("nothing was taken for a response")
 	}
 }
 
-func TestAMissedDeviceIsAnError(t *testing.T) {
-	all, err := delivered([]byte(`{"ok":true,"devices_attempted":0,"devices_succeeded":0,"results":[]}`))
+func TestFailedPushDeliveryIsAnError(t *testing.T) {
+	all, err := parseDeliveries([]byte(`{"ok":true,"devices_attempted":0,"devices_succeeded":0,"results":[]}`))
 	if err != nil || len(all) != 0 {
 		t.Errorf("got %v, %v", all, err)
 	}
-	some, err := delivered([]byte(`{"ok":false,"results":[{"device_id":"a","unregistered":true},{"device_id":"b","reason":"timeout","message":"no answer"}]}`))
+	some, err := parseDeliveries([]byte(`{"ok":false,"results":[{"device_id":"a","unregistered":true},{"device_id":"b","reason":"timeout","message":"no answer"}]}`))
 	if err == nil || err.Error() != "push: device b was not reached: no answer" || len(some) != 2 || !some[0].Unregistered {
 		t.Errorf("got %v, %v", some, err)
 	}

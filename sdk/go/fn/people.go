@@ -9,13 +9,13 @@ import (
 // token's TTL is in whole seconds and at most one day; 0 means 15 minutes.
 //
 //	token, err := fn.IssueToken("ada", nil, time.Hour)
-func IssueToken(user string, claims map[string]string, lives time.Duration) (string, error) {
+func IssueToken(user string, claims map[string]string, ttl time.Duration) (string, error) {
 	request := struct {
 		Subject string            `json:"subject"`
 		Custom  map[string]string `json:"custom,omitempty"`
-		Lives   int64             `json:"expires_in,omitempty"`
-	}{user, claims, seconds(lives)}
-	asked, err := json.Marshal(request)
+		TTL     int64             `json:"expires_in,omitempty"`
+	}{user, claims, seconds(ttl)}
+	body, err := json.Marshal(request)
 	if err != nil {
 		return "", invalid("issue token", err)
 	}
@@ -23,8 +23,8 @@ func IssueToken(user string, claims map[string]string, lives time.Duration) (str
 		Token string `json:"access_token"`
 		Error string `json:"error"`
 	}
-	bytes, length := raw(asked)
-	if err := json.Unmarshal(taken(turn(), issueToken(bytes, length)), &issued); err != nil {
+	bytes, length := raw(body)
+	if err := json.Unmarshal(takeResult(lockHost(), issueToken(bytes, length)), &issued); err != nil {
 		return "", &Error{Call: "issue token", Message: "the platform returned no response"}
 	}
 	if issued.Error != "" {
@@ -35,7 +35,7 @@ func IssueToken(user string, claims map[string]string, lives time.Duration) (str
 
 // HashPassword returns a password hash to store.
 func HashPassword(password string) (string, error) {
-	hash := taken(turn(), hashPassword(text(password)))
+	hash := takeResult(lockHost(), hashPassword(text(password)))
 	if len(hash) == 0 {
 		return "", &Error{Call: "hash password", Message: "refused; the log has the reason"}
 	}

@@ -21,7 +21,7 @@ func prepare[T any]() {
 func prepareType[T any]() {
 	var value T
 	switch any(&value).(type) {
-	case *[]byte, *string: // these are taken as they are
+	case *[]byte, *string: // These types bypass encoding/json.
 		return
 	}
 	if !withElements(reflect.ValueOf(&value).Elem(), map[reflect.Type]bool{}) {

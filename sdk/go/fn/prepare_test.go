@@ -16,13 +16,13 @@ type tree struct {
 	own   int
 }
 
-// careful is a type whose methods may not be called before there is a value.
-type careful struct{}
+// customJSON has JSON methods, which must not be called during preparation.
+type customJSON struct{}
 
 var called int
 
-func (careful) MarshalJSON() ([]byte, error) { called++; return []byte("1"), nil }
-func (*careful) UnmarshalJSON([]byte) error  { called++; return nil }
+func (customJSON) MarshalJSON() ([]byte, error) { called++; return []byte("1"), nil }
+func (*customJSON) UnmarshalJSON([]byte) error  { called++; return nil }
 
 func TestTypesArePreparedWithTheirElements(t *testing.T) {
 	var value tree
@@ -42,11 +42,11 @@ func TestTypesArePreparedWithTheirElements(t *testing.T) {
 	prepareType[[]byte]()
 }
 
-func TestMethodsOfAnAuthorAreNotCalled(t *testing.T) {
-	prepareType[careful]()
-	prepareType[[]careful]()
-	prepareType[struct{ In map[string]*careful }]()
-	prepareType[map[careful]int]()
+func TestCustomJSONMethodsAreNotCalled(t *testing.T) {
+	prepareType[customJSON]()
+	prepareType[[]customJSON]()
+	prepareType[struct{ In map[string]*customJSON }]()
+	prepareType[map[customJSON]int]()
 	if called != 0 {
 		t.Errorf("%d calls", called)
 	}

@@ -43,20 +43,20 @@ func Push(userID string, notification Notification) ([]Delivery, error) {
 	}
 	user, userLen := text(userID)
 	bytes, bytesLen := raw(message)
-	return delivered(taken(turn(), pushSendV2(user, userLen, bytes, bytesLen)))
+	return parseDeliveries(takeResult(lockHost(), pushSendV2(user, userLen, bytes, bytesLen)))
 }
 
-// delivered decodes the result of push_send_v2.
-func delivered(answer []byte) ([]Delivery, error) {
+// parseDeliveries decodes the result of push_send_v2.
+func parseDeliveries(response []byte) ([]Delivery, error) {
 	var report struct {
 		OK      bool       `json:"ok"`
 		Results []Delivery `json:"results"`
 		Error   string     `json:"error"`
 	}
-	if len(answer) == 0 {
+	if len(response) == 0 {
 		return nil, &Error{Call: "push", Message: "the platform returned no response"}
 	}
-	if err := json.Unmarshal(answer, &report); err != nil {
+	if err := json.Unmarshal(response, &report); err != nil {
 		return nil, &Error{Call: "push", Message: "invalid platform response: " + err.Error()}
 	}
 	if report.OK {

@@ -29,12 +29,12 @@ type IncomingRequest struct {
 //	request, _ := fn.Incoming()
 //	if request.Path == "/items" && request.Method == "GET" { … }
 func Incoming() (IncomingRequest, bool) {
-	return incoming(taken(turn(), getHTTPRequest()))
+	return incoming(takeResult(lockHost(), getHTTPRequest()))
 }
 
 // incoming decodes the result of get_http_request.
-func incoming(told []byte) (request IncomingRequest, ok bool) {
-	in := jsonReader{data: told}
+func incoming(data []byte) (request IncomingRequest, ok bool) {
+	in := jsonReader{data: data}
 	for ok := in.enter('{'); ok && in.more(); {
 		switch in.text() {
 		case "method":

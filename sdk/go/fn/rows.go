@@ -18,10 +18,10 @@ func fill(into any, rows []byte) error {
 		return errors.New("query: rows go into what a pointer points to, such as &rows")
 	}
 	target := pointer.Elem()
-	_, isOne := into.(scanner)
+	_, isScanner := into.(scanner)
 	reader := rowReader{jsonReader: jsonReader{data: rows}}
 	isList := reader.enter('[')
-	if isOne || target.Kind() != reflect.Slice || target.Type().Elem().Kind() == reflect.Uint8 {
+	if isScanner || target.Kind() != reflect.Slice || target.Type().Elem().Kind() == reflect.Uint8 {
 		if !isList || !reader.more() {
 			return ErrNoRows
 		}
@@ -45,9 +45,9 @@ func fill(into any, rows []byte) error {
 	return nil
 }
 
-// layout is how rows go into a type.
+// layout maps the columns of a row to a Go type.
 type layout struct {
-	of reflect.Type
+	rowType reflect.Type
 	// record is true for a struct whose fields are columns, and for a pointer to one.
 	record  bool
 	columns []column
@@ -55,7 +55,7 @@ type layout struct {
 
 type column struct {
 	name string
-	// at is where the column's field is in the struct; nil for none.
+	// at is the index path of the column's struct field, or nil if there is no such field.
 	at []int
 	// integer is true for a field of the type int or int64.
 	integer bool
@@ -68,7 +68,7 @@ func layoutOf(t reflect.Type) *layout {
 	if known, ok := layouts.Load(t); ok {
 		return known.(*layout)
 	}
-	found := &layout{of: t, record: isRecord(t) || t.Kind() == reflect.Ptr && isRecord(t.Elem())}
+	found := &layout{rowType: t, record: isRecord(t) || t.Kind() == reflect.Ptr && isRecord(t.Elem())}
 	layouts.Store(t, found)
 	return found
 }
@@ -77,7 +77,7 @@ func layoutOf(t reflect.Type) *layout {
 type rowReader struct {
 	jsonReader
 	*layout
-	// changed tells that the layout is a new one, which is not yet in layouts.
+	// changed is true if the layout is new and not yet stored in layouts.
 	changed bool
 }
 
@@ -109,7 +109,7 @@ func (r *rowReader) row(target reflect.Value) (err error) {
 		}
 	}
 	if r.changed {
-		layouts.Store(r.of, r.layout)
+		layouts.Store(r.rowType, r.layout)
 		r.changed = false
 	}
 	return nil
@@ -129,14 +129,14 @@ func (r *rowReader) value() any {
 // field reads the value of column i into its field, if the struct has one.
 func (r *rowReader) field(target reflect.Value, i int, name string) error {
 	if i >= len(r.columns) || r.columns[i].name != name {
-		found := column{name: strings.Clone(name), at: fieldOf(target.Type(), simple(name))}
+		found := column{name: strings.Clone(name), at: fieldOf(target.Type(), normalizeName(name))}
 		if found.at != nil {
 			t := fieldAt(target, found.at).Type()
 			found.integer = t == reflect.TypeOf(0) || t == reflect.TypeOf(int64(0))
 		}
 		if !r.changed {
 			// Other goroutines may be using the old layout.
-			r.layout, r.changed = &layout{r.of, true, r.columns[:i:i]}, true
+			r.layout, r.changed = &layout{r.rowType, true, r.columns[:i:i]}, true
 		}
 		r.columns = append(r.columns, found)
 	}
@@ -147,8 +147,8 @@ func (r *rowReader) field(target reflect.Value, i int, name string) error {
 	}
 	field := fieldAt(target, column.at)
 	if start := r.at; column.integer {
-		if whole, err := strconv.Atoi(view(r.raw())); err == nil {
-			field.SetInt(int64(whole))
+		if integer, err := strconv.Atoi(view(r.raw())); err == nil {
+			field.SetInt(int64(integer))
 			return nil
 		}
 		r.at = start
@@ -163,13 +163,13 @@ func fieldAt(record reflect.Value, at []int) reflect.Value {
 	return record
 }
 
-// isRecord tells structs whose fields are columns from those that are one value.
+// isRecord reports whether a struct's fields are columns. Other structs, such as time.Time, hold one value.
 func isRecord(t reflect.Type) bool {
 	if t.Kind() != reflect.Struct || t == reflect.TypeOf(time.Time{}) {
 		return false
 	}
-	_, isOne := reflect.New(t).Interface().(scanner)
-	return !isOne
+	_, isScanner := reflect.New(t).Interface().(scanner)
+	return !isScanner
 }
 
 // fieldOf finds the field of a column, also in embedded structs.
@@ -187,14 +187,14 @@ func fieldOf(t reflect.Type, column string) []int {
 		if name == "" || name == "-" {
 			name = field.Name
 		}
-		if field.IsExported() && simple(name) == column {
+		if field.IsExported() && normalizeName(name) == column {
 			return []int{i}
 		}
 	}
 	return nil
 }
 
-// simple normalizes a name for matching: lower case, without underscores.
-func simple(name string) string {
+// normalizeName normalizes a name for matching: lower case, without underscores.
+func normalizeName(name string) string {
 	return strings.ToLower(strings.ReplaceAll(name, "_", ""))
 }

@@ -12,11 +12,11 @@ var ErrClose = errors.New("the function closes the connection")
 // The handlers of a function with `ws_persistent: true`. Each connection has its own instance, so package variables
 // are per connection.
 var (
-	onOpen  func(client string) error
-	onFrame func(client string, frame []byte) error
-	onClose func(client, reason string)
-	served  string
-	spoken  string
+	onOpen          func(client string) error
+	onFrame         func(client string, frame []byte) error
+	onClose         func(client, reason string)
+	currentClient   string
+	currentProtocol string
 )
 
 // OnOpen registers the handler for a new WebSocket connection. Returning an error rejects the connection.
@@ -37,38 +37,38 @@ func OnFrame(handler func(client string, frame []byte) error) { onFrame = handle
 // SetState is cleared in those cases too.
 func OnClose(handler func(client, reason string)) { onClose = handler }
 
-func opened(hello []byte) int32 {
-	var who struct {
+func handleOpen(hello []byte) int32 {
+	var event struct {
 		Client   string `json:"client_id"`
 		Protocol string `json:"protocol"`
 	}
-	if err := json.Unmarshal(hello, &who); err != nil {
+	if err := json.Unmarshal(hello, &event); err != nil {
 		LogError("invalid connection event:", err)
 		return 1
 	}
-	served, spoken = who.Client, who.Protocol
+	currentClient, currentProtocol = event.Client, event.Protocol
 	if onOpen == nil {
 		return 0
 	}
-	return next(onOpen(served), 1)
+	return socketStatus(onOpen(currentClient), 1)
 }
 
-func framed(frame []byte) int32 {
+func handleFrame(frame []byte) int32 {
 	if onFrame == nil {
 		LogError("fn.OnFrame was not called in `func init()`")
 		return 1
 	}
-	return next(onFrame(served, frame), 0)
+	return socketStatus(onFrame(currentClient, frame), 0)
 }
 
-func closed(reason []byte) {
+func handleClose(reason []byte) {
 	if onClose != nil {
-		onClose(served, string(reason))
+		onClose(currentClient, string(reason))
 	}
 }
 
-// next returns the status for the platform: 0 keeps the connection open.
-func next(err error, failed int32) int32 {
+// socketStatus returns the status for the platform: 0 keeps the connection open.
+func socketStatus(err error, failed int32) int32 {
 	if err == nil {
 		return 0
 	}
@@ -82,11 +82,11 @@ func next(err error, failed int32) int32 {
 }
 
 // SocketClient returns the ID of the WebSocket client whose frame is being handled, or "".
-func SocketClient() string { return string(taken(turn(), getWSClientID())) }
+func SocketClient() string { return string(takeResult(lockHost(), getWSClientID())) }
 
 // SocketProtocol returns the subprotocol negotiated from `ws_protocols` in function.yaml, or "". It requires
 // `ws_persistent: true`.
-func SocketProtocol() string { return spoken }
+func SocketProtocol() string { return currentProtocol }
 
 // Send sends a frame to a WebSocket client on any node. A []byte or a string is sent as is, other types as JSON.
 // The frame type, text or binary, matches the type that the client has sent.
@@ -97,7 +97,7 @@ func Send(client string, data any) error {
 	}
 	to, toLen := text(client)
 	bytes, bytesLen := raw(frame)
-	return done("send", wsSend(to, toLen, bytes, bytesLen))
+	return checkSuccess("send", wsSend(to, toLen, bytes, bytesLen))
 }
 
 // SendText is like Send, but always sends a text frame.
@@ -113,7 +113,7 @@ func sendAs(client string, data any, binary uint32) error {
 	}
 	to, toLen := text(client)
 	bytes, bytesLen := raw(frame)
-	return done("send", wsSendAs(to, toLen, bytes, bytesLen, binary))
+	return checkSuccess("send", wsSendAs(to, toLen, bytes, bytesLen, binary))
 }
 
 // Broadcast sends a frame only to the clients that Bridge has subscribed to the topic.
@@ -124,21 +124,21 @@ func Broadcast(topic string, data any) error {
 	}
 	on, onLen := text(topic)
 	bytes, bytesLen := raw(frame)
-	return done("broadcast", wsBroadcast(on, onLen, bytes, bytesLen))
+	return checkSuccess("broadcast", wsBroadcast(on, onLen, bytes, bytesLen))
 }
 
 // Bridge subscribes a WebSocket client to a topic.
 func Bridge(client, topic string) error {
 	to, toLen := text(client)
 	on, onLen := text(topic)
-	return done("bridge", wsPubsubBridge(to, toLen, on, onLen))
+	return checkSuccess("bridge", wsPubsubBridge(to, toLen, on, onLen))
 }
 
 // Unbridge unsubscribes a WebSocket client from a topic.
 func Unbridge(client, topic string) error {
 	to, toLen := text(client)
 	on, onLen := text(topic)
-	return done("unbridge", wsPubsubUnbridge(to, toLen, on, onLen))
+	return checkSuccess("unbridge", wsPubsubUnbridge(to, toLen, on, onLen))
 }
 
 // State is ephemeral state, such as presence, that a client shares on a topic.
@@ -152,7 +152,7 @@ type State struct {
 
 // SetState shares ephemeral state of the current client with the topic's subscribers. It is removed when the client
 // disconnects or the TTL expires. A TTL of 0 means one minute; the maximum is 30 minutes.
-func SetState(topic, key string, payload any, lives time.Duration) error {
+func SetState(topic, key string, payload any, ttl time.Duration) error {
 	var data []byte
 	if payload != nil {
 		var err error
@@ -163,21 +163,21 @@ func SetState(topic, key string, payload any, lives time.Duration) error {
 	on, onLen := text(topic)
 	name, nameLen := text(key)
 	bytes, bytesLen := raw(data)
-	return done("set state", ephemeralStateSet(on, onLen, name, nameLen, bytes, bytesLen, lives.Milliseconds()))
+	return checkSuccess("set state", ephemeralStateSet(on, onLen, name, nameLen, bytes, bytesLen, ttl.Milliseconds()))
 }
 
 // ClearState removes state that SetState has set. It does not affect the state of other clients.
 func ClearState(topic, key string) error {
 	on, onLen := text(topic)
 	name, nameLen := text(key)
-	return done("clear state", ephemeralStateClear(on, onLen, name, nameLen))
+	return checkSuccess("clear state", ephemeralStateClear(on, onLen, name, nameLen))
 }
 
 // States returns the current ephemeral state on a topic, by key. Subscribers are notified of every change.
 func States(topic string) ([]State, error) {
-	answer := taken(turn(), ephemeralStateList(text(topic)))
+	response := takeResult(lockHost(), ephemeralStateList(text(topic)))
 	var list struct{ Entries []State }
-	if err := ParseJSON(answer, &list); err != nil {
+	if err := ParseJSON(response, &list); err != nil {
 		return nil, &Error{Call: "states", Message: "refused; the log has the reason"}
 	}
 	return list.Entries, nil

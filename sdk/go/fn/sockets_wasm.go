@@ -5,14 +5,18 @@ import "unsafe"
 // The platform calls these in a function with `ws_persistent: true`.
 
 //go:wasmexport ws_open
-func wsOpen(hello unsafe.Pointer, length uint32) int32 { return opened(told(hello, length)) }
+func wsOpen(hello unsafe.Pointer, length uint32) int32 {
+	return handleOpen(takeArgument(hello, length))
+}
 
 //go:wasmexport ws_frame
-func wsFrame(frame unsafe.Pointer, length uint32) int32 { return framed(told(frame, length)) }
+func wsFrame(frame unsafe.Pointer, length uint32) int32 {
+	return handleFrame(takeArgument(frame, length))
+}
 
 //go:wasmexport ws_close
-func wsClose(reason unsafe.Pointer, length uint32) { closed(told(reason, length)) }
+func wsClose(reason unsafe.Pointer, length uint32) { handleClose(takeArgument(reason, length)) }
 
-func told(start unsafe.Pointer, length uint32) []byte {
-	return owned(uint64(uintptr(start))<<32 | uint64(length))
+func takeArgument(start unsafe.Pointer, length uint32) []byte {
+	return takeBuffer(uint64(uintptr(start))<<32 | uint64(length))
 }

@@ -7,7 +7,7 @@ import "time"
 func StoragePut(name string, content []byte) (string, error) {
 	title, titleLen := text(name)
 	bytes, bytesLen := raw(content)
-	cid := taken(turn(), storagePut(title, titleLen, bytes, bytesLen))
+	cid := takeResult(lockHost(), storagePut(title, titleLen, bytes, bytesLen))
 	if len(cid) == 0 {
 		return "", &Error{Call: "storage put", Message: "not stored; the log has the reason"}
 	}
@@ -20,7 +20,7 @@ func StorageGet(cid string) ([]byte, error) { return StorageRead(cid, 0, 0) }
 // StorageRead reads up to length bytes of a file, starting at an offset. Length 0 reads to the end.
 func StorageRead(cid string, from, length int64) ([]byte, error) {
 	id, idLen := text(cid)
-	content := taken(turn(), storageGet(id, idLen, from, length))
+	content := takeResult(lockHost(), storageGet(id, idLen, from, length))
 	if len(content) == 0 {
 		// The host also returns nothing for an empty range.
 		if size := storageSize(id, idLen); size >= 0 && from >= size {
@@ -42,11 +42,11 @@ func StorageSize(cid string) (int64, error) {
 
 // StorageURL returns a URL that serves a file without authentication, for example for <img src>. The URL has no
 // host and works on every host of the platform. An empty contentType is derived from the file name. The URL expires
-// after lives; with 0 it is valid as long as the file exists.
-func StorageURL(cid, contentType string, lives time.Duration) (string, error) {
+// after ttl; with 0 it is valid as long as the file exists.
+func StorageURL(cid, contentType string, ttl time.Duration) (string, error) {
 	id, idLen := text(cid)
 	kind, kindLen := text(contentType)
-	path := taken(turn(), storageURL(id, idLen, kind, kindLen, seconds(lives)))
+	path := takeResult(lockHost(), storageURL(id, idLen, kind, kindLen, seconds(ttl)))
 	if len(path) == 0 {
 		return "", &Error{Call: "storage url", Message: "refused; the log has the reason"}
 	}
@@ -55,5 +55,5 @@ func StorageURL(cid, contentType string, lives time.Duration) (string, error) {
 
 // StorageDelete removes a file from the namespace. A missing file is not an error.
 func StorageDelete(cid string) error {
-	return done("storage delete", storageDelete(text(cid)))
+	return checkSuccess("storage delete", storageDelete(text(cid)))
 }

@@ -30,7 +30,7 @@ func arguments(args []any) (string, error) {
 func appendArguments(out []byte, args []any) (_ []byte, err error) {
 	out = append(out, '[')
 	for i, arg := range args {
-		if out, err = appendArgument(separated(out), arg); err != nil {
+		if out, err = appendArgument(appendComma(out), arg); err != nil {
 			return nil, fmt.Errorf("args[%d]: %w", i, err)
 		}
 	}
@@ -78,7 +78,7 @@ func appendArgument(out []byte, arg any) ([]byte, error) {
 			return nil, fmt.Errorf("%s cannot be stored as a number", number)
 		}
 		if !strings.ContainsAny(number, ".e") {
-			number += ".0" // or it would be an INTEGER
+			number += ".0" // Without a point, it would be stored as an INTEGER.
 		}
 		return append(out, number...), nil
 	case reflect.String:
@@ -111,12 +111,12 @@ func appendText(out []byte, text string) ([]byte, error) {
 	return appendQuoted(out, text), nil
 }
 
-// scanner is a type that reads itself from a column, such as sql.NullString.
+// scanner is sql.Scanner, which types such as sql.NullString implement.
 type scanner interface {
 	Scan(src any) error
 }
 
-// scan gives a value to a type that reads itself. Some read a text only as the time that it says, or as bytes.
+// scan passes a value to a scanner. If the scanner rejects a string, it is retried as a time and then as bytes.
 func scan(into scanner, value any) error {
 	value = plain(value)
 	err := into.Scan(value)
@@ -136,7 +136,7 @@ func scan(into scanner, value any) error {
 // set puts a value of a row into a variable. The value is nil, a json.Number or a string.
 func set(target reflect.Value, value any) error {
 	if target.Kind() != reflect.Ptr && target.CanAddr() {
-		if into, reads := target.Addr().Interface().(scanner); reads {
+		if into, isScanner := target.Addr().Interface().(scanner); isScanner {
 			return scan(into, value)
 		}
 	}
@@ -146,7 +146,7 @@ func set(target reflect.Value, value any) error {
 	}
 	number, isNumber := value.(json.Number)
 	text, isText := value.(string)
-	misfit := func() error {
+	mismatch := func() error {
 		if isNumber {
 			return fmt.Errorf("%s does not fit into %s", number, target.Type())
 		}
@@ -171,29 +171,29 @@ func set(target reflect.Value, value any) error {
 		return nil
 	case reflect.Bool:
 		if number != "0" && number != "1" {
-			return misfit()
+			return mismatch()
 		}
 		target.SetBool(number == "1")
 		return nil
 	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
-		whole, err := strconv.ParseInt(number.String(), 10, 64)
-		if err != nil || target.OverflowInt(whole) {
-			return misfit()
+		integer, err := strconv.ParseInt(number.String(), 10, 64)
+		if err != nil || target.OverflowInt(integer) {
+			return mismatch()
 		}
-		target.SetInt(whole)
+		target.SetInt(integer)
 		return nil
 	case reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
-		whole, err := strconv.ParseUint(number.String(), 10, 64)
-		if err != nil || target.OverflowUint(whole) {
-			return misfit()
+		integer, err := strconv.ParseUint(number.String(), 10, 64)
+		if err != nil || target.OverflowUint(integer) {
+			return mismatch()
 		}
-		target.SetUint(whole)
+		target.SetUint(integer)
 		return nil
 	case reflect.Float32, reflect.Float64:
 		// Infinities are returned as strings.
 		real, err := strconv.ParseFloat(number.String()+text, 64)
 		if err != nil || isText && !math.IsInf(real, 0) {
-			return misfit()
+			return mismatch()
 		}
 		target.SetFloat(real)
 		return nil
@@ -211,7 +211,7 @@ func set(target reflect.Value, value any) error {
 		return nil
 	}
 	if !isText {
-		return misfit()
+		return mismatch()
 	}
 	if target.Kind() == reflect.Slice && target.Type().Elem().Kind() == reflect.Uint8 {
 		bytes, err := base64.StdEncoding.DecodeString(text)
@@ -227,14 +227,14 @@ func set(target reflect.Value, value any) error {
 	return nil
 }
 
-// plain is a value as it goes into an `any`.
+// plain converts a json.Number to an int64 or a float64, for storing in an `any`.
 func plain(value any) any {
 	number, isNumber := value.(json.Number)
 	if !isNumber {
 		return value
 	}
-	if whole, err := number.Int64(); err == nil {
-		return whole
+	if integer, err := number.Int64(); err == nil {
+		return integer
 	}
 	real, _ := number.Float64()
 	return real

@@ -30,13 +30,13 @@ func TestArgumentsKeepTheirTypes(t *testing.T) {
 			t.Errorf("%#v: got %s, %v, want %s", c.arg, got, err, c.want)
 		}
 	}
-	for says, bad := range map[string]any{
+	for want, bad := range map[string]any{
 		"overflows an INTEGER": uint64(math.MaxUint64), "NaN": math.NaN(), "+Inf": math.Inf(1),
 		"not UTF-8": "\xff", "func()": func() {},
 	} {
-		if _, err := arguments([]any{1, bad}); err == nil || !strings.Contains(err.Error(), says) ||
+		if _, err := arguments([]any{1, bad}); err == nil || !strings.Contains(err.Error(), want) ||
 			!strings.HasPrefix(err.Error(), "args[1]: ") {
-			t.Errorf("%s: %v", says, err)
+			t.Errorf("%s: %v", want, err)
 		}
 	}
 }
@@ -61,7 +61,7 @@ const rows = `[{"id":9007199254740993,"user_name":"Ada","age":null,"score":1000,
 	"at":"2026-02-03 04:05:06","tags":"[\"a\",\"b\"]","other":9007199254740993,"renamed":"é","hidden":3,"unknown":4},
 	{"id":-1,"user_name":null,"age":12,"score":0.5,"active":0,"picture":null,"at":1700000000,"tags":null,"other":null,"renamed":5}]`
 
-func TestRowsGoIntoStructs(t *testing.T) {
+func TestRowsAreDecodedIntoStructs(t *testing.T) {
 	var got []row
 	if err := fill(&got, []byte(rows)); err != nil {
 		t.Fatal(err)
@@ -84,7 +84,7 @@ func TestRowsGoIntoStructs(t *testing.T) {
 	}
 }
 
-func TestOneRowOneColumnAndMaps(t *testing.T) {
+func TestRowsAreDecodedIntoScalarsAndMaps(t *testing.T) {
 	var one row
 	if err := fill(&one, []byte(rows)); err != nil || one.UserName != "Ada" {
 		t.Errorf("got %+v, %v", one, err)
@@ -114,7 +114,7 @@ func TestOneRowOneColumnAndMaps(t *testing.T) {
 	}
 }
 
-// tags reads itself, as many types of applications do: from bytes only.
+// tags is a scanner that accepts only bytes, as many application types do.
 type tags []string
 
 func (t *tags) Scan(src any) error {
@@ -129,7 +129,7 @@ func (t *tags) Scan(src any) error {
 	return errors.New("tags: not bytes")
 }
 
-func TestTypesReadThemselves(t *testing.T) {
+func TestScannersReceiveColumnValues(t *testing.T) {
 	type user struct {
 		Name  sql.NullString
 		Age   sql.NullInt64
@@ -175,7 +175,7 @@ func TestTypesReadThemselves(t *testing.T) {
 	}
 }
 
-func TestWhatDoesNotFitIsNamed(t *testing.T) {
+func TestConversionErrorNamesTheColumn(t *testing.T) {
 	var small struct {
 		Age     int8
 		Active  bool
@@ -184,7 +184,7 @@ func TestWhatDoesNotFitIsNamed(t *testing.T) {
 		Tags    []string
 		Size    uint16
 	}
-	for rows, says := range map[string]string{
+	for rows, want := range map[string]string{
 		`[{"age":300}]`:       "column age: 300 does not fit into int8",
 		`[{"age":1.5}]`:       "column age: 1.5 does not fit into int8",
 		`[{"age":"ten"}]`:     "column age: a text does not fit into int8",
@@ -194,8 +194,8 @@ func TestWhatDoesNotFitIsNamed(t *testing.T) {
 		`[{"at":"soon"}]`:     "not a timestamp such as",
 		`[{"tags":"{}"}]`:     "column tags: the text does not fit into []string as JSON",
 	} {
-		if err := fill(&small, []byte(rows)); err == nil || !strings.Contains(err.Error(), says) {
-			t.Errorf("%s: got %v, want %s", rows, err, says)
+		if err := fill(&small, []byte(rows)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %s", rows, err, want)
 		}
 	}
 	var count int
@@ -207,7 +207,7 @@ func TestWhatDoesNotFitIsNamed(t *testing.T) {
 	}
 }
 
-func TestTimesComeBackAsTheyWere(t *testing.T) {
+func TestTimesRoundTrip(t *testing.T) {
 	at := time.Date(2026, 12, 31, 23, 59, 59, 123456789, time.UTC)
 	for _, text := range []string{
 		at.Format(sqlTime), "2026-12-31T23:59:59.123456789Z", "2027-01-01 00:59:59.123456789+01:00",

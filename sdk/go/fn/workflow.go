@@ -201,7 +201,7 @@ func (r stepRequest) send(payload []byte) (response stepResponse, err error) {
 	encoded, _ := json.Marshal(r)
 	request, requestLen := raw(encoded)
 	bytes, bytesLen := raw(payload)
-	if json.Unmarshal(taken(turn(), workflowStep(request, requestLen, bytes, bytesLen)), &response) != nil {
+	if json.Unmarshal(takeResult(lockHost(), workflowStep(request, requestLen, bytes, bytesLen)), &response) != nil {
 		return response, &Error{Call: "step " + r.Name, Message: "the platform returned no response"}
 	}
 	switch response.State {

@@ -6,21 +6,21 @@ use std::fmt::Write as _;
 use crate::builtin_modules;
 use crate::syntax::{self, Dialect, Import, SyntaxError};
 
-/// Most bytes of all files of a script.
+/// The limit on the total size of a script's files.
 const SOURCES_MAX_BYTES: usize = 16 * 1024 * 1024;
-/// Most files of a script. Links between directories could otherwise make them endless.
+/// The limit on the number of files. Symbolic links could otherwise make the imports endless.
 const FILES_MAX: usize = 2000;
 /// Files that are imported as their text.
-const TEXTS: [&str; 6] = ["html", "txt", "sql", "css", "svg", "md"];
-/// How much of a line is shown on each side of a mistake, in characters.
-const SHOWN: usize = 80;
+const TEXT_EXTENSIONS: [&str; 6] = ["html", "txt", "sql", "css", "svg", "md"];
+/// How many characters of a line are shown on each side of an error.
+const CONTEXT_CHARS: usize = 80;
 
 /// The files of a project, by their paths from its directory.
 pub trait Files {
     /// Whether there is such a file.
     fn has(&self, name: &str) -> bool;
     /// # Errors
-    /// Why it cannot be read as text, with its name.
+    /// A message that names the file and says why it cannot be read as text.
     fn read(&self, name: &str) -> Result<String, String>;
 }
 
@@ -53,7 +53,7 @@ impl From<String> for ScriptError {
 pub struct Script {
     pub(crate) entry: String,
     pub(crate) sources: BTreeMap<String, String>,
-    /// The file that each specifier of each file means.
+    /// The resolved file for each pair of importer and specifier.
     pub(crate) imports: BTreeMap<(String, String), String>,
     /// The packages that are named in an `import()`.
     dynamic_packages: Vec<String>,
@@ -63,7 +63,7 @@ impl Script {
     /// Reads `entry` and all that it imports.
     ///
     /// # Errors
-    /// The first mistake.
+    /// Returns the first error found.
     pub fn read(files: &impl Files, entry: &str) -> Result<Self, ScriptError> {
         let mut script = Self {
             entry: entry.to_owned(),
@@ -71,8 +71,8 @@ impl Script {
             imports: BTreeMap::new(),
             dynamic_packages: Vec::new(),
         };
-        let (mut waiting, mut bytes) = (vec![entry.to_owned()], 0);
-        while let Some(name) = waiting.pop() {
+        let (mut pending, mut bytes) = (vec![entry.to_owned()], 0);
+        while let Some(name) = pending.pop() {
             if script.sources.contains_key(&name) {
                 continue;
             }
@@ -83,23 +83,23 @@ impl Script {
                     "with {name} the script has more than {SOURCES_MAX_BYTES} bytes or {FILES_MAX} files"
                 )));
             }
-            // The language reads all line ends as this one, also in templates.
+            // JavaScript normalizes CRLF to LF, even in template literals.
             let text = text.replace("\r\n", "\n");
             let (source, imports) = as_javascript(&name, &text)?;
             for import in imports {
                 match resolve(files, &name, &import) {
                     Ok(None) => {}
                     Ok(Some(found)) => {
-                        waiting.push(found.clone());
+                        pending.push(found.clone());
                         let key = (name.clone(), import.specifier);
                         script.imports.insert(key, found);
                     }
-                    // Libraries try `import()` to learn where they run.
+                    // Libraries use `import()` for feature detection, so a failure is not a build error.
                     Err(error) if import.is_dynamic => {
                         let package = error.needs_bundler.then_some(import.specifier);
                         script.dynamic_packages.extend(package);
                     }
-                    Err(error) => return Err(located(&name, &text, &error)),
+                    Err(error) => return Err(with_location(&name, &text, &error)),
                 }
             }
             script.sources.insert(name, source);
@@ -112,7 +112,7 @@ impl Script {
         &self.dynamic_packages
     }
 
-    /// Each file's name and what the engine is given of it.
+    /// The name and the JavaScript source of each file.
     pub fn sources(&self) -> impl Iterator<Item = (&str, &str)> {
         self.sources.iter().map(|(name, text)| (&**name, &**text))
     }
@@ -123,8 +123,11 @@ fn as_javascript(name: &str, text: &str) -> Result<(String, Vec<Import>), Script
         "js" | "mjs" => Dialect::JavaScript,
         "ts" | "mts" => Dialect::TypeScript,
         "json" => return Ok((json_module(text), Vec::new())),
-        ending if TEXTS.contains(&ending) => {
-            return Ok((format!("export default {};", quoted(text)), Vec::new()));
+        extension if TEXT_EXTENSIONS.contains(&extension) => {
+            return Ok((
+                format!("export default {};", string_literal(text)),
+                Vec::new(),
+            ));
         }
         "jsx" | "tsx" | "cjs" | "cts" | "bin" => {
             return Err(ScriptError {
@@ -135,18 +138,18 @@ fn as_javascript(name: &str, text: &str) -> Result<(String, Vec<Import>), Script
         _ => {
             return Err(ScriptError::from(format!(
                 "{name} cannot be imported: a file must end in js, mjs, ts, mts, json, {}",
-                TEXTS.join(", ")
+                TEXT_EXTENSIONS.join(", ")
             )));
         }
     };
-    syntax::read(text, dialect).map_err(|error| located(name, text, &error))
+    syntax::read(text, dialect).map_err(|error| with_location(name, text, &error))
 }
 
 pub(crate) fn json_module(json: &str) -> String {
-    format!("export default JSON.parse({});", quoted(json))
+    format!("export default JSON.parse({});", string_literal(json))
 }
 
-fn quoted(text: &str) -> String {
+fn string_literal(text: &str) -> String {
     let mut literal = String::from('"');
     for c in text.chars() {
         match c {
@@ -159,7 +162,7 @@ fn quoted(text: &str) -> String {
     literal + "\""
 }
 
-/// The file that an import means; `None` for a module of the runtime.
+/// Resolves an import to a file; `None` for a module of the runtime.
 fn resolve(
     files: &impl Files,
     importer: &str,
@@ -192,9 +195,9 @@ fn resolve(
         true => "index".to_owned(),
         false => parts.join("/"),
     };
-    // TypeScript's compiler wants its own files named as those that it would make of them.
+    // TypeScript projects import `x.ts` by the name of its compiled output, `x.js`.
     let compiled_from = path.strip_suffix(".js").map(|stem| format!("{stem}.ts"));
-    let endings = [
+    let suffixes = [
         "",
         ".ts",
         ".js",
@@ -205,7 +208,9 @@ fn resolve(
         "/index.tsx",
         "/index.jsx",
     ];
-    let candidates = endings.map(|ending| format!("{path}{ending}")).into_iter();
+    let candidates = suffixes
+        .map(|extension| format!("{path}{extension}"))
+        .into_iter();
     let found = candidates.chain(compiled_from).find(|name| files.has(name));
     match found {
         Some(name) => Ok(Some(name)),
@@ -213,20 +218,20 @@ fn resolve(
     }
 }
 
-/// Names line and column, and shows the place.
-fn located(name: &str, text: &str, error: &SyntaxError) -> ScriptError {
+/// Formats an error with its line, its column and an excerpt of the source.
+fn with_location(name: &str, text: &str, error: &SyntaxError) -> ScriptError {
     let (before, after) = text.split_at(text.floor_char_boundary(error.at));
     let line = before.matches('\n').count() + 1;
     let left = before.rsplit('\n').next().unwrap_or_default();
     let right = after.split('\n').next().unwrap_or_default();
     let column = left.chars().count();
     let visible = |c: char| if c.is_control() { ' ' } else { c };
-    let shown = left.chars().skip(column.saturating_sub(SHOWN));
+    let shown = left.chars().skip(column.saturating_sub(CONTEXT_CHARS));
     let shown: String = shown
-        .chain(right.chars().take(SHOWN))
+        .chain(right.chars().take(CONTEXT_CHARS))
         .map(visible)
         .collect();
-    let pointer = " ".repeat(column.min(SHOWN));
+    let pointer = " ".repeat(column.min(CONTEXT_CHARS));
     let (column, message) = (column + 1, &error.message);
     ScriptError {
         message: format!("{name}:{line}:{column}: {message}\n  {shown}\n  {pointer}^"),
@@ -278,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_shows_its_place() {
+    fn syntax_error_shows_line_and_column() {
         let project = Project(&[("f.js", "// é\r\n\tlet é = 1 +;\r\n")]);
         assert_eq!(
             Script::read(&project, "f.js").unwrap_err().to_string(),

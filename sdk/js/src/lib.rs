@@ -1,4 +1,4 @@
-//! Makes a function of JavaScript or TypeScript: a module that has the engine and the script's files. See
+//! Builds a JavaScript or TypeScript function into a module that holds the engine and the script's files. See
 //! OVERVIEW.md.
 
 mod imports;

@@ -3,7 +3,7 @@
 use crate::Script;
 use crate::imports::json_module;
 
-/// Empty when the build had no compiler for it.
+/// Empty if clang was not available at build time.
 const ENGINE: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/engine.wasm"));
 
 /// The files of `runtime/`, by the names under which the engine looks for them.
@@ -20,13 +20,13 @@ pub fn builtin_modules() -> impl Iterator<Item = String> {
     })
 }
 
-/// This program has no engine.
+/// This binary was built without the JavaScript engine.
 #[derive(Debug, thiserror::Error)]
 #[error("this orama was built without the engine for JavaScript")]
 pub struct NoEngine;
 
 impl Script {
-    /// The module that runs this script. `source_map` belongs to its first file, if a bundler has made that.
+    /// Builds the module that runs this script. `source_map` describes the entry file, if that is a bundle.
     pub fn module(&self, source_map: Option<&str>) -> Result<Vec<u8>, NoEngine> {
         if ENGINE.is_empty() {
             return Err(NoEngine);
@@ -35,7 +35,7 @@ impl Script {
         let mut list = Vec::new();
         let mut add = |key: &str, value: &str| {
             for text in [key, value] {
-                // A script is far smaller.
+                // The size limit of a script is far below 4 GiB.
                 list.extend(u32::try_from(text.len()).unwrap_or(u32::MAX).to_le_bytes());
                 list.extend(text.as_bytes());
                 list.push(0);

@@ -1,6 +1,6 @@
 // Renders the lists, sends the user's changes, and receives other users' changes over a WebSocket.
 
-import { account, api, deleteAccount, logOut, login, pause, say } from "./session.js";
+import { account, api, deleteAccount, logOut, login, pause, notice } from "./session.js";
 
 const find = (selector, within = document) => within.querySelector(selector);
 const copy = (template) => find(template).content.firstElementChild.cloneNode(true);
@@ -12,7 +12,7 @@ function change(method, path, content) {
   changes = changes
     .then(() => api(method, path, content))
     .then(refresh)
-    .catch((error) => say(error.message));
+    .catch((error) => notice(error.message));
 }
 
 function onSubmit(form, handle) {
@@ -39,18 +39,18 @@ function itemRow(owner, item) {
 function section({ owner, email }) {
   const shown = document.getElementById(owner);
   if (shown) return shown;
-  const made = Object.assign(copy("#list"), { id: owner });
-  find("h2", made).textContent = email;
-  onSubmit(find("form", made), ({ text }) => change("PUT", `/api/lists/${owner}/items/${newId()}`, { text }));
-  return find("#lists").appendChild(made);
+  const created = Object.assign(copy("#list"), { id: owner });
+  find("h2", created).textContent = email;
+  onSubmit(find("form", created), ({ text }) => change("PUT", `/api/lists/${owner}/items/${newId()}`, { text }));
+  return find("#lists").appendChild(created);
 }
 
 let newest = 0;
 async function refresh() {
-  const asked = ++newest;
+  const sequence = ++newest;
   const { me, lists } = await api("GET", "/api/lists");
   // Ignore this response if a newer request has been sent.
-  if (asked !== newest) return me;
+  if (sequence !== newest) return me;
   for (const shown of document.querySelectorAll("#lists section")) {
     if (!lists.some(({ owner }) => owner === shown.id)) shown.remove();
   }
@@ -75,14 +75,14 @@ async function listen() {
 function show() {
   find("#login").hidden = Boolean(login());
   find("main").hidden = !login();
-  if (login()) listen().catch((error) => say(error.message));
+  if (login()) listen().catch((error) => notice(error.message));
 }
 
-onSubmit(find("#login"), (fields, button) => account(button.value, fields).then(show, (error) => say(error.message)));
+onSubmit(find("#login"), (fields, button) => account(button.value, fields).then(show, (error) => notice(error.message)));
 onSubmit(find("#share"), (fields) => change("POST", "/api/shares", fields));
 onSubmit(find("#notify"), ({ topic }) =>
   change("POST", "/v1/push/devices", { device_id: "phone", provider: "ntfy", token: topic }),
 );
-onSubmit(find("#delete"), (fields) => deleteAccount(fields).catch((error) => say(error.message)));
+onSubmit(find("#delete"), (fields) => deleteAccount(fields).catch((error) => notice(error.message)));
 find("#logout").onclick = logOut;
 show();

@@ -7,30 +7,30 @@ const namespace = /** @type {string[]} */ (location.hostname.match(/^ns-([^.]+)/
 export const pause = (ms) => new Promise((done) => setTimeout(done, ms));
 export const login = () => JSON.parse(localStorage.getItem("login") ?? "null");
 const status = /** @type {Element} */ (document.querySelector("#status"));
-export const say = (text) => (status.textContent = text);
+export const notice = (text) => (status.textContent = text);
 
 // Retries a request, with backoff, until it gets a status below 500.
-async function answered(path, request) {
+async function fetchWithRetry(path, request) {
   for (let wait = 200; ; wait = Math.min(2 * wait, 2000)) {
     try {
       const response = await fetch(path, request);
       if (response.status < 500) {
         const body = await response.json();
-        if (wait > 200) say("");
+        if (wait > 200) notice("");
         return { status: response.status, ok: response.ok, body };
       }
     } catch {
       // No node was reachable, or the response was cut off.
     }
-    say("No connection. Your changes are sent when it is back.");
+    notice("No connection. Your changes are sent when it is back.");
     await pause(wait);
   }
 }
 
 // Calls the function `accounts` to sign up, log in or renew, and stores the returned token and session.
-export async function account(what, asked) {
-  const request = { method: "POST", body: JSON.stringify(asked) };
-  const { ok, body } = await answered(`/v1/invoke/${namespace}/accounts/${what}`, request);
+export async function account(action, fields) {
+  const request = { method: "POST", body: JSON.stringify(fields) };
+  const { ok, body } = await fetchWithRetry(`/v1/invoke/${namespace}/accounts/${action}`, request);
   if (!ok) throw new Error(body.message ?? body.error);
   localStorage.setItem("login", JSON.stringify(body));
 }
@@ -51,8 +51,8 @@ export async function deleteAccount(fields) {
 
 // All requests with an expired token wait for the same renewal.
 let renewal;
-function renew(ended) {
-  if (login()?.token !== ended) return;
+function renew(expiredToken) {
+  if (login()?.token !== expiredToken) return;
   renewal ??= account("renew", { session: login().session })
     .catch(logOut)
     .finally(() => (renewal = undefined));
@@ -64,9 +64,9 @@ export async function api(method, path, content) {
   const body = content instanceof Blob ? content : JSON.stringify(content);
   for (let renewed = false; ; renewed = true) {
     const token = login()?.token;
-    const answer = await answered(path, { method, body, headers: { Authorization: `Bearer ${token}` } });
-    if (answer.ok) return answer.body;
-    if (answer.status !== 401 || renewed) throw new Error(answer.body.message ?? answer.body.error);
+    const response = await fetchWithRetry(path, { method, body, headers: { Authorization: `Bearer ${token}` } });
+    if (response.ok) return response.body;
+    if (response.status !== 401 || renewed) throw new Error(response.body.message ?? response.body.error);
     await renew(token);
   }
 }

@@ -1,23 +1,23 @@
-//! Shopping lists: what the page in `public/` asks for, and the nightly clean-up. Every request may be sent twice.
+//! Shopping lists: the API of the web app in `public/`, and the nightly cleanup. Every request is safe to retry.
 
 use orama_fn::{args, db, fail, log, object, IncomingRequest, Json};
 
-type Answer<T = Json> = Result<T, Box<dyn std::error::Error>>;
+type ApiResult<T = Json> = Result<T, Box<dyn std::error::Error>>;
 
 const PICTURE_TYPES: [&str; 3] = ["image/jpeg", "image/png", "image/webp"];
 const DAY: i64 = 24 * 60 * 60;
 
 fn main() {
-    orama_fn::run(|body| -> Answer<Vec<u8>> {
-        let answer = match orama_fn::incoming() {
+    orama_fn::run(|body| -> ApiResult<Vec<u8>> {
+        let response = match orama_fn::incoming() {
             Some(request) => route(&request, &body)?,
             None => clean_up()?,
         };
-        Ok(answer.to_string().into_bytes())
+        Ok(response.to_string().into_bytes())
     })
 }
 
-fn route(request: &IncomingRequest, body: &[u8]) -> Answer {
+fn route(request: &IncomingRequest, body: &[u8]) -> ApiResult {
     let Some(path) = request.path.strip_prefix("/api/") else {
         return Err(fail(404, "no such page").into());
     };
@@ -33,20 +33,20 @@ fn route(request: &IncomingRequest, body: &[u8]) -> Answer {
         ("PUT", ["lists", owner, "items", id]) => {
             may_change(&me, owner)?;
             put_item(owner, id, &json()?)?;
-            tell(owner)
+            notify(owner)
         }
         ("PUT", ["lists", owner, "items", id, "picture"]) => {
             may_change(&me, owner)?;
             let kind = request.header("Content-Type").unwrap_or_default();
             set_picture(owner, id, kind, body)?;
-            tell(owner)
+            notify(owner)
         }
         _ => Err(fail(404, "no such request").into()),
     }
 }
 
-/// The caller's own list, and those that others share with the caller.
-fn lists(me: &str) -> Answer {
+/// The caller's own list, and the lists that other users share with the caller.
+fn lists(me: &str) -> ApiResult {
     let owners = db::query(
         "SELECT 'user_' || id AS owner, email FROM people
          WHERE id = substr(?1, 6) OR id IN (SELECT substr(owner, 6) FROM shares WHERE guest = ?1)
@@ -67,7 +67,7 @@ fn lists(me: &str) -> Answer {
     Ok(object! { "me": me, "lists": lists })
 }
 
-fn may_change(me: &str, owner: &str) -> Answer<()> {
+fn may_change(me: &str, owner: &str) -> ApiResult<()> {
     let shared = "SELECT 1 FROM shares WHERE owner = ? AND guest = ?";
     if me != owner && db::query(shared, args![owner, me])?.is_empty() {
         return Err(fail(403, "this list is not shared with you").into());
@@ -76,7 +76,7 @@ fn may_change(me: &str, owner: &str) -> Answer<()> {
 }
 
 /// Adds an item or ticks it off.
-fn put_item(owner: &str, id: &str, item: &Json) -> Answer<()> {
+fn put_item(owner: &str, id: &str, item: &Json) -> ApiResult<()> {
     let text = item["text"].as_str().unwrap_or_default().trim();
     if text.is_empty() || text.len() > 200 || id.len() > 64 {
         return Err(fail(400, "an item has a text of 1 to 200 bytes").into());
@@ -89,7 +89,7 @@ fn put_item(owner: &str, id: &str, item: &Json) -> Answer<()> {
     Ok(())
 }
 
-fn set_picture(owner: &str, id: &str, kind: &str, picture: &[u8]) -> Answer<()> {
+fn set_picture(owner: &str, id: &str, kind: &str, picture: &[u8]) -> ApiResult<()> {
     // A type with scripts, such as SVG, would run them as a part of this site.
     if !PICTURE_TYPES.contains(&kind) {
         return Err(fail(415, "a picture is JPEG, PNG or WebP").into());
@@ -108,8 +108,8 @@ fn set_picture(owner: &str, id: &str, kind: &str, picture: &[u8]) -> Answer<()> 
     forget_picture(before.get("picture")?)
 }
 
-/// Removes a picture, unless another item has the same one: equal bytes are one file.
-fn forget_picture(cid: Option<String>) -> Answer<()> {
+/// Deletes a picture unless another item uses it: identical uploads share one file.
+fn forget_picture(cid: Option<String>) -> ApiResult<()> {
     let Some(cid) = cid else { return Ok(()) };
     if db::query("SELECT 1 FROM items WHERE picture = ?", args![&cid])?.is_empty() {
         orama_fn::storage_delete(&cid)?;
@@ -117,8 +117,8 @@ fn forget_picture(cid: Option<String>) -> Answer<()> {
     Ok(())
 }
 
-fn share(me: &str, asked: &Json) -> Answer {
-    let email = asked["email"]
+fn share(me: &str, body: &Json) -> ApiResult {
+    let email = body["email"]
         .as_str()
         .unwrap_or_default()
         .trim()
@@ -137,41 +137,41 @@ fn share(me: &str, asked: &Json) -> Answer {
     )?;
     if added.rows_affected > 0 {
         let note = object! { "title": "Shopping list", "body": "A list was shared with you" };
-        // The list is shared also when the phone is not reached.
+        // Sharing succeeds even if the push notification fails.
         if let Err(error) = orama_fn::push(&guest, &note) {
             log!("{guest} was not notified: {error}");
         }
     }
-    tell(me)
+    notify(me)
 }
 
-/// Lets the pages of all who see a list know that it has changed.
-fn tell(owner: &str) -> Answer {
-    let people = "SELECT guest AS person FROM shares WHERE owner = ?1 UNION SELECT ?1";
-    for row in db::query(people, args![owner])? {
+/// Notifies the browsers of everyone who can see a list that it has changed.
+fn notify(owner: &str) -> ApiResult {
+    let viewers = "SELECT guest AS person FROM shares WHERE owner = ?1 UNION SELECT ?1";
+    for row in db::query(viewers, args![owner])? {
         orama_fn::publish(&format!("list:{}", row.get::<String>("person")?), "changed")?;
     }
     Ok(object! { "ok": true })
 }
 
 /// Deletes items that were bought more than a day ago, and the items and shares of deleted users.
-fn clean_up() -> Answer {
+fn clean_up() -> ApiResult {
     let items = "DELETE FROM items WHERE bought < unixepoch() - ? OR owner NOT IN (SELECT 'user_' || id FROM people)
         RETURNING owner, picture";
     let shares = "WITH users AS (SELECT 'user_' || id FROM people)
         DELETE FROM shares WHERE owner NOT IN users OR guest NOT IN users RETURNING guest";
     let results = db::transaction(&[(items, args![DAY]), (shares, args![])])?;
-    let gone = &results[0].rows;
+    let deleted = &results[0].rows;
     let mut owners = std::collections::BTreeSet::<String>::new();
     for share in &results[1].rows {
         owners.insert(share.get("guest")?);
     }
-    for item in gone {
+    for item in deleted {
         forget_picture(item.get("picture")?)?;
         owners.insert(item.get("owner")?);
     }
     for owner in owners {
-        tell(&owner)?;
+        notify(&owner)?;
     }
-    Ok(object! { "removed": gone.len() })
+    Ok(object! { "removed": deleted.len() })
 }

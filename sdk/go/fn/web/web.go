@@ -25,33 +25,33 @@ import (
 // Serve passes the incoming HTTP request to a handler and sends the handler's response to the caller.
 func Serve(handler http.Handler) {
 	fn.Run(func(body []byte) ([]byte, error) {
-		told, ok := fn.Incoming()
+		incoming, ok := fn.Incoming()
 		if !ok {
 			return nil, fmt.Errorf("this function must be invoked by an HTTP request")
 		}
-		request, err := asRequest(told, body)
+		request, err := asRequest(incoming, body)
 		if err != nil {
 			return nil, fn.Fail(http.StatusBadRequest, "the path is not valid")
 		}
-		answer := response{prefix: told.Prefix, headers: http.Header{}}
-		handler.ServeHTTP(&answer, request)
-		return nil, answer.finish()
+		writer := response{prefix: incoming.Prefix, headers: http.Header{}}
+		handler.ServeHTTP(&writer, request)
+		return nil, writer.finish()
 	})
 }
 
 // The host functions, which tests replace.
 var setResponse, stream = fn.SetResponseHeaders, fn.Stream
 
-func asRequest(told fn.IncomingRequest, body []byte) (*http.Request, error) {
-	target := told.Path
-	if told.Query != "" {
-		target += "?" + told.Query
+func asRequest(incoming fn.IncomingRequest, body []byte) (*http.Request, error) {
+	target := incoming.Path
+	if incoming.Query != "" {
+		target += "?" + incoming.Query
 	}
 	address, err := url.ParseRequestURI(target)
 	if err != nil {
 		return nil, err
 	}
-	headers := told.Headers
+	headers := incoming.Headers
 	if headers == nil {
 		headers = http.Header{}
 	}
@@ -63,7 +63,7 @@ func asRequest(told fn.IncomingRequest, body []byte) (*http.Request, error) {
 		content = io.NopCloser(bytes.NewReader(body))
 	}
 	return &http.Request{
-		Method:        told.Method,
+		Method:        incoming.Method,
 		URL:           address,
 		Proto:         "HTTP/1.1",
 		ProtoMajor:    1,
@@ -71,8 +71,8 @@ func asRequest(told fn.IncomingRequest, body []byte) (*http.Request, error) {
 		Header:        headers,
 		Body:          content,
 		ContentLength: int64(len(body)),
-		Host:          told.Host,
-		RemoteAddr:    net.JoinHostPort(told.Client, "0"), // Functions do not learn the port.
+		Host:          incoming.Host,
+		RemoteAddr:    net.JoinHostPort(incoming.Client, "0"), // Functions do not learn the port.
 		RequestURI:    target,
 	}, nil
 }
@@ -86,13 +86,13 @@ type response struct {
 	prefix  string
 	headers http.Header
 	status  int
-	// sent are the headers when the body began, as later changes do not count.
+	// sent is a copy of the headers from when the body began. Later changes are ignored.
 	sent http.Header
 	body bytes.Buffer
-	// flushed tells that the platform has status and headers.
+	// flushed is true once the status and headers have been sent.
 	flushed bool
-	// broken is why nothing more can be sent.
-	broken error
+	// writeErr is the error that ended the response, if any.
+	writeErr error
 }
 
 func (r *response) Header() http.Header { return r.headers }
@@ -109,8 +109,8 @@ func (r *response) Write(data []byte) (int, error) {
 	if len(data) > 0 && !r.allowsBody() {
 		return 0, http.ErrBodyNotAllowed
 	}
-	if r.broken != nil {
-		return 0, r.broken
+	if r.writeErr != nil {
+		return 0, r.writeErr
 	}
 	r.body.Write(data)
 	if r.flushed && r.body.Len() >= buffered {
@@ -126,13 +126,13 @@ func (r *response) Flush() { r.FlushError() }
 func (r *response) FlushError() error {
 	r.WriteHeader(http.StatusOK)
 	if !r.flushed {
-		r.flushed, r.broken = true, setResponse(r.status, r.finalHeaders(), nil)
+		r.flushed, r.writeErr = true, setResponse(r.status, r.finalHeaders(), nil)
 	}
-	if r.broken == nil && r.allowsBody() {
-		r.broken = stream(r.body.Bytes())
+	if r.writeErr == nil && r.allowsBody() {
+		r.writeErr = stream(r.body.Bytes())
 	}
 	r.body.Reset()
-	return r.broken
+	return r.writeErr
 }
 
 // finish sends the rest of the response after the handler has returned.

@@ -34,9 +34,9 @@ func throughAdapter(t *testing.T, handler http.Handler, prefix, path string) (go
 	if err != nil {
 		t.Fatal(err)
 	}
-	answer := response{prefix: prefix, headers: http.Header{}}
-	handler.ServeHTTP(&answer, request)
-	if err := answer.finish(); err != nil {
+	writer := response{prefix: prefix, headers: http.Header{}}
+	handler.ServeHTTP(&writer, request)
+	if err := writer.finish(); err != nil {
 		t.Fatal(err)
 	}
 	return got

@@ -2,8 +2,8 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// TypeScript in which `«` and `»` enclose what is to become blanks. A `;` behind `«` is not part of the text: it is
-/// what the blank begins with.
+/// TypeScript samples in which `«` and `»` enclose the text to be blanked. A `;` after `«` is not part of the input: it
+/// means that the blanked range must start with a semicolon.
 const MARKED: &[&str] = &[
     "let a«: Map<string, Array<[number, ...B[]]>>»= 1, b«!»«: T»;",
     "function f«<const T extends { a: 1 } = {}>»(«this: X,» a«?»«: T», { b }«: B» = {}, ...c«: T[]»)«: a is T» {}",
@@ -32,7 +32,7 @@ const MARKED: &[&str] = &[
     "switch (a) { case (b): c; default: }",
 ];
 
-/// The text, and what is to become of it.
+/// Splits a marked sample into the input and the expected output.
 fn unmark(marked: &str) -> (String, String) {
     let (mut text, mut blanked) = (String::new(), String::new());
     for part in marked.split('«') {
@@ -48,7 +48,7 @@ fn unmark(marked: &str) -> (String, String) {
 fn javascript(text: &str) -> String {
     match read(text, Dialect::TypeScript) {
         Ok((javascript, _)) => javascript,
-        Err(wrong) => panic!("{}: {} before {}", text, wrong.message, &text[wrong.at..]),
+        Err(error) => panic!("{}: {} before {}", text, error.message, &text[error.at..]),
     }
 }
 
@@ -61,7 +61,7 @@ fn types_become_blanks() {
 }
 
 #[test]
-fn no_line_ends_where_an_arrow_function_forbids_it() {
+fn stripping_leaves_no_illegal_line_break_in_arrow_functions() {
     assert_eq!(
         javascript("x = async <\nT>(a): A<\nT> => a"),
         "x = async (\n   a     \n ) => a"
@@ -69,7 +69,7 @@ fn no_line_ends_where_an_arrow_function_forbids_it() {
 }
 
 #[test]
-fn what_is_more_than_types_is_refused_by_name() {
+fn non_erasable_syntax_is_rejected_by_name() {
     for (text, name) in [
         ("export const enum A { B }", "`enum`"),
         ("namespace A { export const b = 1 }", "`namespace`"),
@@ -82,9 +82,9 @@ fn what_is_more_than_types_is_refused_by_name() {
         ("x = <T>y", "`<Type>value`"),
         ("class A { @b c }", "decorator"),
     ] {
-        let wrong = read(text, Dialect::TypeScript).unwrap_err();
-        assert!(wrong.message.contains(name), "{text}: {wrong:?}");
-        assert!(wrong.needs_bundler);
+        let error = read(text, Dialect::TypeScript).unwrap_err();
+        assert!(error.message.contains(name), "{text}: {error:?}");
+        assert!(error.needs_bundler);
     }
     assert!(
         read("x = <a />", Dialect::JavaScript)
@@ -95,7 +95,7 @@ fn what_is_more_than_types_is_refused_by_name() {
 }
 
 #[test]
-fn deep_nesting_is_refused_and_long_chains_are_not() {
+fn deep_nesting_is_rejected_but_long_chains_parse() {
     for opening in [
         "(",
         "(a = ",
@@ -122,7 +122,7 @@ fn deep_nesting_is_refused_and_long_chains_are_not() {
     }
 }
 
-fn pieces() -> impl Strategy<Value = String> {
+fn random_tokens() -> impl Strategy<Value = String> {
     let words = MARKED
         .iter()
         .flat_map(|marked| marked.split([' ', '«', '»']));
@@ -134,7 +134,7 @@ fn pieces() -> impl Strategy<Value = String> {
 
 proptest! {
     #[test]
-    fn statements_are_blanked_alike_wherever_they_stand(
+    fn stripping_does_not_depend_on_statement_order(
         chosen in prop::sample::subsequence(MARKED, 1..6).prop_shuffle(),
         between in prop::sample::select(&["\n", " ", " /* é\n */ ", " // '\n"][..]),
     ) {
@@ -144,13 +144,13 @@ proptest! {
     }
 
     #[test]
-    fn any_text_keeps_its_lines_and_columns_or_has_a_mistake_within_it(text in prop_oneof![pieces(), ".{0,40}"]) {
+    fn arbitrary_text_keeps_positions_or_fails_at_a_valid_offset(text in prop_oneof![random_tokens(), ".{0,40}"]) {
         match read(&text, Dialect::TypeScript) {
             Ok((blanked, _)) => {
                 let lengths = |text: &str| text.split('\n').map(str::len).collect::<Vec<_>>();
                 prop_assert_eq!(lengths(&blanked), lengths(&text));
             }
-            Err(wrong) => prop_assert!(text.is_char_boundary(wrong.at)),
+            Err(error) => prop_assert!(text.is_char_boundary(error.at)),
         }
     }
 }

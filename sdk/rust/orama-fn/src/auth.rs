@@ -1,33 +1,33 @@
 use std::time::Duration;
 
-use crate::host::{call, taken};
+use crate::host::{call, take_result};
 use crate::{Error, Json, Result};
 
 /// Signs a JWT that authenticates an end user, whom functions then see in [`subject`](crate::subject) and
 /// [`claim`](crate::claim). The TTL is in whole seconds and at most one day; `None` means 15 minutes.
-pub fn issue_token(user: &str, claims: &[(&str, &str)], lives: Option<Duration>) -> Result<String> {
+pub fn issue_token(user: &str, claims: &[(&str, &str)], ttl: Option<Duration>) -> Result<String> {
     let claims = claims.iter();
     let claims = claims.map(|(name, value)| (name.to_string(), Json::from(*value)));
-    let mut asked = vec![
+    let mut request = vec![
         ("subject".to_owned(), Json::from(user)),
         ("custom".to_owned(), Json::Object(claims.collect())),
     ];
-    if let Some(lives) = lives {
-        let seconds = lives.as_secs_f64().ceil() as i64;
-        asked.push(("expires_in".to_owned(), Json::from(seconds)));
+    if let Some(ttl) = ttl {
+        let seconds = ttl.as_secs_f64().ceil() as i64;
+        request.push(("expires_in".to_owned(), Json::from(seconds)));
     }
-    let asked = Json::Object(asked).to_string();
-    let refused = |problem: &str| Error::new("issue token", problem.to_owned());
-    let answer = Json::parse(&taken(call!(issue_token(asked))));
-    let answer = answer.map_err(|_| refused("the platform returned no response"))?;
-    let problem = answer["error"].as_str().unwrap_or_default();
-    let token = answer["access_token"].as_str();
-    token.map(str::to_owned).ok_or_else(|| refused(problem))
+    let request = Json::Object(request).to_string();
+    let rejected = |problem: &str| Error::new("issue token", problem.to_owned());
+    let response = Json::parse(&take_result(call!(issue_token(request))));
+    let response = response.map_err(|_| rejected("the platform returned no response"))?;
+    let problem = response["error"].as_str().unwrap_or_default();
+    let token = response["access_token"].as_str();
+    token.map(str::to_owned).ok_or_else(|| rejected(problem))
 }
 
 /// Returns a password hash to store.
 pub fn hash_password(password: &str) -> Result<String> {
-    let hash = String::from_utf8(taken(call!(hash_password(password)))).unwrap_or_default();
+    let hash = String::from_utf8(take_result(call!(hash_password(password)))).unwrap_or_default();
     match hash.is_empty() {
         true => Err(Error::new(
             "hash password",

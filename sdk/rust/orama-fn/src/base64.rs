@@ -1,6 +1,6 @@
 //! Base64, for binary data in JSON.
 
-const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
 pub fn encode(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len().div_ceil(3) * 4);
@@ -9,7 +9,7 @@ pub fn encode(bytes: &[u8]) -> String {
         let bits = at(0) << 16 | at(1) << 8 | at(2);
         for letter in 0..4 {
             text.push(match letter <= three.len() {
-                true => char::from(LETTERS[(bits >> (18 - 6 * letter)) as usize & 63]),
+                true => char::from(ALPHABET[(bits >> (18 - 6 * letter)) as usize & 63]),
                 false => '=',
             });
         }
@@ -24,13 +24,13 @@ pub fn decode(text: &str) -> Option<Vec<u8>> {
         let mut bits = 0;
         for index in 0..4 {
             let value = match four.get(index) {
-                Some(letter) => LETTERS.iter().position(|known| known == letter)?,
+                Some(letter) => ALPHABET.iter().position(|known| known == letter)?,
                 None => 0,
             };
             bits = bits << 6 | value as u32;
         }
         let [_, three @ ..] = bits.to_be_bytes();
-        // Two letters are one byte, three are two.
+        // Two characters encode one byte, and three encode two.
         bytes.extend_from_slice(three.get(..four.len().checked_sub(1)?)?);
     }
     Some(bytes)
@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_come_back() {
+    fn base64_round_trips() {
         for (bytes, text) in [
             (&b""[..], ""),
             (b"f", "Zg=="),

@@ -1,11 +1,11 @@
 use std::time::Duration;
 
-use crate::host::{call, done, taken};
+use crate::host::{call, check_success, take_result};
 use crate::Result;
 
 /// Reads the value of a key. Returns `None` for a missing key or an empty value.
 pub fn cache_get(key: &str) -> Option<Vec<u8>> {
-    let found = taken(call!(cache_get(key)));
+    let found = take_result(call!(cache_get(key)));
     (!found.is_empty()).then_some(found)
 }
 
@@ -17,9 +17,9 @@ pub fn cache_get(key: &str) -> Option<Vec<u8>> {
 /// orama_fn::cache_set("greeting", "hello", Some(Duration::from_secs(60)))?;
 /// # orama_fn::Result::Ok(())
 /// ```
-pub fn cache_set(key: &str, value: impl AsRef<[u8]>, lives: Option<Duration>) -> Result<()> {
+pub fn cache_set(key: &str, value: impl AsRef<[u8]>, ttl: Option<Duration>) -> Result<()> {
     let value = value.as_ref();
-    done("cache set", call!(cache_put(key, value; seconds(lives))))
+    check_success("cache set", call!(cache_put(key, value; seconds(ttl))))
 }
 
 /// Like [`cache_set`], but stores the value only if the key is missing, and returns whether it did. Exactly one of
@@ -27,23 +27,23 @@ pub fn cache_set(key: &str, value: impl AsRef<[u8]>, lives: Option<Duration>) ->
 pub fn cache_set_if_absent(
     key: &str,
     value: impl AsRef<[u8]>,
-    lives: Option<Duration>,
+    ttl: Option<Duration>,
 ) -> Result<bool> {
     let value = value.as_ref();
-    match call!(cache_put_if_absent(key, value; seconds(lives))) {
+    match call!(cache_put_if_absent(key, value; seconds(ttl))) {
         2 => Ok(false),
-        answer => done("cache set if absent", answer).map(|()| true),
+        response => check_success("cache set if absent", response).map(|()| true),
     }
 }
 
 /// Rounds up to whole seconds, so that nothing expires early.
-pub(crate) fn seconds(lives: Option<Duration>) -> i64 {
-    lives.map_or(0, |lives| lives.as_secs_f64().ceil().max(1.0) as i64)
+pub(crate) fn seconds(ttl: Option<Duration>) -> i64 {
+    ttl.map_or(0, |ttl| ttl.as_secs_f64().ceil().max(1.0) as i64)
 }
 
 /// Removes a key. A missing key is not an error.
 pub fn cache_delete(key: &str) -> Result<()> {
-    done("cache delete", call!(cache_delete(key)))
+    check_success("cache delete", call!(cache_delete(key)))
 }
 
 /// Atomically increments a counter and returns the new value. A missing counter starts at 0. If the value is not a
@@ -62,6 +62,6 @@ pub fn cache_add(key: &str, by: i64) -> i64 {
 /// }
 /// # orama_fn::Result::Ok(())
 /// ```
-pub fn cache_add_for(key: &str, by: i64, lives: Duration) -> i64 {
-    call!(cache_incr_ttl(key; by, seconds(Some(lives))))
+pub fn cache_add_for(key: &str, by: i64, ttl: Duration) -> i64 {
+    call!(cache_incr_ttl(key; by, seconds(Some(ttl))))
 }

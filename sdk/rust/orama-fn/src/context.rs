@@ -1,8 +1,8 @@
-use crate::host::{call, taken};
+use crate::host::{call, take_result};
 use crate::{Error, Result};
 
-fn text(answer: u64) -> String {
-    String::from_utf8_lossy(&taken(answer)).into_owned()
+fn text(packed: u64) -> String {
+    String::from_utf8_lossy(&take_result(packed)).into_owned()
 }
 
 /// The caller's identity: the subject of the JWT, or the namespace for an API key. Empty for an anonymous caller.

@@ -13,7 +13,7 @@
 
 use std::time::Duration;
 
-use crate::host::{call, taken};
+use crate::host::{call, take_result};
 use crate::{base64, Error, Json, Result};
 
 /// A statement argument: a number, a string, bytes, a `bool`, or `None` for NULL.
@@ -49,7 +49,7 @@ arg! {
     // The database rejects integers outside the i64 range.
     u64 => |value: u64| value.to_string();
     usize => |value: usize| value.to_string();
-    // With a point, or it would be an INTEGER.
+    // `Debug` prints a decimal point, without which the value would be stored as an INTEGER.
     f32 => |value: f32| format!("{value:?}");
     f64 => |value: f64| format!("{value:?}");
     &str => |value: &str| Json::from(value).to_string();
@@ -83,7 +83,7 @@ pub struct Row(Json);
 
 impl Row {
     #[cfg(all(test, feature = "serde"))]
-    pub(crate) fn of(row: Json) -> Self {
+    pub(crate) fn new(row: Json) -> Self {
         Self(row)
     }
 
@@ -172,14 +172,17 @@ pub struct Done {
 /// Runs a read-only statement and returns its rows.
 pub fn query(sql: &str, args: &[Arg]) -> Result<Vec<Row>> {
     let args = list(args);
-    let answer = envelope("query", &taken(call!(db_query_v2(sql, args))))?;
-    Ok(done(&answer)?.rows)
+    let response = envelope("query", &take_result(call!(db_query_v2(sql, args))))?;
+    Ok(statement_result(&response)?.rows)
 }
 
 /// Runs a write statement, such as INSERT, UPDATE, DELETE or CREATE TABLE.
 pub fn exec(sql: &str, args: &[Arg]) -> Result<Done> {
     let args = list(args);
-    done(&envelope("exec", &taken(call!(db_execute_v2(sql, args))))?)
+    statement_result(&envelope(
+        "exec",
+        &take_result(call!(db_execute_v2(sql, args))),
+    )?)
 }
 
 /// Runs the statements in order, atomically. Queries see the writes of earlier statements.
@@ -195,8 +198,12 @@ pub fn exec(sql: &str, args: &[Arg]) -> Result<Done> {
 /// ```
 pub fn transaction<A: AsRef<[Arg]>>(statements: &[(&str, A)]) -> Result<Vec<Done>> {
     let ops = operations(WRITES, statements);
-    let answer = envelope("transaction", &taken(call!(db_transaction(ops))))?;
-    answer["results"].items().iter().map(done).collect()
+    let response = envelope("transaction", &take_result(call!(db_transaction(ops))))?;
+    response["results"]
+        .items()
+        .iter()
+        .map(statement_result)
+        .collect()
 }
 
 /// The read consistency of a [`snapshot`]. The default sees all committed writes.
@@ -238,12 +245,12 @@ pub fn snapshot<A: AsRef<[Arg]>>(
         options += r#""freshness_strict":true,"#;
     }
     let request = format!("{{{options}{}", &operations("", queries)[1..]);
-    let answer = envelope("snapshot", &taken(call!(db_query_batch(request))))?;
+    let response = envelope("snapshot", &take_result(call!(db_query_batch(request))))?;
     let rows = |(index, result): (usize, &Json)| {
-        refusal(&format!("snapshot, statement {}", index + 1), result)?;
-        Ok(done(result)?.rows)
+        check_error(&format!("snapshot, statement {}", index + 1), result)?;
+        Ok(statement_result(result)?.rows)
     };
-    answer["results"]
+    response["results"]
         .items()
         .iter()
         .enumerate()
@@ -268,16 +275,20 @@ pub fn exec_and_publish<A: AsRef<[Arg]>>(
     statements: &[(&str, A)],
 ) -> Result<Committed> {
     let (ops, message) = (operations(WRITES, statements), message.as_ref());
-    let answer = taken(call!(exec_and_publish(ops, topic, message)));
-    let answer = envelope("exec and publish", &answer)?;
-    if let Some(problem) = answer["publish_error"].as_str() {
+    let response = take_result(call!(exec_and_publish(ops, topic, message)));
+    let response = envelope("exec and publish", &response)?;
+    if let Some(problem) = response["publish_error"].as_str() {
         let text = format!("the statements are committed, the message is not sent: {problem}");
         return Err(Error::new("exec and publish", text));
     }
-    let results: Result<_> = answer["results"].items().iter().map(done).collect();
+    let results: Result<_> = response["results"]
+        .items()
+        .iter()
+        .map(statement_result)
+        .collect();
     Ok(Committed {
         results: results?,
-        seq: answer["seq"].as_i64().unwrap_or_default(),
+        seq: response["seq"].as_i64().unwrap_or_default(),
     })
 }
 
@@ -294,32 +305,32 @@ pub(crate) fn operations<A: AsRef<[Arg]>>(kind: &str, statements: &[(&str, A)]) 
 }
 
 /// Decodes a response, which may be an error.
-pub(crate) fn envelope(call: &str, answer: &[u8]) -> Result<Json> {
-    if answer.is_empty() {
+pub(crate) fn envelope(call: &str, response: &[u8]) -> Result<Json> {
+    if response.is_empty() {
         return Err(Error::new(call, "the platform returned no response"));
     }
-    let answer = Json::parse(answer)
+    let response = Json::parse(response)
         .map_err(|e| Error::new(call, format!("invalid platform response: {e}")))?;
-    refusal(call, &answer).map(|()| answer)
+    check_error(call, &response).map(|()| response)
 }
 
 /// The error in a response or in one of its results.
-fn refusal(call: &str, answer: &Json) -> Result<()> {
-    let Some(problem) = answer["error"].as_str() else {
+fn check_error(call: &str, response: &Json) -> Result<()> {
+    let Some(problem) = response["error"].as_str() else {
         return Ok(());
     };
-    let call = match answer["failed_index"].as_i64() {
+    let call = match response["failed_index"].as_i64() {
         Some(index) => format!("{call}, statement {}", index + 1),
         None => call.to_owned(),
     };
     Err(Error {
-        code: answer["code"].as_str().unwrap_or_default().to_owned(),
-        outcome_unknown: answer["outcome_unknown"] == Json::Bool(true),
+        code: response["code"].as_str().unwrap_or_default().to_owned(),
+        outcome_unknown: response["outcome_unknown"] == Json::Bool(true),
         ..Error::new(&call, problem)
     })
 }
 
-fn done(result: &Json) -> Result<Done> {
+fn statement_result(result: &Json) -> Result<Done> {
     if result["rows_cut"] == Json::Bool(true) || result["error"] != Json::Null {
         return Err(Error::new(
             "query",
@@ -364,9 +375,11 @@ mod tests {
     }
 
     #[test]
-    fn columns_become_what_is_asked_for() {
-        let answer = br#"{"rows":[{"id":9007199254740993,"ok":1,"photo":"AP8=","none":null,"tags":"[\"a\"]","real":2}]}"#;
-        let rows = done(&envelope("query", answer).unwrap()).unwrap().rows;
+    fn columns_convert_to_the_requested_type() {
+        let response = br#"{"rows":[{"id":9007199254740993,"ok":1,"photo":"AP8=","none":null,"tags":"[\"a\"]","real":2}]}"#;
+        let rows = statement_result(&envelope("query", response).unwrap())
+            .unwrap()
+            .rows;
         let [row] = &rows[..] else { panic!("{rows:?}") };
         assert_eq!(row.get("id"), Ok(9007199254740993i64));
         assert_eq!(row.get("ok"), Ok(true));
@@ -375,9 +388,9 @@ mod tests {
         assert_eq!(row.get("none"), Ok(None::<String>));
         assert_eq!(row.get("tags"), Ok(Json::from(vec!["a"])));
         assert_eq!(row.get("real"), Ok(2.0));
-        let misfit = row.get::<i32>("id").unwrap_err().to_string();
+        let mismatch = row.get::<i32>("id").unwrap_err().to_string();
         assert_eq!(
-            misfit,
+            mismatch,
             "query: column id: 9007199254740993 does not fit into i32"
         );
         assert!(row
@@ -388,20 +401,22 @@ mod tests {
     }
 
     #[test]
-    fn refusals_have_their_place_and_code() {
-        let answer = br#"{"results":[],"committed":false,"failed_index":1,"error":"no","code":"CONSTRAINT_VIOLATION"}"#;
-        let refusal = envelope("transaction", answer).unwrap_err();
+    fn error_names_the_statement_and_code() {
+        let response = br#"{"results":[],"committed":false,"failed_index":1,"error":"no","code":"CONSTRAINT_VIOLATION"}"#;
+        let error = envelope("transaction", response).unwrap_err();
         assert_eq!(
-            refusal.to_string(),
+            error.to_string(),
             "transaction, statement 2: no (CONSTRAINT_VIOLATION)"
         );
         assert!(envelope("query", b"").is_err());
         let cut = Json::parse(br#"{"error":"too many","code":"PAYLOAD_TOO_LARGE"}"#).unwrap();
-        let cut = super::refusal("snapshot, statement 1", &cut).unwrap_err();
+        let cut = super::check_error("snapshot, statement 1", &cut).unwrap_err();
         assert_eq!(
             cut.to_string(),
             "snapshot, statement 1: too many (PAYLOAD_TOO_LARGE)"
         );
-        assert!(done(&Json::parse(br#"{"rows":[],"rows_cut":true}"#).unwrap()).is_err());
+        assert!(
+            statement_result(&Json::parse(br#"{"rows":[],"rows_cut":true}"#).unwrap()).is_err()
+        );
     }
 }

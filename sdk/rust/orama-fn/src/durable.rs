@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::db::envelope;
-use crate::host::{call, taken};
+use crate::host::{call, take_result};
 use crate::{object, Json, Result};
 
 /// The options of [`invoke_async_with`]. Empty ones are not set.
@@ -91,7 +91,7 @@ pub fn cancel_workflow(id: &str) -> Result<()> {
 
 fn durable(call: &str, request: Json, payload: impl AsRef<[u8]>) -> Result<Json> {
     let (request, payload) = (request.to_string(), payload.as_ref());
-    let response = envelope(call, &taken(call!(durable_request(request, payload))))?;
+    let response = envelope(call, &take_result(call!(durable_request(request, payload))))?;
     Ok(response["result"].clone())
 }
 

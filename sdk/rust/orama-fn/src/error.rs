@@ -78,7 +78,7 @@ pub fn fail(status: u16, message: impl Into<String>) -> Failure {
 }
 
 /// The exit code and the last stderr line that report an error to the platform.
-pub(crate) fn ending(problem: &str) -> (i32, String) {
+pub(crate) fn exit_status(problem: &str) -> (i32, String) {
     match FAILURE.take() {
         Some(failure)
             if (400..600).contains(&failure.status) && problem.ends_with(&failure.to_string()) =>
@@ -114,10 +114,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_failure_that_is_answered_ends_with_its_status() {
+    fn only_a_returned_failure_sets_the_exit_status() {
         let wrapped = format!("row 7: {}", fail(404, "no such\nitem"));
-        assert_eq!(ending(&wrapped), (404, "no such item".into()));
+        assert_eq!(exit_status(&wrapped), (404, "no such item".into()));
         fail(404, "handled");
-        assert_eq!(ending("boom"), (1, "error: boom".into()));
+        assert_eq!(exit_status("boom"), (1, "error: boom".into()));
     }
 }

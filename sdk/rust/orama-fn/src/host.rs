@@ -1,22 +1,22 @@
 //! Calls host functions. A string is passed as a pointer and a length; a byte result packs both into one number,
-//! see [`taken`]. The linker drops unused imports, so the SDK may declare more than the node supports.
+//! see [`take_result`]. The linker drops unused imports, so the SDK may declare more than the node supports.
 
 #[cfg(not(target_family = "wasm"))]
-pub use crate::node::taken;
+pub use crate::node::take_result;
 use crate::{Error, Result};
 
 macro_rules! host_functions {
-    ($(fn $name:ident($($argument:ident: $type:ty),*) $(-> $answer:ty)?;)*) => {
+    ($(fn $name:ident($($argument:ident: $type:ty),*) $(-> $result:ty)?;)*) => {
         #[cfg(target_family = "wasm")]
         #[link(wasm_import_module = "env")]
         extern "C" {
-            $(pub fn $name($($argument: $type),*) $(-> $answer)?;)*
+            $(pub fn $name($($argument: $type),*) $(-> $result)?;)*
         }
         $(
             /// The stub for native tests, see [`crate::node`].
             #[cfg(not(target_family = "wasm"))]
             #[allow(clippy::too_many_arguments)]
-            pub unsafe fn $name($($argument: $type),*) $(-> $answer)? {
+            pub unsafe fn $name($($argument: $type),*) $(-> $result)? {
                 crate::node::call(stringify!($name), &[$($argument.into()),*])
             }
         )*
@@ -47,8 +47,8 @@ extern "C" fn orama_alloc(size: usize) -> *mut u8 {
 
 /// Takes ownership of a byte result: `pointer << 32 | length`, or 0 for none.
 #[cfg(target_family = "wasm")]
-pub fn taken(answer: u64) -> Vec<u8> {
-    let (start, length) = ((answer >> 32) as usize, answer as u32 as usize);
+pub fn take_result(result: u64) -> Vec<u8> {
+    let (start, length) = ((result >> 32) as usize, result as u32 as usize);
     if start == 0 {
         return Vec::new();
     }
@@ -56,13 +56,13 @@ pub fn taken(answer: u64) -> Vec<u8> {
     unsafe { Vec::from_raw_parts(start as *mut u8, length, length) }
 }
 
-/// Like [`taken`], but distinguishes an empty result from none.
-pub fn answered(answer: u64) -> Option<Vec<u8>> {
-    (answer != 0).then(|| taken(answer))
+/// Like [`take_result`], but distinguishes an empty result from none.
+pub fn take_optional_result(result: u64) -> Option<Vec<u8>> {
+    (result != 0).then(|| take_result(result))
 }
 
 /// Converts the result of a host function that only reports success.
-pub fn done(call: &str, success: u32) -> Result<()> {
+pub fn check_success(call: &str, success: u32) -> Result<()> {
     match success {
         1 => Ok(()),
         _ => Err(Error::new(call, "refused; the log has the reason")),

@@ -1,4 +1,4 @@
-use crate::host::{self, call, done, taken};
+use crate::host::{self, call, check_success, take_result};
 use crate::{base64, Error, Json, Result};
 
 /// An outbound HTTP request for [`fetch`]. `Request { url: "https://…", ..Default::default() }` is a GET.
@@ -50,14 +50,14 @@ pub fn fetch(request: Request<'_>) -> Result<Response> {
         body,
     } = request;
     let headers = fields(headers);
-    answered(&taken(call!(http_fetch(method, url, headers, body))))
+    parse_response(&take_result(call!(http_fetch(method, url, headers, body))))
 }
 
 /// Encodes headers, joining the values of a repeated name.
 fn fields(headers: &[(&str, &str)]) -> String {
     let mut fields: Vec<(&str, String)> = Vec::new();
     for (name, value) in headers {
-        let between = if name.eq_ignore_ascii_case("cookie") {
+        let separator = if name.eq_ignore_ascii_case("cookie") {
             "; "
         } else {
             ", "
@@ -67,7 +67,7 @@ fn fields(headers: &[(&str, &str)]) -> String {
             .find(|(known, _)| known.eq_ignore_ascii_case(name))
         {
             Some((_, values)) => {
-                values.push_str(between);
+                values.push_str(separator);
                 values.push_str(value);
             }
             None => fields.push((name, value.to_string())),
@@ -106,7 +106,7 @@ fn response_lists(headers: &[(&str, &str)]) -> String {
     let Some(at) = redirect else {
         return lists(headers);
     };
-    let request = Json::parse(&taken(call!(get_http_request()))).ok();
+    let request = Json::parse(&take_result(call!(get_http_request()))).ok();
     let prefix = request.as_ref().and_then(|head| head["prefix"].as_str());
     let location = [prefix.unwrap_or_default(), headers[at].1].concat();
     let mut headers = headers.to_vec();
@@ -114,38 +114,35 @@ fn response_lists(headers: &[(&str, &str)]) -> String {
     lists(&headers)
 }
 
-pub(crate) fn status_and_headers(answer: &Json) -> (u16, Vec<(String, String)>) {
-    let headers = answer["headers"]
-        .fields()
-        .iter()
-        .flat_map(|(name, values)| {
-            let texts = values.items().iter().filter_map(Json::as_str);
-            texts.map(move |value| (name.clone(), value.to_owned()))
-        });
-    let status = answer["status"].as_i64().unwrap_or_default();
+pub(crate) fn status_and_headers(json: &Json) -> (u16, Vec<(String, String)>) {
+    let headers = json["headers"].fields().iter().flat_map(|(name, values)| {
+        let texts = values.items().iter().filter_map(Json::as_str);
+        texts.map(move |value| (name.clone(), value.to_owned()))
+    });
+    let status = json["status"].as_i64().unwrap_or_default();
     (status.try_into().unwrap_or_default(), headers.collect())
 }
 
 /// Decodes the result of `http_fetch`.
-fn answered(answer: &[u8]) -> Result<Response> {
-    let wrong = |problem: String| Error::new("fetch", problem);
-    if answer.is_empty() {
-        return Err(wrong("the platform returned no response".into()));
+fn parse_response(json: &[u8]) -> Result<Response> {
+    let fetch_error = |problem: String| Error::new("fetch", problem);
+    if json.is_empty() {
+        return Err(fetch_error("the platform returned no response".into()));
     }
-    let answer =
-        Json::parse(answer).map_err(|e| wrong(format!("invalid platform response: {e}")))?;
-    if let Some(problem) = answer["error"].as_str() {
-        return Err(wrong(problem.to_owned()));
+    let json =
+        Json::parse(json).map_err(|e| fetch_error(format!("invalid platform response: {e}")))?;
+    if let Some(problem) = json["error"].as_str() {
+        return Err(fetch_error(problem.to_owned()));
     }
-    let (status, headers) = status_and_headers(&answer);
-    let body = answer["body"].as_str().unwrap_or_default();
+    let (status, headers) = status_and_headers(&json);
+    let body = json["body"].as_str().unwrap_or_default();
     Ok(Response {
         status,
         headers,
         // The body, if it is binary.
-        body: match answer["body_base64"].as_str() {
+        body: match json["body_base64"].as_str() {
             Some(bytes) => base64::decode(bytes)
-                .ok_or_else(|| wrong("invalid platform response: invalid base64".into()))?,
+                .ok_or_else(|| fetch_error("invalid platform response: invalid base64".into()))?,
             None => body.as_bytes().to_vec(),
         },
     })
@@ -167,14 +164,14 @@ pub fn set_response(status: u16, headers: &[(&str, &str)], body: impl AsRef<[u8]
             body.len(),
         )
     };
-    done("set response", set)
+    check_success("set response", set)
 }
 
 /// Appends to the body of the response that [`set_response`] started. With `stream: true` in function.yaml the data
 /// is sent immediately, and the call blocks while the client is not reading.
 pub fn stream(data: impl AsRef<[u8]>) -> Result<()> {
     let data = data.as_ref();
-    done("stream", call!(stream_http_response(data)))
+    check_success("stream", call!(stream_http_response(data)))
 }
 
 #[cfg(test)]
@@ -183,8 +180,8 @@ mod tests {
 
     #[test]
     fn responses_keep_their_bytes() {
-        let answer = r#"{"status":404,"headers":{"Set-Cookie":["a","b"]},"body":"é"}"#;
-        let response = answered(answer.as_bytes()).unwrap();
+        let json = r#"{"status":404,"headers":{"Set-Cookie":["a","b"]},"body":"é"}"#;
+        let response = parse_response(json.as_bytes()).unwrap();
         assert_eq!(response.header("set-cookie"), Some("a"));
         assert!(response.header("date").is_none() && response.json().is_err());
         let cookie = |value: &str| ("Set-Cookie".to_owned(), value.to_owned());
@@ -193,10 +190,11 @@ mod tests {
             (404, vec![cookie("a"), cookie("b")])
         );
         assert_eq!(response.body, "é".as_bytes());
-        let response = answered(br#"{"status":200,"headers":{},"body":"?","body_base64":"/w=="}"#);
+        let response =
+            parse_response(br#"{"status":200,"headers":{},"body":"?","body_base64":"/w=="}"#);
         assert_eq!(response.unwrap().body, b"\xff");
-        let refused = answered(br#"{"status":0,"error":"refused"}"#).unwrap_err();
-        assert_eq!(refused.to_string(), "fetch: refused");
+        let rejected = parse_response(br#"{"status":0,"error":"refused"}"#).unwrap_err();
+        assert_eq!(rejected.to_string(), "fetch: refused");
         assert_eq!(fields(&[("A", "b\"")]), r#"{"A":"b\""}"#);
         let repeated = [("Accept", "a"), ("accept", "b")];
         assert_eq!(fields(&repeated), r#"{"Accept":"a, b"}"#);

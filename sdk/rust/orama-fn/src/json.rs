@@ -135,7 +135,7 @@ from! {
     u32 => |n| Json::Integer(i64::from(n));
     u64 => |n| i64::try_from(n).map_or(Json::Real(n as f64), Json::Integer);
     usize => |n| i64::try_from(n).map_or(Json::Real(n as f64), Json::Integer);
-    // As it is written: 0.1 stays 0.1.
+    // Converted through its decimal form, so that 0.1 stays 0.1.
     f32 => |n: f32| Json::Real(n.to_string().parse().unwrap_or(f64::from(n)));
     f64 => Json::Real;
     &str => |text: &str| Json::Text(text.to_owned());
@@ -188,7 +188,7 @@ impl fmt::Display for Json {
             Self::Null => f.write_str("null"),
             Self::Bool(value) => write!(f, "{value}"),
             Self::Integer(number) => write!(f, "{number}"),
-            // With a point or an exponent, so that it is read as what it is.
+            // `Debug` prints a point or an exponent, so that the number is not read back as an integer.
             Self::Real(number) if number.is_finite() => write!(f, "{number:?}"),
             Self::Real(_) => f.write_str("null"),
             Self::Text(text) => write_text(f, text),
@@ -231,7 +231,7 @@ struct Parser<'a> {
 }
 
 impl<'a> Parser<'a> {
-    /// The next byte that is no space.
+    /// Skips whitespace and returns the next byte.
     fn peek(&mut self) -> Option<u8> {
         let rest = &self.text.as_bytes()[self.at..];
         let spaces = rest.iter().take_while(|b| b" \t\r\n".contains(b));
@@ -249,8 +249,8 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Takes this byte, if it is the next one.
-    fn takes(&mut self, byte: u8) -> bool {
+    /// Consumes the next byte if it equals `byte`.
+    fn consume(&mut self, byte: u8) -> bool {
         let found = self.peek() == Some(byte);
         self.at += usize::from(found);
         found
@@ -277,7 +277,7 @@ impl<'a> Parser<'a> {
                         return Err(parser.unexpected("a name"));
                     }
                     let name = parser.string()?;
-                    if !parser.takes(b':') {
+                    if !parser.consume(b':') {
                         return Err(parser.unexpected("':'"));
                     }
                     fields.push((name, parser.value(depth + 1)?));
@@ -289,22 +289,22 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// What is between brackets, with commas.
+    /// Parses comma-separated items up to the closing bracket.
     fn list(
         &mut self,
         end: u8,
         mut item: impl FnMut(&mut Self) -> Result<(), String>,
     ) -> Result<(), String> {
         self.at += 1;
-        if self.takes(end) {
+        if self.consume(end) {
             return Ok(());
         }
         loop {
             item(self)?;
-            if self.takes(end) {
+            if self.consume(end) {
                 return Ok(());
             }
-            if !self.takes(b',') {
+            if !self.consume(b',') {
                 return Err(self.unexpected(&format!("',' or {:?}", char::from(end))));
             }
         }
@@ -321,7 +321,7 @@ impl<'a> Parser<'a> {
             "false" => Json::Bool(false),
             _ if !is_number(word) => return Err(self.unexpected("a value")),
             _ => match (word.parse(), word.parse()) {
-                (Ok(whole), _) => Json::Integer(whole),
+                (Ok(integer), _) => Json::Integer(integer),
                 (_, Ok(real)) => Json::Real(real),
                 _ => return Err(self.unexpected("a value")),
             },
@@ -335,15 +335,15 @@ impl<'a> Parser<'a> {
         let begin = self.at;
         let mut characters = text[begin + 1..].char_indices();
         let mut string = String::new();
-        let cut = || format!("the text at byte {begin} does not end");
+        let unterminated = || format!("the text at byte {begin} does not end");
         loop {
-            let (at, c) = characters.next().ok_or_else(cut)?;
+            let (at, c) = characters.next().ok_or_else(unterminated)?;
             let c = match c {
                 '"' => {
                     self.at = begin + 1 + at + 1;
                     return Ok(string);
                 }
-                '\\' => match characters.next().ok_or_else(cut)?.1 {
+                '\\' => match characters.next().ok_or_else(unterminated)?.1 {
                     'n' => '\n',
                     't' => '\t',
                     'r' => '\r',
@@ -372,7 +372,7 @@ fn is_number(word: &str) -> bool {
     }
 }
 
-/// The character after `\u`; those beyond 16 bits are written as two halves.
+/// Decodes a `\u` escape, including a surrogate pair.
 fn escaped(characters: &mut std::str::CharIndices<'_>) -> Option<char> {
     let first = four_digits(characters)?;
     if !(0xd800..0xdc00).contains(&first) {
@@ -396,7 +396,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read() {
+    fn json_round_trips() {
         let text =
             r#"{"a":[1,-2.5,9223372036854775807,1e+300,null,true],"\"é\u0001\n":{},"b":"","c":[]}"#;
         let value = Json::parse(text.as_bytes()).unwrap();
@@ -422,8 +422,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_json_is_refused() {
-        for (text, says) in [
+    fn invalid_json_is_rejected() {
+        for (text, expected) in [
             ("", "ends where a value"),
             ("{\"a\" 1}", "'1' at byte 5, expected ':'"),
             ("[1 2]", "expected ',' or ']'"),
@@ -442,7 +442,7 @@ mod tests {
             (&"[".repeat(1000), "levels"),
         ] {
             let problem = Json::parse(text.as_bytes()).unwrap_err();
-            assert!(problem.contains(says), "{text}: {problem}");
+            assert!(problem.contains(expected), "{text}: {problem}");
         }
     }
 }

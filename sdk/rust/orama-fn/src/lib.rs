@@ -95,7 +95,7 @@ pub fn serve_json<E: Display>(mut handler: impl FnMut(Json) -> std::result::Resu
 /// Runs one invocation, and returns its exit code.
 fn invocation<E: Display>(handler: impl FnOnce(Vec<u8>) -> std::result::Result<Vec<u8>, E>) -> i32 {
     let mut input = Vec::new();
-    let done = std::io::stdin()
+    let result = std::io::stdin()
         .read_to_end(&mut input)
         .map_err(|e| format!("reading the input: {e}"))
         // The alternate form has the causes too, for errors of anyhow.
@@ -105,18 +105,18 @@ fn invocation<E: Display>(handler: impl FnOnce(Vec<u8>) -> std::result::Result<V
             let written = stdout.write_all(&output).and_then(|()| stdout.flush());
             written.map_err(|e| format!("writing the output: {e}"))
         });
-    let Err(problem) = done else {
+    let Err(problem) = result else {
         return 0;
     };
-    let (code, line) = error::ending(&problem);
-    // The line before may be unfinished.
+    let (code, line) = error::exit_status(&problem);
+    // The previous line may lack its newline.
     eprintln!("\n{line}");
     code
 }
 
 fn exit_on_failure(code: i32) {
     if code != 0 {
-        // Nothing is left that would have to be dropped.
+        // No destructor needs to run at this point.
         #[allow(clippy::disallowed_methods)]
         std::process::exit(code);
     }

@@ -1,4 +1,4 @@
-use crate::host::{answered, call, done, taken};
+use crate::host::{call, check_success, take_optional_result, take_result};
 use crate::{base64, object, Error, Json, Result};
 
 /// The input of a function invoked by a pub/sub trigger. With the `serde` feature, the payload may have any type:
@@ -73,7 +73,7 @@ impl From<Json> for Event {
 /// ```
 pub fn publish(topic: &str, message: impl AsRef<[u8]>) -> Result<()> {
     let message = message.as_ref();
-    done("publish", call!(pubsub_publish(topic, message)))
+    check_success("publish", call!(pubsub_publish(topic, message)))
 }
 
 /// Publishes up to 100 messages. It is not atomic: after an error, some may have been sent.
@@ -82,13 +82,13 @@ pub fn publish_batch<M: AsRef<[u8]>>(messages: &[(&str, M)]) -> Result<()> {
         object! { "topic": *topic, "data_base64": base64::encode(data.as_ref()) }
     };
     let batch = Json::Array(messages.iter().map(message).collect()).to_string();
-    done("publish", call!(pubsub_publish_batch(batch)))
+    check_success("publish", call!(pubsub_publish_batch(batch)))
 }
 
 /// Calls another function of the namespace on behalf of the same caller, and returns its output.
 pub fn invoke(name: &str, input: impl AsRef<[u8]>) -> Result<Vec<u8>> {
     let input = input.as_ref();
-    let output = answered(call!(function_invoke(name, input)));
+    let output = take_optional_result(call!(function_invoke(name, input)));
     output.ok_or_else(|| invoke_error(&format!("{name} failed")))
 }
 
@@ -103,7 +103,7 @@ pub fn invoke_async(name: &str, input: impl AsRef<[u8]>) -> Result<()> {
 
 /// The error of the call that has just failed, with a code such as `NOT_FOUND`.
 fn invoke_error(message: &str) -> Error {
-    let last = Json::parse(&taken(call!(function_invoke_last_error()))).unwrap_or(Json::Null);
+    let last = Json::parse(&take_result(call!(function_invoke_last_error()))).unwrap_or(Json::Null);
     Error {
         code: last["code"].as_str().unwrap_or_default().to_owned(),
         ..Error::new("invoke", format!("{message}; the log has the reason"))
@@ -119,15 +119,15 @@ fn invoke_error(message: &str) -> Error {
 /// ```
 pub fn push(user: &str, notification: &Json) -> Result<Json> {
     let message = notification.to_string();
-    delivered(&taken(call!(push_send_v2(user, message))))
+    parse_deliveries(&take_result(call!(push_send_v2(user, message))))
 }
 
 /// Decodes the result of `push_send_v2`.
-fn delivered(answer: &[u8]) -> Result<Json> {
-    if answer.is_empty() {
+fn parse_deliveries(response: &[u8]) -> Result<Json> {
+    if response.is_empty() {
         return Err(Error::new("push", "the platform returned no response"));
     }
-    let report = Json::parse(answer)
+    let report = Json::parse(response)
         .map_err(|e| Error::new("push", format!("invalid platform response: {e}")))?;
     if report["ok"] == Json::Bool(true) {
         return Ok(report["results"].clone());
@@ -160,7 +160,7 @@ mod tests {
         let report = br#"{"ok":false,"results":[
             {"device_id":"old","success":false,"unregistered":true,"message":"gone"},
             {"device_id":"tablet","success":false,"reason":"refused","message":"ntfy: forbidden"}]}"#;
-        let failed = delivered(report).unwrap_err().to_string();
+        let failed = parse_deliveries(report).unwrap_err().to_string();
         assert_eq!(
             failed,
             "push: device tablet was not reached: ntfy: forbidden"
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn an_event_has_its_message() {
+    fn event_fields_are_decoded() {
         let input = br#"{"event_id":"e","topic":"t","data":null,"data_base64":"AP8=","namespace":"n","trigger_depth":1,"timestamp":7}"#;
         let event = Event::from(Json::parse(input).unwrap());
         assert_eq!(

@@ -13,14 +13,14 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 thread_local! {
     /// A native pointer does not fit into a packed result, so the last byte result is stored here.
-    static ANSWERED: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
+    static LAST_RESULT: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
 }
 
 /// The bytes that the last call returned.
-pub fn taken(answer: u64) -> Vec<u8> {
-    match answer {
+pub fn take_result(response: u64) -> Vec<u8> {
+    match response {
         0 => Vec::new(),
-        _ => ANSWERED.take(),
+        _ => LAST_RESULT.take(),
     }
 }
 
@@ -42,33 +42,33 @@ macro_rules! arguments {
 }
 arguments!(*const u8 => Pointer, usize => Length, i64 => Number, u32 => Number);
 
-/// What a host function returns.
-pub trait Answer {
-    fn of(answer: &Json) -> Self;
+/// A return type of a host function.
+pub trait HostResult {
+    fn from_response(response: &Json) -> Self;
 }
 
-impl Answer for () {
-    fn of(_: &Json) {}
+impl HostResult for () {
+    fn from_response(_: &Json) {}
 }
 
-impl Answer for i64 {
-    fn of(answer: &Json) -> Self {
-        answer["number"].as_i64().unwrap_or_default()
+impl HostResult for i64 {
+    fn from_response(response: &Json) -> Self {
+        response["number"].as_i64().unwrap_or_default()
     }
 }
 
-impl Answer for u32 {
-    fn of(answer: &Json) -> Self {
-        i64::of(answer) as u32
+impl HostResult for u32 {
+    fn from_response(response: &Json) -> Self {
+        i64::from_response(response) as u32
     }
 }
 
-impl Answer for u64 {
-    fn of(answer: &Json) -> Self {
-        let bytes = answer["bytes"].as_str().and_then(base64::decode);
+impl HostResult for u64 {
+    fn from_response(response: &Json) -> Self {
+        let bytes = response["bytes"].as_str().and_then(base64::decode);
         let bytes = bytes.unwrap_or_default();
         let length = bytes.len() as u64;
-        ANSWERED.set(bytes);
+        LAST_RESULT.set(bytes);
         length
     }
 }
@@ -77,7 +77,7 @@ impl Answer for u64 {
 ///
 /// # Safety
 /// Each pointer is followed by the number of bytes that may be read there.
-pub unsafe fn call<A: Answer>(function: &str, arguments: &[Argument]) -> A {
+pub unsafe fn call<A: HostResult>(function: &str, arguments: &[Argument]) -> A {
     if let ("log_info" | "log_error", [Argument::Pointer(start), Argument::Length(length)]) =
         (function, arguments)
     {
@@ -86,7 +86,7 @@ pub unsafe fn call<A: Answer>(function: &str, arguments: &[Argument]) -> A {
     }
     let url = std::env::var("ORAMA_API_URL").unwrap_or_default();
     if url.is_empty() || !crate::host::FORWARDED.contains(&function) {
-        return A::of(&match function {
+        return A::from_response(&match function {
             // 0 would be the size of an empty file.
             "storage_size" => object! { "number": -1_i64 },
             _ => Json::Null,
@@ -105,13 +105,13 @@ pub unsafe fn call<A: Answer>(function: &str, arguments: &[Argument]) -> A {
     }
     // The debug format of lists of numbers and of base64 strings is valid JSON.
     let body = format!(r#"{{"function":"{function}","bytes":{texts:?},"numbers":{numbers:?}}}"#);
-    let answer = post(&url, &body).unwrap_or_else(|problem| {
+    let response = post(&url, &body).unwrap_or_else(|problem| {
         panic!("{function} at ORAMA_API_URL, with the API key in ORAMA_TOKEN: {problem}")
     });
-    if let Some(warning) = answer["warning"].as_str() {
+    if let Some(warning) = response["warning"].as_str() {
         eprintln!("{warning}");
     }
-    A::of(&answer)
+    A::from_response(&response)
 }
 
 fn post(url: &str, body: &str) -> Result<Json, Box<dyn std::error::Error>> {

@@ -1,4 +1,4 @@
-use crate::host::{call, taken};
+use crate::host::{call, take_result};
 use crate::Json;
 
 /// The HTTP request that invoked the function. Its body is the function's input.
@@ -21,13 +21,13 @@ pub struct IncomingRequest {
 
 /// The HTTP request that invoked the function. `None` for a pub/sub trigger, a cron trigger or another function.
 pub fn incoming() -> Option<IncomingRequest> {
-    read(&taken(call!(get_http_request())))
+    read(&take_result(call!(get_http_request())))
 }
 
-fn read(told: &[u8]) -> Option<IncomingRequest> {
-    let told = Json::parse(told).ok()?;
-    let text = |name: &str| told[name].as_str().unwrap_or_default().to_owned();
-    let headers = told["headers"].fields().iter().flat_map(|(name, values)| {
+fn read(head: &[u8]) -> Option<IncomingRequest> {
+    let head = Json::parse(head).ok()?;
+    let text = |name: &str| head[name].as_str().unwrap_or_default().to_owned();
+    let headers = head["headers"].fields().iter().flat_map(|(name, values)| {
         let texts = values.items().iter().filter_map(Json::as_str);
         texts.map(move |value| (name.clone(), value.to_owned()))
     });
@@ -93,10 +93,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_is_read() {
+    fn request_fields_params_and_cookies_are_parsed() {
         assert_eq!(read(b""), None);
-        let told = br#"{"method":"GET","host":"a.example","path":"/items/7","query":"q=a%20b+%26&x","headers":{"Accept":["a","b"],"Cookie":["s=1; t=\"2\""]},"client":"127.0.0.1"}"#;
-        let request = read(told).unwrap();
+        let head = br#"{"method":"GET","host":"a.example","path":"/items/7","query":"q=a%20b+%26&x","headers":{"Accept":["a","b"],"Cookie":["s=1; t=\"2\""]},"client":"127.0.0.1"}"#;
+        let request = read(head).unwrap();
         assert_eq!((&*request.method, &*request.path), ("GET", "/items/7"));
         assert_eq!(request.param("q").as_deref(), Some("a b &"));
         assert_eq!(request.param("x").as_deref(), Some(""));

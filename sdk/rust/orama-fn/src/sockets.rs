@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use crate::base64;
-use crate::host::{call, done, taken};
+use crate::host::{call, check_success, take_result};
 use crate::{log_error, Error, Json, Result};
 
 /// A WebSocket connection of a function with `ws_persistent: true`. Each connection has its own instance.
@@ -104,23 +104,23 @@ impl<S: Socket> Connection<S> {
     }
 
     pub fn open(&self, start: usize, length: usize) -> i32 {
-        let hello = Json::parse(&told(start, length)).unwrap_or(Json::Null);
+        let hello = Json::parse(&take_argument(start, length)).unwrap_or(Json::Null);
         let protocol = hello["protocol"].as_str().unwrap_or_default();
-        PROTOCOL.with(|spoken| spoken.replace(protocol.to_owned()));
+        PROTOCOL.with(|current| current.replace(protocol.to_owned()));
         match S::open(hello["client_id"].as_str().unwrap_or_default()) {
             Ok(socket) => {
                 *self.0.borrow_mut() = Some(socket);
                 0
             }
-            Err(refusal) => {
-                log_error(&refusal);
+            Err(rejection) => {
+                log_error(&rejection);
                 1
             }
         }
     }
 
     pub fn frame(&self, start: usize, length: usize) -> i32 {
-        let frame = told(start, length);
+        let frame = take_argument(start, length);
         let mut socket = self.0.borrow_mut();
         match socket.as_mut().map(|socket| socket.handle(frame)) {
             Some(Ok(())) => 0,
@@ -133,20 +133,20 @@ impl<S: Socket> Connection<S> {
     }
 
     pub fn close(&self, start: usize, length: usize) {
-        let reason = told(start, length);
+        let reason = take_argument(start, length);
         if let Some(socket) = self.0.borrow_mut().take() {
             socket.close(&String::from_utf8_lossy(&reason));
         }
     }
 }
 
-fn told(start: usize, length: usize) -> Vec<u8> {
-    taken((start as u64) << 32 | length as u64)
+fn take_argument(start: usize, length: usize) -> Vec<u8> {
+    take_result((start as u64) << 32 | length as u64)
 }
 
 /// The ID of the WebSocket client whose frame is being handled, or empty.
 pub fn socket_client() -> String {
-    String::from_utf8_lossy(&taken(call!(get_ws_client_id()))).into_owned()
+    String::from_utf8_lossy(&take_result(call!(get_ws_client_id()))).into_owned()
 }
 
 thread_local! {
@@ -155,41 +155,41 @@ thread_local! {
 
 /// The subprotocol negotiated from `ws_protocols` in function.yaml, or empty. Requires `ws_persistent: true`.
 pub fn socket_protocol() -> String {
-    PROTOCOL.with(|spoken| spoken.borrow().clone())
+    PROTOCOL.with(|current| current.borrow().clone())
 }
 
 /// Sends a frame to a WebSocket client on any node. The frame type, text or binary, matches the type that the
 /// client has sent.
 pub fn send(client: &str, frame: impl AsRef<[u8]>) -> Result<()> {
     let frame = frame.as_ref();
-    done("send", call!(ws_send(client, frame)))
+    check_success("send", call!(ws_send(client, frame)))
 }
 
 /// Like [`send`], but always sends a text frame.
 pub fn send_text(client: &str, text: &str) -> Result<()> {
-    done("send", call!(ws_send_as(client, text; 0)))
+    check_success("send", call!(ws_send_as(client, text; 0)))
 }
 
 /// Like [`send`], but always sends a binary frame.
 pub fn send_binary(client: &str, frame: impl AsRef<[u8]>) -> Result<()> {
     let frame = frame.as_ref();
-    done("send", call!(ws_send_as(client, frame; 1)))
+    check_success("send", call!(ws_send_as(client, frame; 1)))
 }
 
 /// Sends a frame only to the clients that [`bridge`] has subscribed to the topic.
 pub fn broadcast(topic: &str, frame: impl AsRef<[u8]>) -> Result<()> {
     let frame = frame.as_ref();
-    done("broadcast", call!(ws_broadcast(topic, frame)))
+    check_success("broadcast", call!(ws_broadcast(topic, frame)))
 }
 
 /// Subscribes a WebSocket client to a topic.
 pub fn bridge(client: &str, topic: &str) -> Result<()> {
-    done("bridge", call!(ws_pubsub_bridge(client, topic)))
+    check_success("bridge", call!(ws_pubsub_bridge(client, topic)))
 }
 
 /// Unsubscribes a WebSocket client from a topic.
 pub fn unbridge(client: &str, topic: &str) -> Result<()> {
-    done("unbridge", call!(ws_pubsub_unbridge(client, topic)))
+    check_success("unbridge", call!(ws_pubsub_unbridge(client, topic)))
 }
 
 /// Ephemeral state, such as presence, that a client shares on a topic.
@@ -211,29 +211,29 @@ pub fn set_state(
     topic: &str,
     key: &str,
     payload: impl AsRef<[u8]>,
-    lives: Option<Duration>,
+    ttl: Option<Duration>,
 ) -> Result<()> {
     let payload = payload.as_ref();
-    let lives = lives.map_or(0, |lives| lives.as_millis() as i64);
-    let set = call!(ephemeral_state_set(topic, key, payload; lives));
-    done("set state", set)
+    let ttl = ttl.map_or(0, |ttl| ttl.as_millis() as i64);
+    let set = call!(ephemeral_state_set(topic, key, payload; ttl));
+    check_success("set state", set)
 }
 
 /// Removes state that [`set_state`] has set. It does not affect the state of other clients.
 pub fn clear_state(topic: &str, key: &str) -> Result<()> {
-    done("clear state", call!(ephemeral_state_clear(topic, key)))
+    check_success("clear state", call!(ephemeral_state_clear(topic, key)))
 }
 
 /// The current ephemeral state on a topic, by key. Subscribers are notified of every change.
 pub fn states(topic: &str) -> Result<Vec<State>> {
     let failed = |why: &dyn fmt::Display| Error::new("states", why.to_string());
-    let answer = taken(call!(ephemeral_state_list(topic)));
-    if answer.is_empty() {
+    let response = take_result(call!(ephemeral_state_list(topic)));
+    if response.is_empty() {
         return Err(failed(&"refused; the log has the reason"));
     }
-    let answer = Json::parse(&answer).map_err(|error| failed(&error))?;
+    let response = Json::parse(&response).map_err(|error| failed(&error))?;
     let text = |entry: &Json, name: &str| entry[name].as_str().unwrap_or_default().to_owned();
-    let entries = answer["entries"].items().iter();
+    let entries = response["entries"].items().iter();
     let state = |entry: &Json| State {
         key: text(entry, "key"),
         client: text(entry, "client_id"),

@@ -36,7 +36,7 @@ fn decoded<T: DeserializeOwned>(data: &[u8]) -> std::result::Result<T, Problem> 
         let Ok(text) = std::str::from_utf8(data) else {
             return Err(problem);
         };
-        // A text that is no JSON, or a number where a text is wanted.
+        // Retry as a plain string: the data is not JSON, or is a number where a string is expected.
         let text: StrDeserializer<'_, Problem> = text.into_deserializer();
         T::deserialize(text).map_err(|_| problem)
     })
@@ -127,12 +127,8 @@ pub fn cache_get<T: DeserializeOwned>(key: &str) -> Result<Option<T>> {
 }
 
 /// [`crate::cache_set`] for a value of any type.
-pub fn cache_set<T: Serialize + ?Sized>(
-    key: &str,
-    value: &T,
-    lives: Option<Duration>,
-) -> Result<()> {
-    crate::cache_set(key, encoded("cache set", value)?, lives)
+pub fn cache_set<T: Serialize + ?Sized>(key: &str, value: &T, ttl: Option<Duration>) -> Result<()> {
+    crate::cache_set(key, encoded("cache set", value)?, ttl)
 }
 
 /// [`crate::publish`] for a message of any type.
@@ -157,7 +153,7 @@ pub fn send<T: Serialize + ?Sized>(client: &str, frame: &T) -> Result<()> {
     crate::send(client, encoded("send", frame)?)
 }
 
-/// The bytes behind a text in base64.
+/// Deserializes a base64 string.
 pub(crate) fn bytes<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> std::result::Result<Vec<u8>, D::Error> {
@@ -433,7 +429,7 @@ mod tests {
     #[test]
     fn columns_become_the_types_of_fields() {
         let row = r#"{"id":7,"active":1,"rank":"member","nick":null,"tags":"[\"a\"]","photo":"AP8=","home":"{\"x\":1}","height":2,"more":"x"}"#;
-        let row = Row::of(Json::parse(row.as_bytes()).unwrap());
+        let row = Row::new(Json::parse(row.as_bytes()).unwrap());
         let user: User = row.to().unwrap();
         let expected = User {
             id: 7,
@@ -446,16 +442,16 @@ mod tests {
             height: 2.0,
         };
         assert_eq!(user, expected);
-        let one = |json: &str| Row::of(Json::parse(json.as_bytes()).unwrap());
+        let one = |json: &str| Row::new(Json::parse(json.as_bytes()).unwrap());
         assert_eq!(one(r#"{"count(*)":3}"#).to(), Ok(3u8));
         assert_eq!(one(r#"{"max(n)":null}"#).to(), Ok(None::<i64>));
         assert_eq!(one(r#"{"a":"x","b":0}"#).to(), Ok(("x".to_owned(), false)));
-        let misfit = one(r#"{"a":1,"b":2}"#).to::<i64>().unwrap_err();
-        assert!(misfit.message.contains("2 columns"), "{misfit}");
+        let mismatch = one(r#"{"a":1,"b":2}"#).to::<i64>().unwrap_err();
+        assert!(mismatch.message.contains("2 columns"), "{mismatch}");
     }
 
     #[test]
-    fn texts_are_as_they_are_and_everything_else_is_json() {
+    fn strings_are_passed_raw_and_other_types_as_json() {
         assert_eq!(encoded("a", "x \"y\"").unwrap(), b"x \"y\"");
         assert_eq!(encoded("a", &[1, 2]).unwrap(), b"[1,2]");
         assert_eq!(decoded::<String>(b"x \"y\"").unwrap(), "x \"y\"");

@@ -5,7 +5,7 @@ use std::io::Write;
 use std::time::Duration;
 
 use crate::durable::{milliseconds, non_empty, text};
-use crate::host::{call, taken};
+use crate::host::{call, take_result};
 use crate::{db, fail, log_error, object, Error, Json, Result};
 
 const TRIGGER_WORKFLOW: u32 = 5;
@@ -175,7 +175,7 @@ impl std::error::Error for NonRetryable {}
 fn send(request: Json, payload: &str) -> Result<Json> {
     let call = format!("step {}", text(&request["name"]));
     let request = request.to_string();
-    let response = Json::parse(&taken(call!(workflow_step(request, payload))))
+    let response = Json::parse(&take_result(call!(workflow_step(request, payload))))
         .map_err(|e| Error::new(&call, format!("invalid platform response: {e}")))?;
     let report = match response["state"].as_str() {
         Some("failed") => return Err(Error::new(&call, text(&response["error"]))),
