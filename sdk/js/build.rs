@@ -1,8 +1,8 @@
 //! Compiles the engine for scripts to WebAssembly: QuickJS, and the C files of `engine/`. Also lists the files of
 //! `runtime/`.
 //!
-//! This needs clang with wasi-libc. Without them the program is built without an engine, and says so when it is given
-//! a script. `ORAMA_BUILD_JS_ENGINE=required` makes that an error here instead.
+//! This needs clang with wasi-libc. Without them the binary is built without an engine, and rejects scripts with an
+//! explanation. `ORAMA_BUILD_JS_ENGINE=required` fails the build instead.
 
 #[path = "build/patches.rs"]
 mod patches;
@@ -40,7 +40,7 @@ fn main() -> Result<()> {
     let out = PathBuf::from(env::var("OUT_DIR")?);
     fs::write(out.join("runtime.rs"), runtime_list()?)?;
     let engine = out.join("engine.wasm");
-    // Clippy runs no script.
+    // Clippy does not need the engine.
     if cfg!(clippy) {
         return Ok(fs::write(engine, [])?);
     }
@@ -71,7 +71,7 @@ fn main() -> Result<()> {
         .arg(TARGET)
         .args(objects)
         .args(["-nostartfiles", "-Wl,--no-entry,--strip-all"])
-        // The memory is a script's state. A stack at its beginning traps when it overflows.
+        // The imported memory holds a script's state. Putting the stack first makes an overflow trap.
         .arg("-Wl,--import-memory,--stack-first")
         .arg(format!("-Wl,-z,stack-size={STACK_BYTES}"))
         .arg("-o")
@@ -112,7 +112,7 @@ fn clang() -> Command {
     command
 }
 
-/// Returns what the command has printed.
+/// Runs a command and returns its stdout.
 fn run(command: &mut Command) -> Result<String> {
     let program = command.get_program().display().to_string();
     let output = command.output().map_err(|e| format!("{program}: {e}"))?;

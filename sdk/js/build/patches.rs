@@ -1,8 +1,8 @@
-//! Changes to `quickjs.c` where QuickJS has no hook. They call what `engine/hooks.h` declares.
+//! Patches to `quickjs.c` where QuickJS has no hook. They call the functions in `engine/hooks.h`.
 //!
-//! The build fails if a new version of QuickJS lacks one of the places.
+//! The build fails if a patch no longer matches a new version of QuickJS.
 
-/// Each text must occur once, and is replaced with the second, in which `$0` stands for the first.
+/// Pairs of a text that must occur exactly once and its replacement, in which `$0` stands for the original.
 const REPLACEMENTS: &[(&str, &str)] = &[
     // The stack: see engine/stack.c.
     (
@@ -130,9 +130,9 @@ pub(crate) fn apply(source: &str) -> Result<String, String> {
 
 fn pad(source: &str, name: &str, bytes: usize) -> Result<String, String> {
     let mut padded = String::new();
-    for piece in source.split_inclusive("\n{\n") {
-        padded.push_str(piece);
-        let signature = piece.rsplit("\nstatic ").next().unwrap_or(piece);
+    for section in source.split_inclusive("\n{\n") {
+        padded.push_str(section);
+        let signature = section.rsplit("\nstatic ").next().unwrap_or(section);
         if signature.contains(name) && !signature.contains(';') {
             padded.push_str(&format!("PAD_FRAME({bytes});\n"));
         }

@@ -13,7 +13,7 @@ void set_async_context(JSContext *js, JSValueConst context) {
     JS_FreeValue(js, previous);
 }
 
-// The context stays until the job ends, because the job goes on to resolve a promise with the result.
+// The context stays set until the job ends, because the job then resolves a promise with the result.
 static JSValue enter(JSContext *js, JSValueConst this, int count, JSValueConst *arguments, int magic,
                      JSValueConst *data) {
     set_async_context(js, data[1]);
@@ -24,7 +24,7 @@ JSValue with_async_context(JSContext *js, JSValue callback) {
     if (JS_IsUndefined(current) || JS_IsUndefined(callback)) return callback;
     JSValueConst data[] = {callback, current};
     JSValue wrapped = JS_NewCFunctionData(js, enter, 0, 0, COUNT(data), data);
-    if (JS_IsException(wrapped)) give_up(JS_GetException(js));
+    if (JS_IsException(wrapped)) fatal(JS_GetException(js));
     JS_FreeValue(js, callback);
     return wrapped;
 }

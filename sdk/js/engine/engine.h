@@ -1,4 +1,4 @@
-// What the files of the engine share.
+// Declarations shared by the engine's files.
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,11 +10,11 @@
 #define PAGE 65536
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
-// The bytes of a JavaScript value: of a Uint8Array as they are, of anything else as text in UTF-8.
+// The bytes of a JavaScript value: the contents of a Uint8Array, or any other value as a UTF-8 string.
 typedef struct {
     const uint8_t *start;
     size_t length;
-    // What has to be freed afterwards, if anything.
+    // The string to free afterwards, or NULL.
     const char *text;
 } Bytes;
 
@@ -39,11 +39,11 @@ void set_async_context(JSContext *js, JSValueConst context);
 // Makes `Math.random` take a new seed.
 void forget_random_seed(void);
 
-// Takes the list of a script's files, which is memory from `malloc`.
+// Takes ownership of the list of a script's files, which was allocated with `malloc`.
 void read_files(uint8_t *list, size_t length);
 // Whether one of the script's own files contains the text. Call it before they are compiled.
 bool script_mentions(const char *text);
-// Has the context import these files.
+// Installs the module loader for these files.
 void use_files(JSContext *js);
 // Compiles the entry file and its static imports. An error is thrown again when the file is imported.
 void compile_script(JSContext *js);
@@ -55,7 +55,7 @@ bool has_undo_log(void);
 void undo_top_level(void);
 
 // Ends the instance after an exception of the runtime itself, which has no memory or stack left to report it.
-_Noreturn void give_up(JSValue error);
+_Noreturn void fatal(JSValue error);
 
 // Whether the script's top level is running for the snapshot. There is no invocation then.
 extern bool at_top_level;

@@ -1,7 +1,7 @@
 // Imports the files of a script from the list that ../src/module.rs writes.
 //
-// The list is pairs of texts, each with its length before it (four bytes, little end first) and a zero after it. A
-// pair is a file's name and its source, or "importer\nspecifier" and the name of the file that this means.
+// The list holds pairs of strings. Each string has a 4-byte little-endian length prefix and a terminating zero. A pair
+// is either a file's name and its source, or "importer\nspecifier" and the name of the resolved file.
 #include "engine.h"
 
 #define RUNTIME "orama:"
@@ -105,7 +105,7 @@ static void copy_files(const uint8_t *at, const uint8_t *end, bool of_node) {
         if ((after(name, RUNTIME "node/") != NULL) != of_node) continue;
         File *file = malloc(sizeof *file + name_length + 1);
         char *copy = malloc(length + 1);
-        if (!file || !copy) give_up(JS_NULL);
+        if (!file || !copy) fatal(JS_NULL);
         *file = (File){files, memcpy(copy, text, length + 1), length};
         memcpy(file->name, name, name_length + 1);
         files = file;

@@ -1,4 +1,4 @@
-// What QuickJS calls after ../build/patches.rs has changed it. A change of this file recompiles QuickJS.
+// The hooks that QuickJS calls once ../build/patches.rs is applied. Changing this file recompiles QuickJS.
 #pragma once
 #include "quickjs.h"
 

@@ -34,14 +34,14 @@ typedef struct {
     HOST(result, name, (TYPE_##a, TYPE_##b, TYPE_##c, TYPE_##d), \
          (PASS_##a(0), PASS_##b(1), PASS_##c(2), PASS_##d(3)), a, b, c, d)
 
-// First the imports, each with a function of one common type that calls it.
+// First pass: declare each import, with a wrapper of a common signature.
 #define HOST(result, name, types, values, ...)                                            \
     __attribute__((import_module("orama"), import_name(#name))) TYPE_##result name types; \
     static int64_t call_##name(const Argument *given) { RETURN_##result(name values); }
 #include "host_functions.h"
 #undef HOST
 
-// Then the table of these.
+// Second pass: build the table of wrappers.
 #define HOST(result, name, types, values, ...) {#name, call_##name, result, {__VA_ARGS__}},
 static const struct {
     const char *name;
@@ -51,7 +51,7 @@ static const struct {
 #include "host_functions.h"
 };
 
-static JSValue answer(JSContext *js, Kind kind, int64_t result) {
+static JSValue to_js_value(JSContext *js, Kind kind, int64_t result) {
     if (kind != BYTES) return JS_NewInt64(js, result);
     return result == 0 ? JS_NULL : bytes_adopt(js, (uint8_t *)(uint32_t)(result >> 32), (uint32_t)result);
 }
@@ -67,7 +67,7 @@ static JSValue call_host(JSContext *js, JSValueConst this, int count, JSValueCon
     for (int i = 0; is_read && i < ARGUMENTS_MAX && kinds[i] != NONE; i++)
         is_read = kinds[i] == DATA ? bytes_of(js, values[i], &given[i].bytes)
                                    : JS_ToInt64(js, &given[i].number, values[i]) == 0;
-    JSValue result = is_read ? answer(js, functions[index].result, functions[index].call(given)) : JS_EXCEPTION;
+    JSValue result = is_read ? to_js_value(js, functions[index].result, functions[index].call(given)) : JS_EXCEPTION;
     for (int i = 0; i < ARGUMENTS_MAX; i++) bytes_free(js, &given[i].bytes);
     return result;
 }

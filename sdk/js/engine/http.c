@@ -45,7 +45,7 @@ FUNCTION(request_line) {
     JSValue line = end ? JS_NewObject(js) : JS_UNDEFINED;
     if (JS_IsObject(line)) {
         JSValue method_text = JS_NewStringLen(js, text, url - text), url_text = JS_NewStringLen(js, url, end - url);
-        if (JS_IsException(method_text) || JS_IsException(url_text)) give_up(JS_NULL);
+        if (JS_IsException(method_text) || JS_IsException(url_text)) fatal(JS_NULL);
         JS_DefinePropertyValueStr(js, line, "method", method_text, JS_PROP_C_W_E);
         JS_DefinePropertyValueStr(js, line, "url", url_text, JS_PROP_C_W_E);
     }

@@ -1,10 +1,10 @@
-// The exports of the engine. `orama_compile` and `orama_load` run once for a script; each of the others begins with the
-// memory that they left. What they do is written in JavaScript: see ../runtime/main.js.
+// The exports of the engine. `orama_compile` and `orama_load` run once per script, and the other exports start from the
+// resulting memory snapshot. Their logic is written in JavaScript: see ../runtime/main.js.
 #include <wasi/api.h>
 
 #include "engine.h"
 
-// The memory that a call can take before the engine has to ask for more.
+// The memory that an invocation can allocate before the engine has to grow it.
 #define HEADROOM_PAGES 8
 // A call collects cycles only when it has allocated this much, since that touches every page of the state.
 #define FIRST_COLLECTION (4 * 1024 * 1024)
@@ -12,16 +12,16 @@
 bool at_top_level = true;
 
 static JSContext *js;
-// What `main.js` exports.
+// The exports of `main.js`.
 static JSValue load, call, begin_next, open_socket, frame, close_socket, rejected;
-// What `environment.js` exports.
+// The exports of `environment.js`.
 static JSValue needs_top_level, report_reads;
 
 void __wasm_call_ctors(void);
 // With `reuse: true`, ends the invocation and waits for another. Otherwise returns false.
 __attribute__((import_module("orama"), import_name("next_invocation"))) bool next_invocation(int32_t exit_code);
 
-_Noreturn void give_up(JSValue error) {
+_Noreturn void fatal(JSValue error) {
     const char *text = JS_IsNull(error) ? NULL : JS_ToCString(js, error);
     text = text ? text : "out of memory";
     write_all(2, (const uint8_t *)text, strlen(text));
@@ -29,16 +29,16 @@ _Noreturn void give_up(JSValue error) {
 }
 
 static JSValue checked(JSValue value) {
-    if (JS_IsException(value)) give_up(JS_GetException(js));
+    if (JS_IsException(value)) fatal(JS_GetException(js));
     return value;
 }
 
-// Calls a function of the runtime that answers a number.
+// Calls a function of the runtime that returns a number.
 static int32_t enter(JSValueConst function, JSValue argument) {
     checked(argument);
-    JSValue answer = checked(JS_Call(js, function, JS_UNDEFINED, 1, &argument));
+    JSValue result = checked(JS_Call(js, function, JS_UNDEFINED, 1, &argument));
     JS_FreeValue(js, argument);
-    return JS_VALUE_GET_TAG(answer) == JS_TAG_INT ? JS_VALUE_GET_INT(answer) : 0;
+    return JS_VALUE_GET_TAG(result) == JS_TAG_INT ? JS_VALUE_GET_INT(result) : 0;
 }
 
 static void track_rejection(JSContext *js, JSValueConst promise, JSValueConst reason, bool is_handled, void *opaque) {
@@ -64,7 +64,7 @@ static JSValue import_runtime(const char *file) {
     JSValue promise = checked(JS_LoadModule(js, "orama:", file, JS_UNDEFINED));
     for (JSContext *job; JS_ExecutePendingJob(JS_GetRuntime(js), &job) > 0;) {}
     JSValue exports = JS_PromiseResult(js, promise);
-    if (JS_PromiseState(js, promise) != JS_PROMISE_FULFILLED) give_up(exports);
+    if (JS_PromiseState(js, promise) != JS_PROMISE_FULFILLED) fatal(exports);
     return exports;
 }
 
@@ -106,15 +106,15 @@ EXPORT("orama_compile") void orama_compile(uint8_t *files, size_t length) {
     set_checkpoint();
 }
 
-// Runs the top level of the script. Returns the bits that say what it handles.
+// Runs the top level of the script. Returns flags that describe its handlers.
 EXPORT("orama_load") int32_t orama_load(const uint8_t *files, size_t length) {
     int32_t handles = enter(load, JS_UNDEFINED);
     bool read_environment = enter(report_reads, JS_UNDEFINED);
     collect_garbage();
     forget_random_seed();
-    if (read_environment && !write_undo_log()) give_up(JS_NULL);
+    if (read_environment && !write_undo_log()) fatal(JS_NULL);
     __builtin_wasm_memory_grow(0, HEADROOM_PAGES);
-    // The stack begins the memory. What is left on it would be stored with the state.
+    // The stack is at the start of the memory. Clear it, so that its leftovers are not stored in the snapshot.
     uint8_t *volatile bottom = (uint8_t *)1;
     memset(bottom, 0, STACK_BYTES - 1024);
     at_top_level = false;

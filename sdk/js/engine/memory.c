@@ -1,4 +1,4 @@
-// The end of the heap, and the log that takes the memory back to where it was before the script's top level.
+// Manages the end of the heap, and the undo log that restores the memory to its state before the top-level code.
 #include <wasi/api.h>
 
 #include "engine.h"
@@ -13,8 +13,8 @@ static uint64_t heap_end;
 static uintptr_t checkpoint;
 static Block *undo_log, *undo_log_end;
 
-// Takes the place of the C library's, which takes the end of the memory for the end of the heap. With this one the
-// memory can have room that `malloc` has not written to, and that is not stored with the state.
+// Replaces libc's `sbrk`, which assumes that the heap ends where the memory ends. This version allows spare pages that
+// `malloc` has not touched, and that the snapshot therefore omits.
 void *sbrk(intptr_t increment) {
     uint64_t memory_end = (uint64_t)__builtin_wasm_memory_size(0) * PAGE;
     if (heap_end == 0) heap_end = memory_end;

@@ -27,7 +27,7 @@ FUNCTION(read_frame) {
     return frame;
 }
 
-// poll(descriptors, milliseconds): those that can be read, as soon as there is one or the time is up.
+// poll(descriptors, milliseconds): waits until a descriptor is readable or the timeout. Returns the readable ones.
 FUNCTION(poll_descriptors) {
     int64_t length;
     double milliseconds;

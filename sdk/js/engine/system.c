@@ -1,10 +1,10 @@
-// What the runtime needs below JavaScript: UTF-8, input and output, time, random numbers and the queue of jobs.
+// Native primitives for the runtime: UTF-8, input and output, time, random numbers and the job queue.
 #include <sys/time.h>
 #include <wasi/api.h>
 
 #include "engine.h"
 
-// QuickJS writes half of a surrogate pair as three bytes. They become U+FFFD, which has three too.
+// QuickJS encodes a lone surrogate as three bytes. Replace it in place with U+FFFD, which has the same length.
 static void replace_surrogates(uint8_t *text, size_t length) {
     uint8_t *end = text + length;
     for (uint8_t *at = text; (at = memchr(at, 0xED, end - at)); at++)
@@ -19,7 +19,7 @@ bool bytes_of(JSContext *js, JSValueConst value, Bytes *bytes) {
     }
     bytes->text = JS_ToCStringLen(js, &bytes->length, value);
     if (!bytes->text) return false;
-    // Only a text that is not ASCII is changed, and that is a copy.
+    // This modifies only non-ASCII strings, for which QuickJS returns a copy.
     replace_surrogates((uint8_t *)bytes->text, bytes->length);
     bytes->start = (const uint8_t *)bytes->text;
     return true;
@@ -36,12 +36,12 @@ JSValue bytes_adopt(JSContext *js, uint8_t *start, size_t length) {
 JSValue read_input(JSContext *js) {
     uint8_t *input = NULL;
     size_t length = 0;
-    // A read that does not fill the room has reached the end.
-    for (size_t room = 2048, read;; room *= 2) {
-        if (!(input = realloc(input, room))) return JS_ThrowOutOfMemory(js);
-        __wasi_iovec_t rest = {input + length, room - length};
+    // A read that does not fill the buffer has reached the end.
+    for (size_t capacity = 2048, read;; capacity *= 2) {
+        if (!(input = realloc(input, capacity))) return JS_ThrowOutOfMemory(js);
+        __wasi_iovec_t rest = {input + length, capacity - length};
         if (__wasi_fd_read(0, &rest, 1, (__wasi_size_t *)&read) != 0) break;
-        if ((length += read) < room) break;
+        if ((length += read) < capacity) break;
     }
     return bytes_adopt(js, input, length);
 }
@@ -53,7 +53,7 @@ void write_all(int descriptor, const uint8_t *start, size_t length) {
     }
 }
 
-// Takes the place of the C library's. The top level sees no time, so that it leaves the same state on every node.
+// Replaces libc's version. The time is 0 in top-level code, so that every node produces the same snapshot.
 int gettimeofday(struct timeval *now, void *zone) {
     __wasi_timestamp_t nanos = 0;
     if (!at_top_level) (void)__wasi_clock_time_get(__WASI_CLOCKID_REALTIME, 1000, &nanos);
@@ -61,7 +61,7 @@ int gettimeofday(struct timeval *now, void *zone) {
     return 0;
 }
 
-// The length of the character at `at`, or the negated length of what one U+FFFD replaces, by the Encoding Standard.
+// The length of the character at `at`, or the negated length of an invalid sequence, as in the Encoding Standard.
 static int character_length(const uint8_t *at, const uint8_t *end) {
     uint8_t first = *at;
     if (first < 0x80) return 1;
@@ -74,7 +74,7 @@ static int character_length(const uint8_t *at, const uint8_t *end) {
     return length;
 }
 
-// decode(bytes, strictly): the text. What is not UTF-8 is replaced, or with `strictly` makes the answer undefined.
+// decode(bytes, strictly): decodes UTF-8. Invalid bytes are replaced, or with `strictly` make the result undefined.
 FUNCTION(decode) {
     Bytes bytes;
     if (!bytes_of(js, arguments[0], &bytes)) return JS_EXCEPTION;
@@ -84,15 +84,15 @@ FUNCTION(decode) {
     if (at == end) {
         text = JS_NewStringLen(js, (const char *)bytes.start, bytes.length);
     } else if (!JS_ToBool(js, arguments[1])) {
-        char *mended = js_malloc(js, 3 * bytes.length), *to = mended;
-        for (at = bytes.start; mended && at < end;) {
+        char *repaired = js_malloc(js, 3 * bytes.length), *to = repaired;
+        for (at = bytes.start; repaired && at < end;) {
             int step = character_length(at, end), length = step > 0 ? step : 3;
             memcpy(to, step > 0 ? (const char *)at : "\xEF\xBF\xBD", length);
             to += length;
             at += abs(step);
         }
-        text = mended ? JS_NewStringLen(js, mended, to - mended) : JS_EXCEPTION;
-        js_free(js, mended);
+        text = repaired ? JS_NewStringLen(js, repaired, to - repaired) : JS_EXCEPTION;
+        js_free(js, repaired);
     }
     bytes_free(js, &bytes);
     return text;
@@ -119,7 +119,7 @@ FUNCTION(exit_with) { __wasi_proc_exit(JS_VALUE_GET_INT(arguments[0])); }
 
 FUNCTION(is_at_top_level) { return JS_NewBool(js, at_top_level); }
 
-// The milliseconds of a clock that never goes back.
+// The monotonic clock, in milliseconds.
 FUNCTION(now) {
     __wasi_timestamp_t nanos = 0;
     if (!at_top_level) (void)__wasi_clock_time_get(__WASI_CLOCKID_MONOTONIC, 1000, &nanos);
@@ -169,7 +169,7 @@ FUNCTION(random_number) {
     return JS_NewFloat64(js, ((mixed ^ mixed >> 31) >> 11) * 0x1p-53);
 }
 
-// Runs reactions of promises until there are none. Throws what a callback of `queueMicrotask` throws.
+// Runs microtasks until none is left. Rethrows an exception from a `queueMicrotask` callback.
 FUNCTION(run_jobs) {
     JSContext *job;
     int ran;
@@ -181,7 +181,7 @@ FUNCTION(run_jobs) {
     return ran < 0 ? JS_EXCEPTION : JS_UNDEFINED;
 }
 
-// resultOf(promise, pending): its value, or `pending` while it has none. Throws what it is rejected with.
+// resultOf(promise, pending): the promise's value, or `pending` if it is unsettled. Throws if it is rejected.
 FUNCTION(result_of) {
     JSPromiseStateEnum state = JS_PromiseState(js, arguments[0]);
     if (state == JS_PROMISE_PENDING) return JS_DupValue(js, arguments[1]);

@@ -120,7 +120,7 @@ export class Body {
 
   get body() {
     if (this.#content !== null && !isStream(this.#content)) {
-      // Used bytes belong to whoever has read them.
+      // Consumed bytes are owned by their reader, so the stream is empty.
       this.#content = streamOf(this.#isUsed ? new Uint8Array() : asBytes(this.#content));
       if (this.#isUsed) stateOf(this.#content).lock();
     }

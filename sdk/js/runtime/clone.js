@@ -87,24 +87,24 @@ function clone(value, copies) {
 
 function cloneInstance(value, copies) {
   const inner = (item) => clone(item, copies);
-  const kept = (copy) => (copies.set(value, copy), copy);
-  if (ArrayBuffer.isView(value)) return kept(copyView(value, inner(value.buffer)));
+  const register = (copy) => (copies.set(value, copy), copy);
+  if (ArrayBuffer.isView(value)) return register(copyView(value, inner(value.buffer)));
   if (value instanceof Map) {
-    const copy = kept(new Map());
+    const copy = register(new Map());
     for (const [key, item] of [...value]) copy.set(inner(key), inner(item));
     return copy;
   }
   if (value instanceof Set) {
-    const copy = kept(new Set());
+    const copy = register(new Set());
     for (const item of [...value]) copy.add(inner(item));
     return copy;
   }
-  if (value instanceof DOMException) return kept(new DOMException(value.message, value.name));
+  if (value instanceof DOMException) return register(new DOMException(value.message, value.name));
   if (value instanceof Error) {
     const Kind = Object.hasOwn(ERRORS, value.name) ? ERRORS[value.name] : Error;
-    const copy = kept(new Kind(Object.hasOwn(value, "message") ? value.message : undefined));
+    const copy = register(new Kind(Object.hasOwn(value, "message") ? value.message : undefined));
     define(copy, "stack", value.stack, false);
     return "cause" in value ? define(copy, "cause", inner(value.cause), false) : copy;
   }
-  return kept(copyLeaf(value));
+  return register(copyLeaf(value));
 }

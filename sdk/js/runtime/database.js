@@ -41,21 +41,21 @@ const operation = (statement, kind) =>
 export const operations = (statements, kind) =>
   `${statements.flat().map((one) => operation(statementOf(one, []), kind))}`;
 
-function checked(answer) {
-  if (!answer.error) return answer;
+function checked(response) {
+  if (!response.error) return response;
   /** @type {import("orama").OramaError} */
-  const error = new OramaError(answer.error, answer.code);
-  if (answer.failed_index !== undefined) error.index = answer.failed_index;
+  const error = new OramaError(response.error, response.code);
+  if (response.failed_index !== undefined) error.index = response.failed_index;
   throw error;
 }
 
-const asked = (bytes) => checked(parsed("the statement", bytes));
+const parseResponse = (bytes) => checked(parsed("the statement", bytes));
 
 function result({ rows = [], rows_affected = 0, last_insert_id = 0, rows_cut }) {
   return { rows, rowsAffected: rows_affected, lastInsertId: last_insert_id, ...(rows_cut && { rowsCut: true }) };
 }
 
-const runBlocking = (call, statement) => asked(call(statement.sql, argumentsOf(statement)));
+const runBlocking = (call, statement) => parseResponse(call(statement.sql, argumentsOf(statement)));
 
 const queued = (statement) => sendSql(QUERIES, operation(statement, "query"), READ);
 const rowsOf = (envelope) => checked(checked(envelope).results[0]).rows;
@@ -93,7 +93,7 @@ export const db = {
 
   async execAndPublish(topic, message, ...statements) {
     finishStatements();
-    const { results, seq, publish_error } = asked(
+    const { results, seq, publish_error } = parseResponse(
       host.exec_and_publish(`{"ops":[${operations(statements, "exec")}]}`, topic, payload(message)),
     );
     if (publish_error) throw new OramaError(`the statements are committed, the message is not sent: ${publish_error}`);

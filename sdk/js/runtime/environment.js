@@ -16,7 +16,7 @@ const [NAMES_MAX, NAME_LENGTH_MAX] = [200, 128];
 
 /** @type {{ names: string[], all: boolean, error?: string }} */
 const reads = { names: [], all: false };
-/** The argument of `find_env` that selects them. */
+/** The argument of `find_env` that selects the recorded names. */
 let wanted = "";
 
 const hasRead = () => reads.all || reads.names.length > 0;
@@ -37,7 +37,7 @@ export function deferFailure(report) {
   return true;
 }
 
-/** Tells the node what the top level has read. Returns 1 if that is anything. */
+/** Reports the names that the top level has read to the node. Returns 1 if there are any. */
 export function reportReads() {
   if (!hasRead()) return 0;
   if (!reads.all) wanted = reads.names.join("\0");

@@ -34,7 +34,7 @@ function readMappings(text) {
 }
 
 /** Maps a position in the bundle to the original source. Lines and columns count from 1. */
-function original(place, line, column) {
+function original(position, line, column) {
   let [low, high] = [0, mappings.length / WIDTH];
   while (low < high) {
     const middle = (low + high) >> 1;
@@ -45,7 +45,7 @@ function original(place, line, column) {
   // A package's own map leaves gaps. They get the first position on their line, or else the previous position.
   const isBeforeFirst = mappings[(low - 1) * WIDTH] !== line - 1 && mappings[low * WIDTH] === line - 1;
   const at = (isBeforeFirst ? low : low - 1) * WIDTH;
-  if (at < 0) return place;
+  if (at < 0) return position;
   return `${sourceMap?.sources[mappings[at + 2]]}:${mappings[at + 3] + 1}:${mappings[at + 4] + 1}`;
 }
 

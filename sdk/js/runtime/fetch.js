@@ -12,7 +12,7 @@ import { fetchedResponse } from "./response.js";
 /** A proxied request still has these headers of the incoming connection. */
 const DROPPED_HEADERS = ["host", "content-length", "connection", "transfer-encoding", "accept-encoding"];
 const WITHOUT_BODY = [204, 205, 304];
-/** A body is read ahead by this much, so a small one frees its descriptor even if nobody reads it. */
+/** A body is read ahead by this much, so that a small body frees its descriptor even if it is never read. */
 const READ_AHEAD = { highWaterMark: 65536, size: (chunk) => chunk.length + 128 };
 
 const failure = (message) => new TypeError(`fetch failed: ${message}`);
@@ -52,10 +52,10 @@ function responseOf(head, content) {
 /** Returns the response or an error. */
 function buffered({ method, url, headers }, body) {
   const bytes = host.http_fetch(method, url, JSON.stringify(Object.fromEntries(headers)), body);
-  const answer = bytes ? JSON.parse(decode(bytes)) : { error: "there is no memory for the response" };
-  if (answer.error) return failure(answer.error);
-  const content = answer.body_base64 ? Uint8Array.fromBase64(answer.body_base64) : answer.body;
-  return fetchedResponse(url, answer.status, answer.headers, method === "HEAD" ? null : content);
+  const response = bytes ? JSON.parse(decode(bytes)) : { error: "there is no memory for the response" };
+  if (response.error) return failure(response.error);
+  const content = response.body_base64 ? Uint8Array.fromBase64(response.body_base64) : response.body;
+  return fetchedResponse(url, response.status, response.headers, method === "HEAD" ? null : content);
 }
 
 /** Like `buffered`, for an operation, because `http_fetch` follows all redirects. */

@@ -36,7 +36,7 @@ export function writeForm(form) {
   const random = new Uint8Array(16);
   system.fill(random);
   const boundary = `----form-${random.toHex()}`;
-  const pieces = [...form].flatMap(([name, value]) => {
+  const chunks = [...form].flatMap(([name, value]) => {
     const head = `--${boundary}\r\nContent-Disposition: form-data; name=${quoted(withCrLf(name))}`;
     if (typeof value === "string") return [encode(`${head}\r\n\r\n${withCrLf(value)}\r\n`)];
     const type = value.type || "application/octet-stream";
@@ -46,7 +46,7 @@ export function writeForm(form) {
       encode("\r\n"),
     ];
   });
-  return [concat([...pieces, encode(`--${boundary}--\r\n`)]), `multipart/form-data; boundary=${boundary}`];
+  return [concat([...chunks, encode(`--${boundary}--\r\n`)]), `multipart/form-data; boundary=${boundary}`];
 }
 
 /** A parameter of a header, such as `name` in `form-data; name="a"`. */

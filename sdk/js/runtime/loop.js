@@ -239,7 +239,7 @@ function dropTimers() {
     );
 }
 
-/** Whether the invocation that has ended left nothing unfinished that the next one could wait for in vain. */
+/** Whether the instance can be reused: the invocation left no unfinished work that the next could wait for. */
 export function isReusable() {
   // An expected failure ends the invocation without `settle`.
   if (timers.first) isDamaged ||= timers.takeAll().some(isAwaitable);

@@ -9,7 +9,7 @@ import { isReusable, isWorkers, leaveTopLevel, outlivesResponse, reset, settle, 
 import { Failure, jsonOrBytes } from "./platform.js";
 import { report } from "./report.js";
 import { Response } from "./response.js";
-import { finish, forgetRequest, isDisconnect, rehearse, serve, stopWatching, watchClient } from "./serve.js";
+import { finish, forgetRequest, isDisconnect, warmUp, serve, stopWatching, watchClient } from "./serve.js";
 import { Socket, socketClient, textOrBytes } from "./sockets.js";
 import { runWorkflow } from "./workflow.js";
 
@@ -22,7 +22,7 @@ const [WEBSOCKET, TOPIC, SCHEDULE, WORKFLOW] = [1, 2, 3, 5];
 const [READS_REQUEST, SERVES_SOCKETS] = [1, 2];
 const [LACKS_MESSAGE_HANDLER, LACKS_SCHEDULE_HANDLER] = [256, 512];
 /** Return values of `open` and `frame`: keep or close the WebSocket. */
-const [GO_ON, END] = [0, 1];
+const [KEEP_OPEN, CLOSE] = [0, 1];
 /** The exit code of a scheduled invocation that failed after `noRetry()`. */
 const NO_RETRY = 1000;
 
@@ -50,7 +50,7 @@ export function load() {
   let script;
   try {
     // An instance runs this again if the top level reads one of its variables or secrets.
-    if (system.atTopLevel()) settle(rehearse());
+    if (system.atTopLevel()) settle(warmUp());
     else openLog();
     script = settle(import("script"));
     handlers = handlersOf(script.default);
@@ -146,7 +146,7 @@ function output(value) {
 }
 
 /** Calls a WebSocket handler. Returns whether it succeeded. */
-function tell(name, ...args) {
+function callSocketHandler(name, ...args) {
   try {
     const value = settle(handlers[name]?.(socket, ...args));
     if (name === "frame" && value !== undefined) settle(socket.send(value));
@@ -162,14 +162,14 @@ function tell(name, ...args) {
 export function open(hello) {
   const { client_id, protocol } = jsonOf(hello);
   socket = new Socket(client_id, protocol);
-  return tell("open") && !socket.closed ? GO_ON : END;
+  return callSocketHandler("open") && !socket.closed ? KEEP_OPEN : CLOSE;
 }
 
 export function frame(data) {
-  tell("frame", textOrBytes(data));
-  return socket.closed ? END : GO_ON;
+  callSocketHandler("frame", textOrBytes(data));
+  return socket.closed ? CLOSE : KEEP_OPEN;
 }
 
 export function close(reason) {
-  tell("close", decode(reason));
+  callSocketHandler("close", decode(reason));
 }

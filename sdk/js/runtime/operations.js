@@ -8,13 +8,13 @@ const FAILURE = 0;
 
 /** @typedef {{ kind: number, data: Uint8Array<ArrayBuffer> }} Frame */
 
-/** @type {Map<number, () => void>} What `poll` calls when a descriptor is readable. */
+/** @type {Map<number, () => void>} The callback that `poll` runs when a descriptor is readable. */
 const waiting = new Map();
 /** The descriptor in `waiting` that does not keep the invocation alive, if there is one. */
 let passive;
 
 /**
- * Has `poll` call back when an operation without frames has ended. This is much cheaper than an `Operation`.
+ * Registers a callback for the end of an operation without frames. This is much cheaper than an `Operation`.
  * @param {number} descriptor
  * @param {() => void} callback
  */

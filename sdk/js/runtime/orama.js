@@ -133,8 +133,8 @@ export const workflows = {
 
 /** @type {typeof import("orama").issueToken} */
 export async function issueToken(subject, { claims, ttl } = {}) {
-  const asked = { subject, custom: claims, expires_in: seconds(ttl) || undefined };
-  const { access_token, error } = parsed("issueToken", host.issue_token(JSON.stringify(asked)));
+  const request = { subject, custom: claims, expires_in: seconds(ttl) || undefined };
+  const { access_token, error } = parsed("issueToken", host.issue_token(JSON.stringify(request)));
   if (error) throw new OramaError(error);
   return access_token;
 }

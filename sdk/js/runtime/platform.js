@@ -42,12 +42,12 @@ export function fail(status, message) {
 }
 
 /** Returns the result of a host function, or throws if it signals a failure. */
-export function done(what, answer) {
-  if (!answer) throw new OramaError(`${what} was refused; the log has the reason`);
-  return answer;
+export function done(operation, result) {
+  if (!result) throw new OramaError(`${operation} was refused; the log has the reason`);
+  return result;
 }
 
-export const parsed = (what, bytes) => JSON.parse(decode(done(what, bytes)));
+export const parsed = (operation, bytes) => JSON.parse(decode(done(operation, bytes)));
 export const textOf = (bytes) => (bytes ? decode(bytes) : undefined);
 
 /** Passes bytes through, and serializes everything else as JSON. */

@@ -12,7 +12,7 @@ import { Response, headersAsJson } from "./response.js";
 const STDOUT = 1;
 const resolved = Promise.resolve();
 /** `stream_http_response` takes this much without blocking once `http_writable_start` has found room. */
-const PIECE_BYTES = 32 * 1024;
+const CHUNK_BYTES = 32 * 1024;
 
 /** The state of the invocation: its request, the reader of a streaming response, and what is known of the client. */
 let request, reader, isWatching, watcher, disconnect;
@@ -58,8 +58,8 @@ export function finish(value, deliver) {
   settle();
 }
 
-function accepted(answer) {
-  if (!answer) throw new Error("the Response cannot be sent; the log has the reason");
+function accepted(result) {
+  if (!result) throw new Error("the Response cannot be sent; the log has the reason");
 }
 
 /**
@@ -103,7 +103,7 @@ async function streamWithoutBlocking(response) {
     do {
       const descriptor = host.http_writable_start();
       if (descriptor) await new Operation(descriptor).next();
-      send(chunk.subarray(at, (at += PIECE_BYTES)));
+      send(chunk.subarray(at, (at += CHUNK_BYTES)));
     } while (at < chunk.length);
     if (request.method === "HEAD") return waitUntil(reader.cancel("a response to HEAD has no body"));
   }
@@ -139,7 +139,7 @@ function finishResponse(head, response, text) {
 }
 
 /** QuickJS creates built-in functions on first use. This warm-up request puts the common ones into the snapshot. */
-export async function rehearse() {
+export async function warmUp() {
   const head = {
     method: "POST",
     host: "host",

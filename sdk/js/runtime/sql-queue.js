@@ -11,9 +11,9 @@ const { Promise } = globalThis;
 /** The kinds of `db_start`, and the blocking host function for each. */
 export const [QUERIES, TRANSACTION, STATEMENTS] = [0, 1, 2];
 const BLOCKING = ["db_query_batch", "db_transaction", "db_statements"];
-/** What a request does: one read, which may be combined with others; reads that stay apart; or possibly a write. */
+/** Access modes: a single read that may be batched, reads that must not be batched, and a possible write. */
 export const [READ, READ_ALONE, WRITE] = [0, 1, 2];
-/** What `db_start` returns in place of a descriptor if the result is ready. */
+/** `db_start` returns this instead of a descriptor if the result is ready. */
 const ENDED = 1;
 /** A longer queue blocks the script. Sizes are in characters. */
 const [QUEUED_MAX, QUEUED_SIZE_MAX] = [1000, 4 << 20];
@@ -174,7 +174,7 @@ export function finishStatements() {
   if (queue.length > 0) blockUntil(() => queue.length === 0);
 }
 
-/** Drops the reads that nobody awaited, when the host cancels the invocation's operations. */
+/** Drops the reads that were never awaited, when the host cancels the invocation's operations. */
 export function forgetStatements() {
   if (queue.length === 0) return;
   queue.length = queuedSize = queuedWrites = 0;

@@ -17,7 +17,7 @@ export class TimerQueue {
   add(timer) {
     timer.sequence = this.#added++;
     this.#byId.set(timer.id, timer);
-    this.#place(timer, this.#heap.length);
+    this.#sift(timer, this.#heap.length);
     this.first = this.#heap[0];
   }
 
@@ -26,7 +26,7 @@ export class TimerQueue {
     if (!timer) return;
     this.#byId.delete(id);
     const last = /** @type {Timer} */ (this.#heap.pop());
-    if (last !== timer) this.#place(last, timer.index);
+    if (last !== timer) this.#sift(last, timer.index);
     this.first = this.#heap[0];
   }
 
@@ -38,7 +38,7 @@ export class TimerQueue {
   }
 
   /** Moves the gap at `index` up or down to where the timer belongs, and fills it. */
-  #place(timer, index) {
+  #sift(timer, index) {
     const heap = this.#heap;
     for (;;) {
       let other = (index - 1) >> 1;

@@ -21,7 +21,7 @@ const HOST_AND_PORT = /^(\[[^\]]*\]|[^:]*)(?::(.*))?$/s;
 
 /** The usual URL of a request, whose path and query need no change. */
 const PLAIN = /^(https?):\/\/([\w.-]+)(?::(\d+))?((?:\/(?!\.|%2[eE])[\w!$-.:;=@~]*)+)(?:\?([!$-&(-;=?-~]*))?$/;
-/** An ASCII domain whose last label is no number. */
+/** An ASCII domain whose last label is not a number. */
 const DOMAIN = /^(?:[\w-]+\.)*[a-z][\w-]*$/i;
 /** The Windows drive letter at the start of a `file:` URL's path. */
 const DRIVE = /^\/[a-z][:|](?=\/|$)/i;

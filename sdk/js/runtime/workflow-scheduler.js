@@ -32,11 +32,11 @@ export function send(request, payload = "") {
 }
 
 export class Scheduler {
-  /** @type {{ output: string } | { error: string } | undefined} Once there is one, no step can be added. */
+  /** @type {{ output: string } | { error: string } | undefined} Once the outcome is set, no step can be added. */
   #outcome;
   /** @type {Map<string, number>} The positions of the steps that finished in earlier invocations. */
   #order = new Map();
-  /** @type {(Task | undefined)[]} The called ones, by position. None is before `#cursor`. */
+  /** @type {(Task | undefined)[]} The replayed steps that were called, by position. None precedes `#cursor`. */
   #recorded = [];
   #recordedCount = 0;
   #cursor = 0;
@@ -93,7 +93,7 @@ export class Scheduler {
     this.#outcome = { error };
   }
 
-  /** Does one piece of work, if there is any. Microtasks must run before the next. */
+  /** Does one unit of work, if there is any. Microtasks must run before the next call. */
   advance() {
     if (this.#results.length > 0) return this.#deliver();
     if (this.#hasStopped()) return false;

@@ -78,7 +78,9 @@ function show() {
   if (login()) listen().catch((error) => notice(error.message));
 }
 
-onSubmit(find("#login"), (fields, button) => account(button.value, fields).then(show, (error) => notice(error.message)));
+onSubmit(find("#login"), (fields, button) =>
+  account(button.value, fields).then(show, (error) => notice(error.message)),
+);
 onSubmit(find("#share"), (fields) => change("POST", "/api/shares", fields));
 onSubmit(find("#notify"), ({ topic }) =>
   change("POST", "/v1/push/devices", { device_id: "phone", provider: "ntfy", token: topic }),

@@ -3,9 +3,9 @@ import { concat } from "../bytes.js";
 
 export const [INTEGER, BITS, OCTETS, NULL, OID, SEQUENCE] = [2, 3, 4, 5, 6, 0x30];
 
-/** Encodes an element whose content is the concatenated pieces. */
-export function element(tag, ...pieces) {
-  const content = concat(pieces);
+/** Encodes an element whose content is the concatenated chunks. */
+export function element(tag, ...chunks) {
+  const content = concat(chunks);
   const { length } = content;
   const size = length < 0x80 ? [length] : length < 0x100 ? [0x81, length] : [0x82, length >> 8, length & 255];
   return concat([[tag, ...size], content]);

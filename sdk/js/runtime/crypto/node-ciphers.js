@@ -96,7 +96,7 @@ class Cipher {
     return output(this.#tag.slice());
   }
 
-  /** The tag must have `authTagLength` bytes, 16 by default, so that nobody can pass a shorter one. */
+  /** The tag must have `authTagLength` bytes, 16 by default, so that a truncated tag is rejected. */
   setAuthTag(tag, encoding) {
     this.#check(this.#options.name === "AES-GCM" && this.#isDecipher && !this.#isFinal);
     const bytes = bytesFrom(tag, encoding).slice();

@@ -2,7 +2,7 @@
 import { webText } from "../web-call.js";
 import { FIELD, OPTIONS, WIDTHS, ZONES, patternFor } from "./date-patterns.js";
 import { numberingSystem } from "./number-format.js";
-import { choice, defined, flag, integer, optionsOf, remembered, resolveLocale } from "./options.js";
+import { choice, defined, flag, integer, optionsOf, memoized, resolveLocale } from "./options.js";
 import { toParts, toText, unsupported, withKeywords } from "./options.js";
 
 const TEXT = ["narrow", "short", "long"];
@@ -42,7 +42,7 @@ function readOptions(options, caller) {
 }
 
 /** Builds a formatter. Libraries create the same one for every date, so the result is cached. */
-const build = remembered((json) => {
+const build = memoized((json) => {
   const { locale, baseName, keywords, hour12, zone, options } = JSON.parse(json);
   const { ca = "gregory", nu } = keywords;
   if (ca !== "gregory") throw unsupported(`The calendar ${ca}`);

@@ -1,6 +1,6 @@
 // `Intl.NumberFormat`. The host rounds and formats the digits, and this file puts them into the locale's pattern.
 import { webJson } from "../web-call.js";
-import { choice, defined, integer, optionsOf, remembered, resolveLocale, toParts, toText } from "./options.js";
+import { choice, defined, integer, optionsOf, memoized, resolveLocale, toParts, toText } from "./options.js";
 import { unsupported } from "./options.js";
 
 const HALF_MODES = ["halfCeil", "halfFloor", "halfExpand", "halfTrunc", "halfEven"];
@@ -9,10 +9,10 @@ const INCREMENTS = [1, 2, 5, 10, 20, 25, 50, 100, 200, 250, 500, 1000, 2000, 250
 const DECIMAL = /^[+-]?(?:\d+(?:\.\d+)?|\.\d+)(?:e[+-]?\d{1,3})?$/i;
 
 /** The text around the digits, for options in JSON. */
-const patternOf = remembered((options) => webJson("intl.numberPattern", JSON.parse(options)));
+const patternOf = memoized((options) => webJson("intl.numberPattern", JSON.parse(options)));
 
 /** The numbering system that is in effect for a resolved tag. */
-export const numberingSystem = remembered((tag) => {
+export const numberingSystem = memoized((tag) => {
   const wanted = /-nu-(\w+)/.exec(tag)?.[1];
   const own = patternOf(JSON.stringify({ locale: tag })).numberingSystem;
   if (!wanted || wanted === own) return own;
@@ -142,11 +142,11 @@ export class NumberFormat {
     // An accounting pattern has parentheses instead of a sign.
     if (shows[signDisplay]) pattern = signed && (isNegative || /[-−]/.test(signed)) ? signed : `-${unsigned}`;
     if (pattern === "#") return digits;
-    return pattern.split(/([#¤−%٪-])/).flatMap((piece) => {
-      if (piece === "#") return digits;
-      if (piece === "¤") return [["currency", currency]];
-      if (piece === "%" || piece === "٪") return [["percentSign", piece]];
-      if (piece !== "-" && piece !== "−") return [["literal", piece]];
+    return pattern.split(/([#¤−%٪-])/).flatMap((token) => {
+      if (token === "#") return digits;
+      if (token === "¤") return [["currency", currency]];
+      if (token === "%" || token === "٪") return [["percentSign", token]];
+      if (token !== "-" && token !== "−") return [["literal", token]];
       return isNegative ? padded("minusSign", minusSign) : padded("plusSign", plusSign);
     });
   }

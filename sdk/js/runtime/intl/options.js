@@ -1,15 +1,15 @@
-// What the classes of `Intl` share: reading options, choosing a locale, and parts.
+// Helpers shared by the classes of `Intl`: option parsing, locale resolution and formatted parts.
 import { webJson } from "../web-call.js";
 
 const DEFAULT_LOCALE = "en-US";
-const REMEMBERED_MAX = 64;
+const MEMOIZED_MAX = 64;
 
 /** Caches the results of a function of one string. */
-export function remembered(compute) {
+export function memoized(compute) {
   const results = new Map();
   return (key) => {
     if (!results.has(key)) {
-      if (results.size >= REMEMBERED_MAX) results.clear();
+      if (results.size >= MEMOIZED_MAX) results.clear();
       results.set(key, compute(key));
     }
     return results.get(key);
@@ -21,7 +21,7 @@ export function remembered(compute) {
  * @typedef {Record<"tag" | "baseName" | "maximal" | "minimal", string>} Names
  * @type {(tag: string) => Names & { supported: boolean, week: Week }}
  */
-export const describe = remembered((tag) => {
+export const describe = memoized((tag) => {
   if (!/^[a-z]{5,8}$/i.test(tag)) return webJson("intl.locale", undefined, tag);
   // ICU4X rejects such a language, but it is valid, and "default" is an idiom for the default locale.
   const name = tag.toLowerCase();

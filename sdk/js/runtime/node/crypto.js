@@ -38,16 +38,16 @@ const withCallback =
 
 /** Collects the input of a hash or a signature. */
 class Input {
-  #pieces = [];
+  #chunks = [];
 
   update(data, encoding) {
-    this.#pieces.push(bytesFrom(data, encoding).slice());
+    this.#chunks.push(bytesFrom(data, encoding).slice());
     return this;
   }
 
   /** @protected */
   get bytes() {
-    return concat(this.#pieces);
+    return concat(this.#chunks);
   }
 }
 

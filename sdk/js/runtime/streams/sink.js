@@ -9,7 +9,7 @@ export const locked = () => invalidState("WritableStream is locked");
 export const released = () => invalidState("The writer is not attached to a stream");
 const closed = () => invalidState("WritableStream is closed");
 
-/** What the standard keeps in a stream and its controller. */
+/** The internal slots that the standard defines for a stream and its controller. */
 export class Sink {
   /** A stream is "erroring" before it is "errored", until the underlying sink has finished its current call. */
   status = "writable";

@@ -9,7 +9,7 @@ import { Queue, invalidSize, isValidSize } from "./queue.js";
 export const locked = () => invalidState("ReadableStream is locked");
 export const released = () => invalidState("The reader is not attached to a stream");
 
-/** What the standard keeps in a stream and its controller. Pipes, tees and bodies use it without a reader object. */
+/** The internal slots of a stream and its controller. Pipes, tees and bodies use them without a reader object. */
 export class Source {
   status = "readable";
   error;
