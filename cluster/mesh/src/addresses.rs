@@ -8,12 +8,12 @@ use libp2p::multiaddr::Protocol;
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 
-/// A name that takes longer is tried again later.
+/// The timeout of a DNS lookup, which is retried later.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
-/// Addresses of one name that are tried.
-const PER_NAME: usize = 8;
+/// The most addresses that are tried for one host name.
+const ADDRESSES_PER_HOST: usize = 8;
 
-/// The machine in an address.
+/// The IP address in a multiaddress.
 pub(super) fn ip_of(address: &Multiaddr) -> Option<IpAddr> {
     address.iter().find_map(|part| match part {
         Protocol::Ip4(ip) => Some(IpAddr::V4(ip)),
@@ -23,22 +23,22 @@ pub(super) fn ip_of(address: &Multiaddr) -> Option<IpAddr> {
 }
 
 /// `/ip4|ip6/…/tcp/…` of a socket address.
-pub(super) fn of_socket(address: SocketAddr) -> Multiaddr {
+pub(super) fn from_socket_addr(address: SocketAddr) -> Multiaddr {
     Multiaddr::from(address.ip()).with(Protocol::Tcp(address.port()))
 }
 
-/// An address that can be dialled and told: a machine or name, then `/tcp`.
-/// A `/p2p` at its end is dropped: identities are proven, not looked up.
+/// Parses an address for dialling or advertising: an IP address or host name, then `/tcp`. A trailing `/p2p` is
+/// dropped, because the handshake establishes the peer's identity.
 pub(super) fn parse(text: &str) -> Result<Multiaddr, String> {
     let address: Multiaddr = text.parse().map_err(|e| format!("{e}"))?;
     let parts: Vec<Protocol<'_>> = address.iter().collect();
-    let (machine, tcp) = match parts.as_slice() {
-        [machine, tcp] => (machine, tcp),
-        [machine, tcp, Protocol::P2p(_)] => (machine, tcp),
+    let (host, tcp) = match parts.as_slice() {
+        [host, tcp] => (host, tcp),
+        [host, tcp, Protocol::P2p(_)] => (host, tcp),
         _ => return Err("it is not of the form /ip4/ADDRESS/tcp/PORT".into()),
     };
     let known = matches!(
-        machine,
+        host,
         Protocol::Ip4(_)
             | Protocol::Ip6(_)
             | Protocol::Dns(_)
@@ -48,10 +48,10 @@ pub(super) fn parse(text: &str) -> Result<Multiaddr, String> {
     if !known || !matches!(tcp, Protocol::Tcp(_)) {
         return Err("it is not of the form /ip4/ADDRESS/tcp/PORT".into());
     }
-    Ok(Multiaddr::empty().with(machine.clone()).with(tcp.clone()))
+    Ok(Multiaddr::empty().with(host.clone()).with(tcp.clone()))
 }
 
-/// An address to listen on: no name.
+/// Parses a listen address, which must not be a host name.
 pub(super) fn parse_listen(text: &str) -> Result<Multiaddr, String> {
     let address = parse(text)?;
     if ip_of(&address).is_none() {
@@ -60,13 +60,13 @@ pub(super) fn parse_listen(text: &str) -> Result<Multiaddr, String> {
     Ok(address)
 }
 
-/// The addresses behind an address: itself, or those of its name now.
+/// Resolves a host name. An IP address is returned unchanged.
 pub(super) async fn resolve(address: &Multiaddr) -> Result<Vec<Multiaddr>, String> {
     let mut parts = address.iter();
-    let (Some(machine), Some(Protocol::Tcp(port))) = (parts.next(), parts.next()) else {
+    let (Some(host), Some(Protocol::Tcp(port))) = (parts.next(), parts.next()) else {
         return Err("it is not of the form /ip4/ADDRESS/tcp/PORT".into());
     };
-    let (name, four, six) = match &machine {
+    let (name, ipv4, ipv6) = match &host {
         Protocol::Ip4(_) | Protocol::Ip6(_) => return Ok(vec![address.clone()]),
         Protocol::Dns(name) => (name, true, true),
         Protocol::Dns4(name) => (name, true, false),
@@ -78,9 +78,9 @@ pub(super) async fn resolve(address: &Multiaddr) -> Result<Vec<Multiaddr>, Strin
         .map_err(|_| format!("the DNS lookup of {name} timed out"))?
         .map_err(|e| format!("the DNS lookup of {name} failed: {e}"))?;
     let found: Vec<Multiaddr> = found
-        .filter(|socket| if socket.is_ipv4() { four } else { six })
-        .take(PER_NAME)
-        .map(of_socket)
+        .filter(|socket| if socket.is_ipv4() { ipv4 } else { ipv6 })
+        .take(ADDRESSES_PER_HOST)
+        .map(from_socket_addr)
         .collect();
     if found.is_empty() {
         return Err(format!("{name} has no address"));
@@ -88,9 +88,8 @@ pub(super) async fn resolve(address: &Multiaddr) -> Result<Vec<Multiaddr>, Strin
     Ok(found)
 }
 
-/// Of the addresses listened on, those to tell peers: this machine's own ones
-/// do not help them, unless there is nothing else.
-pub(super) fn to_tell(listening: &[Multiaddr]) -> Vec<String> {
+/// Selects the listen addresses to advertise. Loopback and link-local addresses are used only if there are no others.
+pub(super) fn advertisable(listening: &[Multiaddr]) -> Vec<String> {
     let is_useful = |address: &&Multiaddr| match ip_of(address) {
         Some(IpAddr::V4(ip)) => !ip.is_loopback() && !ip.is_link_local(),
         // A link-local address means nothing without the name of an interface.
@@ -98,12 +97,12 @@ pub(super) fn to_tell(listening: &[Multiaddr]) -> Vec<String> {
         None => false,
     };
     let useful: Vec<&Multiaddr> = listening.iter().filter(is_useful).collect();
-    let told = if useful.is_empty() {
+    let advertised = if useful.is_empty() {
         listening.iter().collect()
     } else {
         useful
     };
-    told.into_iter().map(ToString::to_string).collect()
+    advertised.into_iter().map(ToString::to_string).collect()
 }
 
 #[cfg(test)]
@@ -111,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_are_a_machine_and_a_port() {
+    fn address_needs_a_host_and_a_tcp_port() {
         for good in [
             "/ip4/0.0.0.0/tcp/4001",
             "/ip6/::1/tcp/0",
@@ -138,27 +137,27 @@ mod tests {
     }
 
     #[test]
-    fn loopback_is_told_when_there_is_nothing_else() {
+    fn loopback_is_advertised_only_as_a_last_resort() {
         let parsed = |texts: &[&str]| -> Vec<Multiaddr> {
             texts.iter().map(|text| text.parse().unwrap()).collect()
         };
         let lo = "/ip4/127.0.0.1/tcp/1";
-        assert_eq!(to_tell(&parsed(&[lo])), [lo]);
+        assert_eq!(advertisable(&parsed(&[lo])), [lo]);
         let lan = "/ip4/10.0.0.1/tcp/1";
         assert_eq!(
-            to_tell(&parsed(&[lo, lan, "/ip6/::1/tcp/1", "/ip6/fe80::1/tcp/1"])),
+            advertisable(&parsed(&[lo, lan, "/ip6/::1/tcp/1", "/ip6/fe80::1/tcp/1"])),
             [lan]
         );
     }
 
     #[tokio::test]
-    async fn names_lead_to_addresses_of_their_kind() {
+    async fn dns4_names_resolve_to_ipv4_addresses() {
         let resolved = resolve(&"/dns4/localhost/tcp/7".parse().unwrap()).await;
         assert_eq!(
             resolved.unwrap(),
             ["/ip4/127.0.0.1/tcp/7".parse::<Multiaddr>().unwrap()]
         );
-        let nobody = resolve(&"/dns4/nobody.invalid/tcp/7".parse().unwrap()).await;
-        assert!(nobody.unwrap_err().contains("nobody.invalid"));
+        let unknown = resolve(&"/dns4/nobody.invalid/tcp/7".parse().unwrap()).await;
+        assert!(unknown.unwrap_err().contains("nobody.invalid"));
     }
 }

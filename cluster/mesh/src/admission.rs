@@ -7,13 +7,12 @@
 //! listener  verdict, and when it is good: proof, proof      65 bytes
 //! ```
 //!
-//! A proof is HMAC-SHA256(secret, domain, role, own peer id, other peer id, own
-//! nonce, other nonce). The peer ids are those that Noise has authenticated, so
-//! a proof is worth nothing on another connection; the role keeps it from being
-//! sent back. The dialer proves first: who scans a listener gets nothing that a
-//! secret could be guessed from offline. There are always two proofs; a side
-//! with one secret fills the other with random bytes, so nobody learns whether
-//! a rotation is on. Two sides understand each other when they share any secret.
+//! A proof is HMAC-SHA256(secret, domain, role, own peer id, other peer id, own nonce, other nonce). Noise has
+//! authenticated the peer ids, so a proof cannot be replayed on another connection, and the role prevents reflection.
+//! The dialer goes first, so a port scanner receives nothing to brute-force offline.
+//!
+//! There are always two proofs. A node with one secret sends random bytes as the second, which hides whether a rotation
+//! is in progress. Admission succeeds if the nodes share any secret.
 
 use std::io;
 use std::pin::Pin;
@@ -28,16 +27,16 @@ use libp2p::noise;
 use ring::hmac;
 
 use super::metrics::Metrics;
-use super::secrets::{ClusterSecrets, MOST};
+use super::secrets::{ClusterSecrets, SECRETS_MAX};
 
 const VERSION: u8 = 1;
 const DOMAIN: &[u8] = b"orama mesh admission 1";
-const NONCE: usize = 32;
-const PROOF: usize = 32;
-const REFUSED: u8 = 0;
+const NONCE_BYTES: usize = 32;
+const PROOF_BYTES: usize = 32;
+const REJECTED: u8 = 0;
 const ADMITTED: u8 = 1;
 
-/// Why somebody is not let in, or does not let us in.
+/// Why admission failed, on either side.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum AdmissionError {
     #[error("the encryption handshake failed: {0}")]
@@ -51,7 +50,7 @@ pub(super) enum AdmissionError {
     #[error("wrong cluster secret")]
     Secret,
     #[error("the peer rejected our cluster secret")]
-    Refused,
+    Rejected,
 }
 
 impl AdmissionError {
@@ -64,7 +63,7 @@ impl AdmissionError {
             Self::Io(_) => "broken",
             Self::Version(_) => "version",
             Self::Secret => "wrong_secret",
-            Self::Refused => "refused",
+            Self::Rejected => "refused",
         }
     }
 }
@@ -122,62 +121,62 @@ impl Admission {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let mut hello = [0; 1 + NONCE];
+        let mut hello = [0; 1 + NONCE_BYTES];
         hello[0] = VERSION;
         getrandom::fill(&mut hello[1..]).map_err(io::Error::other)?;
         io.write_all(&hello).await?;
         io.flush().await?;
-        let mut theirs = [0; 1 + NONCE];
+        let mut theirs = [0; 1 + NONCE_BYTES];
         io.read_exact(&mut theirs).await?;
         if theirs[0] != VERSION {
             return Err(AdmissionError::Version(theirs[0]));
         }
         let (own_nonce, their_nonce) = (&hello[1..], &theirs[1..]);
-        let ours = statement(role, &self.own, &peer, own_nonce, their_nonce);
-        let expected = statement(role.other(), &peer, &self.own, their_nonce, own_nonce);
+        let ours = transcript(role, &self.own, &peer, own_nonce, their_nonce);
+        let expected = transcript(role.other(), &peer, &self.own, their_nonce, own_nonce);
         match role {
             Role::Dialer => {
                 io.write_all(&self.prove(&ours)?).await?;
                 io.flush().await?;
-                let mut answer = [0; 1 + MOST * PROOF];
-                io.read_exact(&mut answer).await?;
-                if answer[0] != ADMITTED {
-                    return Err(AdmissionError::Refused);
+                let mut response = [0; 1 + SECRETS_MAX * PROOF_BYTES];
+                io.read_exact(&mut response).await?;
+                if response[0] != ADMITTED {
+                    return Err(AdmissionError::Rejected);
                 }
-                self.verify(&expected, &answer[1..])
+                self.verify(&expected, &response[1..])
             }
             Role::Listener => {
-                let mut proofs = [0; MOST * PROOF];
+                let mut proofs = [0; SECRETS_MAX * PROOF_BYTES];
                 io.read_exact(&mut proofs).await?;
                 let verdict = self.verify(&expected, &proofs);
-                let mut answer = [0; 1 + MOST * PROOF];
-                answer[0] = REFUSED;
+                let mut response = [0; 1 + SECRETS_MAX * PROOF_BYTES];
+                response[0] = REJECTED;
                 if verdict.is_ok() {
-                    answer[0] = ADMITTED;
-                    answer[1..].copy_from_slice(&self.prove(&ours)?);
+                    response[0] = ADMITTED;
+                    response[1..].copy_from_slice(&self.prove(&ours)?);
                 }
-                io.write_all(&answer).await?;
+                io.write_all(&response).await?;
                 io.flush().await?;
                 verdict
             }
         }
     }
 
-    fn prove(&self, statement: &[u8]) -> io::Result<[u8; MOST * PROOF]> {
-        let mut out = [0; MOST * PROOF];
+    fn prove(&self, transcript: &[u8]) -> io::Result<[u8; SECRETS_MAX * PROOF_BYTES]> {
+        let mut out = [0; SECRETS_MAX * PROOF_BYTES];
         getrandom::fill(&mut out).map_err(io::Error::other)?;
-        for (key, place) in self.keys.iter().zip(out.chunks_exact_mut(PROOF)) {
-            place.copy_from_slice(hmac::sign(key, statement).as_ref());
+        for (key, proof) in self.keys.iter().zip(out.chunks_exact_mut(PROOF_BYTES)) {
+            proof.copy_from_slice(hmac::sign(key, transcript).as_ref());
         }
         Ok(out)
     }
 
     /// `hmac::verify` compares in constant time.
-    fn verify(&self, statement: &[u8], proofs: &[u8]) -> Result<(), AdmissionError> {
-        let known = proofs.chunks_exact(PROOF).any(|proof| {
+    fn verify(&self, transcript: &[u8], proofs: &[u8]) -> Result<(), AdmissionError> {
+        let known = proofs.chunks_exact(PROOF_BYTES).any(|proof| {
             self.keys
                 .iter()
-                .any(|key| hmac::verify(key, statement, proof).is_ok())
+                .any(|key| hmac::verify(key, transcript, proof).is_ok())
         });
         if known {
             Ok(())
@@ -187,8 +186,8 @@ impl Admission {
     }
 }
 
-/// What a proof is about. Every part has one length or is preceded by it.
-fn statement(role: Role, own: &PeerId, other: &PeerId, own_nonce: &[u8], nonce: &[u8]) -> Vec<u8> {
+/// The message that a proof signs. Every part has a fixed length or a length prefix.
+fn transcript(role: Role, own: &PeerId, other: &PeerId, own_nonce: &[u8], nonce: &[u8]) -> Vec<u8> {
     let mut out = DOMAIN.to_vec();
     out.push(role.byte());
     for peer in [own, other] {

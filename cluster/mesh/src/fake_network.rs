@@ -1,8 +1,7 @@
-//! Links between nodes of one process, for the tests of everything that speaks over the
-//! mesh: the handlers are real, and calls fail in every way in which the mesh lets them.
+//! An in-process network for testing users of the mesh. It calls real handlers, and can inject every failure of a real
+//! call.
 //!
-//! Tests of other crates can take in this file by its path: the mesh's types come from
-//! whichever module it is part of.
+//! Other crates include this file with `#[path]`, so it imports the mesh's types from its parent module.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,40 +23,42 @@ pub struct Packet {
     pub body: Bytes,
 }
 
-/// What becomes of a call.
+/// The injected outcome of a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[allow(dead_code, reason = "each crate's tests meet some of them")]
+// RENAME Fate Delivery
 pub enum Fate {
-    /// It is handled and answered.
+    /// The call succeeds.
     Arrives,
     /// There is no link.
     NotSent,
-    /// The peer takes no more calls.
+    /// The peer has too many calls in flight.
     Busy,
-    /// It is over the lane's limit.
+    /// The request exceeds the lane's size limit.
     TooLarge,
     /// The peer does not know this request.
     Declined,
-    /// The link breaks before the request is seen, and the caller learns it.
+    /// The link breaks before the request arrives, and the call fails at once.
     Lost,
     /// The request is handled, then the link breaks.
+    // RENAME Unanswered ResponseLost
     Unanswered,
-    /// The request is handled, and its answer comes too late.
+    /// The request is handled, but its response misses the deadline.
     Late,
-    /// The request is lost, and nobody is told.
+    /// The request is dropped, and the call times out.
     Silent,
     /// A byte near the end of the request changes.
     Damaged,
 }
 
-/// Who answers on a node.
-type Served = BTreeMap<Service, Arc<dyn Handler>>;
+/// The handlers of one node.
+type NodeHandlers = BTreeMap<Service, Arc<dyn Handler>>;
 type Rule = Box<dyn FnMut(&Packet) -> Fate + Send>;
 
 /// All nodes and the links between them.
 #[derive(Default)]
 pub struct FakeNetwork {
-    handlers: Mutex<BTreeMap<NodeId, Served>>,
+    handlers: Mutex<BTreeMap<NodeId, NodeHandlers>>,
     stopped: Mutex<BTreeSet<NodeId>>,
     cut: Mutex<BTreeSet<(NodeId, NodeId)>>,
     rule: Mutex<Option<Rule>>,
@@ -65,23 +66,23 @@ pub struct FakeNetwork {
 
 #[allow(dead_code, reason = "each crate's tests need some of it")]
 impl FakeNetwork {
-    /// Answers calls of a service on a node, which is there from now on.
+    /// Registers a node's handler for a service, and marks the node as running.
     pub fn serve(&self, node: NodeId, service: Service, handler: Arc<dyn Handler>) {
         self.stopped.lock().remove(&node);
         let mut handlers = self.handlers.lock();
         handlers.entry(node).or_default().insert(service, handler);
     }
-    /// The node is gone: it neither answers nor calls any more.
+    /// Stops a node, which then neither handles nor makes calls.
     pub fn stop(&self, node: NodeId) {
         self.stopped.lock().insert(node);
         self.handlers.lock().remove(&node);
     }
-    /// The nodes but this one.
+    /// All running nodes except `node`.
     pub fn others(&self, node: NodeId) -> Vec<NodeId> {
         let handlers = self.handlers.lock();
         handlers.keys().copied().filter(|n| *n != node).collect()
     }
-    /// Nothing gets from `from` to `to` any more, and nobody is told.
+    /// Silently drops all traffic from `from` to `to`.
     pub fn cut(&self, from: NodeId, to: NodeId) {
         self.cut.lock().insert((from, to));
     }
@@ -92,15 +93,16 @@ impl FakeNetwork {
             self.cut(other, node);
         }
     }
-    /// Takes all cuts back.
+    /// Removes all partitions.
     pub fn heal(&self) {
         self.cut.lock().clear();
     }
-    /// Every call is asked about from now on.
+    /// Installs a rule that decides the outcome of every call.
     pub fn rule(&self, rule: impl FnMut(&Packet) -> Fate + Send + 'static) {
         *self.rule.lock() = Some(Box::new(rule));
     }
-    /// Every call arrives again.
+    /// Removes the rule.
+    // RENAME no_rule clear_rule
     pub fn no_rule(&self) {
         *self.rule.lock() = None;
     }
@@ -109,7 +111,7 @@ impl FakeNetwork {
         self.cut.lock().contains(&(from, to))
     }
 
-    /// As `Mesh::call`, from any node.
+    /// Like `Mesh::call`, with an explicit caller.
     pub async fn call(
         self: Arc<Self>,
         (from, to): (NodeId, NodeId),
@@ -139,7 +141,7 @@ impl FakeNetwork {
                 return Err(CallError::Declined { node: to, why });
             }
             Fate::Lost => return Err(CallError::Lost(to)),
-            Fate::Silent => return silence(to, deadline).await,
+            Fate::Silent => return time_out(to, deadline).await,
             Fate::Damaged => {
                 let mut bytes = packet.body.to_vec();
                 let end = bytes.len() - 5;
@@ -152,7 +154,7 @@ impl FakeNetwork {
             return Err(CallError::NotSent(to));
         }
         if self.is_cut(from, to) {
-            return silence(to, deadline).await;
+            return time_out(to, deadline).await;
         }
         let handler = match self.handlers.lock().get(&to) {
             Some(served) => served.get(&service).cloned(),
@@ -163,26 +165,30 @@ impl FakeNetwork {
             deadline,
             body: packet.body,
         };
-        // As the mesh does: a handler runs on its own, and stops with its caller.
-        let answer = handler.ok_or(CallError::Busy(to))?.call(incoming);
-        let answer = tokio::time::timeout_at(deadline.into(), answer).await;
-        let answer = answer.map_err(|_| CallError::Deadline(to))?;
+        // As in the real mesh, the handler is cancelled together with its caller.
+        let response = handler.ok_or(CallError::Busy(to))?.call(incoming);
+        let response = tokio::time::timeout_at(deadline.into(), response).await;
+        let response = response.map_err(|_| CallError::Deadline(to))?;
         match fate {
             Fate::Unanswered => return Err(CallError::Lost(to)),
             Fate::Late => return Err(CallError::Deadline(to)),
             _ => {}
         }
-        // A node that was stopped meanwhile answers nobody.
+        // A node that was stopped meanwhile sends no response.
         if self.is_cut(to, from) || self.stopped.lock().contains(&to) {
-            return silence(to, deadline.min(Instant::now() + Duration::from_secs(2))).await;
+            return time_out(to, deadline.min(Instant::now() + Duration::from_secs(2))).await;
         }
-        let answer = answer.map_err(|Declined(why)| CallError::Declined { node: to, why })?;
-        assert!(answer.len() <= lane.frame_max(), "{} bytes", answer.len());
-        Ok(answer)
+        let response = response.map_err(|Declined(why)| CallError::Declined { node: to, why })?;
+        assert!(
+            response.len() <= lane.frame_max(),
+            "{} bytes",
+            response.len()
+        );
+        Ok(response)
     }
 }
 
-async fn silence(to: NodeId, deadline: Instant) -> Result<Bytes, CallError> {
+async fn time_out(to: NodeId, deadline: Instant) -> Result<Bytes, CallError> {
     tokio::time::sleep_until(deadline.into()).await;
     Err(CallError::Deadline(to))
 }

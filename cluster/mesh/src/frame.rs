@@ -1,8 +1,7 @@
 //! Reads frames off a stream.
 //!
-//! A length is checked against the lane's limit before anything is done with
-//! it, and even a permitted one allocates nothing: the buffer grows with the
-//! bytes that have arrived.
+//! A frame's length is checked against the lane's limit first. Even a valid length allocates nothing: the buffer grows
+//! as bytes arrive.
 
 use std::io;
 
@@ -11,11 +10,11 @@ use futures::{AsyncRead, AsyncReadExt};
 use orama_proto::frame::{self, Head, PREFIX};
 use orama_proto::record::RecordError;
 
-/// Bytes asked of the stream at once: at least, and at most once they keep coming.
+/// The range of the read size, which adapts to the traffic.
 const CHUNK_MIN: usize = 2 << 10;
 const CHUNK_MAX: usize = 64 << 10;
 
-/// The stream cannot be read on.
+/// Why no more frames can be read from a stream.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum FrameError {
     #[error("the stream ended")]
@@ -31,11 +30,11 @@ pub(super) enum FrameError {
 }
 
 impl FrameError {
-    /// Whether the peer broke the rules, in contrast to the network.
+    /// Whether this is a protocol violation by the peer, rather than a network failure.
     pub(super) fn is_violation(&self) -> bool {
         !matches!(self, Self::End | Self::Io(_))
     }
-    /// The error as a label of metrics.
+    /// The metric label for this error.
     pub(super) fn label(&self) -> &'static str {
         match self {
             Self::End => "closed",
@@ -53,7 +52,7 @@ pub(super) struct Frame {
     pub(super) body: Bytes,
 }
 
-/// Cuts a stream of bytes into frames.
+/// Splits a byte stream into frames.
 #[derive(Debug)]
 pub(super) struct Decoder {
     limit: usize,
@@ -61,7 +60,7 @@ pub(super) struct Decoder {
 }
 
 impl Decoder {
-    /// For bodies up to `body_max`.
+    /// Creates a decoder that accepts bodies of up to `body_max` bytes.
     pub(super) fn new(body_max: usize) -> Self {
         Self {
             limit: body_max + frame::HEAD_MAX,
@@ -69,7 +68,7 @@ impl Decoder {
         }
     }
 
-    /// The next whole frame of what was put in.
+    /// Takes the next complete frame from the buffer.
     pub(super) fn next(&mut self) -> Result<Option<Frame>, FrameError> {
         let Some(prefix) = self.buffer.first_chunk::<PREFIX>() else {
             return Ok(None);
@@ -118,32 +117,32 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
     }
 
-    /// A frame that is here already.
+    /// Takes the next buffered frame without reading.
     pub(super) fn ready(&mut self) -> Result<Option<Frame>, FrameError> {
         self.decoder.next()
     }
 
-    /// Waits for bytes and answers how many came. Not to be cancelled and called again.
+    /// Reads more bytes and returns their count. Not cancel-safe.
     pub(super) async fn fill(&mut self) -> Result<usize, FrameError> {
         let buffer = &mut self.decoder.buffer;
-        let had = buffer.len();
-        buffer.resize(had + self.chunk, 0);
-        let read = self.stream.read(&mut buffer[had..]).await;
-        let got = *read.as_ref().unwrap_or(&0);
-        buffer.truncate(had + got);
+        let old_len = buffer.len();
+        buffer.resize(old_len + self.chunk, 0);
+        let read = self.stream.read(&mut buffer[old_len..]).await;
+        let count = *read.as_ref().unwrap_or(&0);
+        buffer.truncate(old_len + count);
         match read {
             Ok(0) => return Err(FrameError::End),
             Ok(_) => {}
             Err(e) => return Err(FrameError::Io(e)),
         }
-        self.chunk = if got == self.chunk {
+        self.chunk = if count == self.chunk {
             (self.chunk * 2).min(CHUNK_MAX)
-        } else if got < self.chunk / 4 {
+        } else if count < self.chunk / 4 {
             (self.chunk / 2).max(CHUNK_MIN)
         } else {
             self.chunk
         };
-        Ok(got)
+        Ok(count)
     }
 }
 
@@ -198,13 +197,15 @@ mod tests {
         bytes
     }
 
-    /// Feeds bytes in pieces; stops at the first error.
-    fn decode(bytes: &[u8], pieces: &[usize]) -> (Vec<Frame>, Option<FrameError>) {
+    /// Feeds the bytes to a decoder in chunks, and stops at the first error.
+    fn decode(bytes: &[u8], chunk_sizes: &[usize]) -> (Vec<Frame>, Option<FrameError>) {
         let mut decoder = Decoder::new(LIMIT);
         let (mut frames, mut rest) = (Vec::new(), bytes);
-        let mut pieces = pieces.iter().cycle();
+        let mut chunk_sizes = chunk_sizes.iter().cycle();
         while !rest.is_empty() {
-            let take = pieces.next().map_or(rest.len(), |n| *n.min(&rest.len()));
+            let take = chunk_sizes
+                .next()
+                .map_or(rest.len(), |n| *n.min(&rest.len()));
             decoder.put(&rest[..take]);
             rest = &rest[take..];
             loop {
@@ -214,14 +215,14 @@ mod tests {
                     Err(error) => return (frames, Some(error)),
                 }
             }
-            // Never more than what came, and a frame that is not whole yet.
+            // The buffer holds at most one incomplete frame.
             assert!(decoder.buffer.len() <= PREFIX + LIMIT + HEAD_MAX);
         }
         (frames, None)
     }
 
     #[test]
-    fn a_claimed_length_costs_nothing() {
+    fn length_prefix_causes_no_allocation() {
         let mut decoder = Decoder::new(24 << 20);
         decoder.put(&(24u32 << 20).to_le_bytes());
         decoder.put(&[1; 10]);
@@ -237,19 +238,19 @@ mod tests {
 
     proptest! {
         #[test]
-        fn frames_come_back_however_they_are_cut(
+        fn frames_round_trip_with_any_chunking(
             frames in frames(),
-            pieces in proptest::collection::vec(1usize..300, 1..20),
+            chunk_sizes in proptest::collection::vec(1usize..300, 1..20),
         ) {
-            let (back, error) = decode(&encode(&frames), &pieces);
+            let (decoded, error) = decode(&encode(&frames), &chunk_sizes);
             prop_assert!(error.is_none());
-            prop_assert_eq!(back, frames);
+            prop_assert_eq!(decoded, frames);
         }
 
         #[test]
-        fn damaged_frames_are_refused_or_decoded(
+        fn corrupt_frames_never_exceed_the_size_limit(
             frames in frames(),
-            pieces in proptest::collection::vec(1usize..300, 1..20),
+            chunk_sizes in proptest::collection::vec(1usize..300, 1..20),
             damage in proptest::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..6),
         ) {
             let mut bytes = encode(&frames);
@@ -257,35 +258,35 @@ mod tests {
                 let at = at.index(bytes.len());
                 bytes[at] = byte;
             }
-            for frame in decode(&bytes, &pieces).0 {
+            for frame in decode(&bytes, &chunk_sizes).0 {
                 prop_assert!(frame.body.len() <= LIMIT);
             }
         }
 
         #[test]
-        fn any_bytes_are_refused_or_decoded(
+        fn decoding_arbitrary_bytes_does_not_panic(
             bytes: Vec<u8>,
-            pieces in proptest::collection::vec(1usize..30, 1..20),
+            chunk_sizes in proptest::collection::vec(1usize..30, 1..20),
         ) {
-            decode(&bytes, &pieces);
+            decode(&bytes, &chunk_sizes);
         }
 
         #[test]
-        fn a_stream_is_read_as_it_comes(frames in frames()) {
+        fn reader_returns_all_frames_until_the_stream_ends(frames in frames()) {
             let bytes = encode(&frames);
             futures::executor::block_on(async {
                 let mut reader = FrameReader::new(&bytes[..], LIMIT);
-                let mut back = Vec::new();
+                let mut decoded = Vec::new();
                 let end = loop {
                     while let Some(frame) = reader.ready().unwrap() {
-                        back.push(frame);
+                        decoded.push(frame);
                     }
                     if let Err(end) = reader.fill().await {
                         break end;
                     }
                 };
                 assert!(matches!(end, FrameError::End));
-                assert_eq!(back, frames);
+                assert_eq!(decoded, frames);
             });
         }
     }

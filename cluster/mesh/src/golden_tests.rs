@@ -1,8 +1,8 @@
-//! What peers greet each other with stays what it is.
+//! Golden tests for control messages, probes and relay headers.
 
 use orama_proto::{ClusterId, NodeId, Timestamp};
 
-use super::hello::{Greeting, Hello};
+use super::hello::{ControlMessage, Hello};
 use super::link_health::Report;
 use super::relay::{Hop, decode, encode};
 use super::{LinkState, Service};
@@ -17,15 +17,15 @@ fn golden_greetings() {
         addresses: vec!["/ip4/127.0.0.1/tcp/1".into()],
         cluster: Some(ClusterId(0x1234)),
     };
-    let greetings = [
-        ("hello", Greeting::Hello(hello)),
-        ("ping", Greeting::Ping),
-        ("retire", Greeting::Retire),
+    let messages = [
+        ("hello", ControlMessage::Hello(hello)),
+        ("ping", ControlMessage::Ping),
+        ("retire", ControlMessage::Retire),
     ];
-    has_every_variant(greetings.iter().map(|(_, it)| it));
-    for (sample, greeting) in greetings {
-        golden.holds(sample, &greeting.encode().unwrap(), |bytes| {
-            Greeting::decode(bytes).unwrap().encode().unwrap()
+    has_every_variant(messages.iter().map(|(_, it)| it));
+    for (sample, message) in messages {
+        golden.holds(sample, &message.encode().unwrap(), |bytes| {
+            ControlMessage::decode(bytes).unwrap().encode().unwrap()
         });
     }
 }

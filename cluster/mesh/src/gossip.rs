@@ -9,23 +9,24 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::Mesh;
 
-/// The beginning of a frame, by which it is told from all others.
+/// The length of the frame prefix that serves as its unique message id.
 pub const ID_BYTES: usize = 33;
-/// Longest frame; gossipsub's limit of 64 KiB counts its wrapping too.
+/// The size limit of a frame. gossipsub's limit of 64 KiB includes its envelope.
 pub const GOSSIP_FRAME_MAX: usize = 60 << 10;
-/// Frames that may wait for the connection's task, and for whoever listens.
-const WAITING: usize = 256;
+/// The capacity of the command queue and of the queue of received frames.
+const QUEUE_LEN: usize = 256;
 
 /// A command for the swarm's task about gossip.
 pub(super) enum GossipCommand {
     Join(String),
     Leave(String),
-    /// Answered with whether any connection had room.
+    /// The reply is false if all send queues were full.
     Publish(String, Vec<u8>, oneshot::Sender<bool>),
 }
 
 /// A received frame.
 #[derive(Debug)]
+// RENAME Heard GossipFrame
 pub struct Heard {
     /// The peer that passed the frame on, which need not be the node that published it.
     pub from: NodeId,
@@ -34,36 +35,36 @@ pub struct Heard {
 }
 
 /// The side of the gossip channels that the mesh's handles use.
-pub(super) struct GossipEnds {
+pub(super) struct GossipHandle {
     commands: mpsc::Sender<GossipCommand>,
     /// The received frames, taken by their one reader.
-    heard: Mutex<Option<mpsc::Receiver<Heard>>>,
+    received: Mutex<Option<mpsc::Receiver<Heard>>>,
 }
 
 /// The side of the gossip channels that the swarm's task uses.
-pub(super) struct GossipWork {
+pub(super) struct GossipChannels {
     pub(super) commands: mpsc::Receiver<GossipCommand>,
-    pub(super) heard: mpsc::Sender<Heard>,
+    pub(super) received: mpsc::Sender<Heard>,
 }
 
-pub(super) fn ends() -> (GossipEnds, GossipWork) {
-    let (commands, asked) = mpsc::channel(WAITING);
-    let (heard, listened) = mpsc::channel(WAITING);
-    let ends = GossipEnds {
+pub(super) fn channels() -> (GossipHandle, GossipChannels) {
+    let (commands, command_receiver) = mpsc::channel(QUEUE_LEN);
+    let (received, frame_receiver) = mpsc::channel(QUEUE_LEN);
+    let handle = GossipHandle {
         commands,
-        heard: Mutex::new(Some(listened)),
+        received: Mutex::new(Some(frame_receiver)),
     };
-    let work = GossipWork {
-        commands: asked,
-        heard,
+    let work = GossipChannels {
+        commands: command_receiver,
+        received,
     };
-    (ends, work)
+    (handle, work)
 }
 
 impl Mesh {
     /// The received frames; `None` when they were taken already.
     pub fn listen_to_gossip(&self) -> Option<mpsc::Receiver<Heard>> {
-        self.shared.gossip.heard.lock().take()
+        self.shared.gossip.received.lock().take()
     }
     /// Subscribes to a topic.
     pub async fn join_gossip(&self, topic: String) {
@@ -73,23 +74,22 @@ impl Mesh {
     pub async fn leave_gossip(&self, topic: String) {
         self.gossip(GossipCommand::Leave(topic)).await;
     }
-    /// Sends a frame to whoever has joined the topic. Answers `false` when no connection had
-    /// room for it: then it is lost, and more would be too.
+    /// Publishes a frame to the topic's subscribers. Returns false if it was dropped because all send queues are full.
     pub async fn publish_gossip(&self, topic: String, frame: Vec<u8>) -> bool {
-        let (taken, answer) = oneshot::channel();
-        let publish = GossipCommand::Publish(topic, frame, taken);
+        let (reply, response) = oneshot::channel();
+        let publish = GossipCommand::Publish(topic, frame, reply);
         self.gossip(publish).await;
-        answer.await.unwrap_or(true)
+        response.await.unwrap_or(true)
     }
 
     async fn gossip(&self, command: GossipCommand) {
-        // Without the swarm there are no peers to hear it.
+        // This fails only after shutdown, when there are no peers.
         let _ = self.shared.gossip.commands.send(command).await;
     }
 }
 
-/// Does what was asked, in the swarm's task.
-pub(super) fn obey(behaviour: &mut libp2p::gossipsub::Behaviour, command: GossipCommand) {
+/// Executes a command in the swarm's task.
+pub(super) fn execute(behaviour: &mut libp2p::gossipsub::Behaviour, command: GossipCommand) {
     match command {
         GossipCommand::Join(topic) => {
             if let Err(error) = behaviour.subscribe(&IdentTopic::new(topic)) {
@@ -99,19 +99,19 @@ pub(super) fn obey(behaviour: &mut libp2p::gossipsub::Behaviour, command: Gossip
         GossipCommand::Leave(topic) => {
             behaviour.unsubscribe(&IdentTopic::new(topic));
         }
-        GossipCommand::Publish(topic, frame, taken) => {
-            let had_room = match behaviour.publish(IdentTopic::new(topic), frame) {
-                // Perhaps nobody listens.
+        GossipCommand::Publish(topic, frame, reply) => {
+            let was_queued = match behaviour.publish(IdentTopic::new(topic), frame) {
+                // A topic without subscribers is not an error.
                 Ok(_) | Err(PublishError::NoPeersSubscribedToTopic) => true,
-                // Those who miss it ask for it.
+                // Subscribers request the frames that they miss.
                 Err(PublishError::AllQueuesFull(_)) => false,
                 Err(error) => {
                     tracing::warn!(%error, "cannot publish a gossip frame");
                     true
                 }
             };
-            // Whoever asked may be gone.
-            let _ = taken.send(had_room);
+            // The caller may have stopped waiting.
+            let _ = reply.send(was_queued);
         }
     }
 }

@@ -7,25 +7,25 @@ use orama_proto::record::RecordError;
 use serde::{Deserialize, Serialize};
 
 const VERSION: u8 = 1;
-/// Longest name, version and address, bytes; most addresses.
+/// The size limit of a name, version or address.
 const TEXT_MAX: usize = 256;
 const ADDRESSES_MAX: usize = 16;
-/// Longest encoding of all that.
-const GREETING_MAX: usize = 8 << 10;
+/// The size limit of an encoded message.
+const MESSAGE_MAX: usize = 8 << 10;
 
-/// A message of the mesh to itself.
+/// A control message between the meshes of two nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Greeting {
-    /// Introduces the sender. The answer is empty.
+pub(super) enum ControlMessage {
+    /// Describes the sender. The response is empty.
     Hello(Hello),
     /// The liveness check of releases before 0.2.17, which have no probes. The response is empty.
     Ping,
-    /// Asks the peer to begin no more calls on this link, because there is a newer one. The answer
-    /// is one byte: 1 when no call of the peer is in flight on the link.
+    /// Tells the peer to start no more calls on this link, because there is a newer link. The response is one byte: 1
+    /// if the peer has no call in flight on the link.
     Retire,
 }
 
-/// A peer's introduction of itself.
+/// A node's description of itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Hello {
     pub(super) name: String,
@@ -35,10 +35,10 @@ pub(super) struct Hello {
 }
 
 fn config() -> impl bincode::config::Config {
-    bincode::config::standard().with_limit::<GREETING_MAX>()
+    bincode::config::standard().with_limit::<MESSAGE_MAX>()
 }
 
-impl Greeting {
+impl ControlMessage {
     pub(super) fn encode(&self) -> Result<Vec<u8>, RecordError> {
         let mut out = vec![VERSION];
         bincode::serde::encode_into_std_write(self, &mut out, config())
@@ -55,12 +55,12 @@ impl Greeting {
                 known: VERSION,
             });
         }
-        let (greeting, used) = bincode::serde::decode_from_slice(body, config())
+        let (message, used) = bincode::serde::decode_from_slice(body, config())
             .map_err(|e| RecordError::Decode(e.to_string()))?;
         if used < body.len() {
             return Err(RecordError::Trailing(body.len() - used));
         }
-        Ok(match greeting {
+        Ok(match message {
             Self::Hello(hello) => Self::Hello(hello.bounded()),
             other => other,
         })
@@ -68,7 +68,7 @@ impl Greeting {
 }
 
 impl Hello {
-    /// Cuts an introduction to its limits, before it is sent and after it was received.
+    /// Truncates the fields to their limits. Both the sender and the receiver do this.
     pub(super) fn bounded(mut self) -> Self {
         for text in [&mut self.name, &mut self.version] {
             text.retain(|c| !c.is_control());
@@ -95,15 +95,19 @@ mod tests {
     }
 
     #[test]
-    fn greetings_come_back() {
-        for greeting in [Greeting::Hello(hello()), Greeting::Ping, Greeting::Retire] {
-            let bytes = greeting.encode().unwrap();
-            assert_eq!(Greeting::decode(&bytes).unwrap(), greeting);
+    fn control_messages_round_trip() {
+        for message in [
+            ControlMessage::Hello(hello()),
+            ControlMessage::Ping,
+            ControlMessage::Retire,
+        ] {
+            let bytes = message.encode().unwrap();
+            assert_eq!(ControlMessage::decode(&bytes).unwrap(), message);
         }
     }
 
     #[test]
-    fn what_is_too_long_is_cut() {
+    fn oversized_hello_fields_are_truncated() {
         let long = Hello {
             name: "ä\n".repeat(1000),
             addresses: [
@@ -122,14 +126,14 @@ mod tests {
         };
         let largest = largest.bounded();
         assert_eq!(largest.addresses.len(), ADDRESSES_MAX);
-        assert!(Greeting::Hello(largest).encode().unwrap().len() < GREETING_MAX);
+        assert!(ControlMessage::Hello(largest).encode().unwrap().len() < MESSAGE_MAX);
     }
 
     proptest::proptest! {
         #[test]
-        fn any_bytes_are_refused_or_decoded(bytes: Vec<u8>) {
-            let _ = Greeting::decode(&bytes);
-            let _ = Greeting::decode(&[&[VERSION], &bytes[..]].concat());
+        fn decoding_arbitrary_bytes_does_not_panic(bytes: Vec<u8>) {
+            let _ = ControlMessage::decode(&bytes);
+            let _ = ControlMessage::decode(&[&[VERSION], &bytes[..]].concat());
         }
     }
 }

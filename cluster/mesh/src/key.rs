@@ -7,19 +7,18 @@ use libp2p::identity::Keypair;
 use orama_proto::NodeId;
 use zeroize::Zeroizing;
 
-/// The program's key on the mesh. Its public half is the node's identity.
-/// `Debug` never shows it.
+/// The node's private key, whose public key is its identity. `Debug` redacts it.
 #[derive(Clone)]
 pub struct NodeKey(Arc<Zeroizing<[u8; 32]>>);
 
 impl NodeKey {
-    /// A new one.
+    /// Generates a random key.
     pub fn generate() -> std::io::Result<Self> {
         let mut seed = Zeroizing::new([0; 32]);
         getrandom::fill(seed.as_mut_slice()).map_err(std::io::Error::other)?;
         Ok(Self::from_bytes(seed))
     }
-    /// From its 32 bytes (an Ed25519 seed).
+    /// Creates a key from an Ed25519 seed.
     pub fn from_bytes(seed: Zeroizing<[u8; 32]>) -> Self {
         Self(Arc::new(seed))
     }
@@ -36,7 +35,7 @@ impl NodeKey {
         let mut seed = Zeroizing::new(**self.0);
         match Keypair::ed25519_from_bytes(seed.as_mut_slice()) {
             Ok(pair) => pair,
-            // It refuses other lengths only, and 32 bytes are the right one.
+            // libp2p only rejects seeds that do not have 32 bytes.
             Err(_) => unreachable!("an Ed25519 seed has 32 bytes"),
         }
     }
@@ -48,7 +47,7 @@ impl std::fmt::Debug for NodeKey {
     }
 }
 
-/// The node behind a peer id.
+/// Derives the node id from a peer id.
 pub(super) fn node_of(peer: &PeerId) -> NodeId {
     let digest = ring::digest::digest(&ring::digest::SHA256, &peer.to_bytes());
     let mut first = [0; 8];
@@ -61,17 +60,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_identity_follows_from_the_key_alone() {
+    fn node_id_depends_only_on_the_key() {
         let key = NodeKey::from_bytes(Zeroizing::new([7; 32]));
         let again = NodeKey::from_bytes(Zeroizing::new(*key.expose()));
         assert_eq!(key.node_id(), again.node_id());
         assert_ne!(key.node_id(), NodeKey::generate().unwrap().node_id());
-        // Fixed for ever: a node that computed another id would be another member.
+        // The derivation must never change, because membership is recorded by node id.
         assert_eq!(key.node_id().to_string(), "f88ff96e561cd45e");
     }
 
     #[test]
-    fn debug_shows_nothing() {
+    fn debug_redacts_the_key() {
         let key = NodeKey::from_bytes(Zeroizing::new([0xab; 32]));
         assert_eq!(format!("{key:?}"), "NodeKey(..)");
     }

@@ -43,16 +43,16 @@ use orama_proto::{ClusterId, NodeId};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::timeout_at;
 
-use link::End;
+use link::CloseReason;
 use link_health::Route;
 use metrics::Metrics;
 use redial::Redialler;
 use shared::Shared;
 use transport::{Command, Driver};
 
-/// What [`Mesh::find`] says of an address that is this node's own.
+/// The error message of [`Mesh::find`] for this node's own address.
 pub const ITSELF: &str = "the address points at this node itself";
-/// What [`Mesh::find`] says when a node of another cluster is there.
+/// The error message of [`Mesh::find`] for a node of another cluster.
 pub const FOREIGN: &str = "the peer belongs to another cluster";
 
 pub use key::NodeKey;
@@ -62,8 +62,8 @@ pub use types::{
     BoxFuture, CallError, Declined, Handler, Incoming, Lane, MeshError, MeshOptions, Peer, Service,
 };
 
-/// Commands that may wait for the swarm's task.
-const COMMANDS: usize = 256;
+/// The capacity of the swarm task's command queue.
+const COMMAND_QUEUE_LEN: usize = 256;
 /// Each cause is logged at most this often, so that outsiders cannot flood the log.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -74,13 +74,13 @@ pub struct Mesh {
 }
 
 impl Mesh {
-    /// Listens, and answers when every address is bound.
+    /// Starts the mesh, and returns once every listen address is bound.
     pub async fn start(
         options: MeshOptions,
         registry: &prometheus::Registry,
     ) -> Result<Self, MeshError> {
-        let listen = parsed(&options.listen, addresses::parse_listen)?;
-        let advertise = parsed(&options.advertise, addresses::parse)?;
+        let listen = parse_all(&options.listen, addresses::parse_listen)?;
+        let advertise = parse_all(&options.advertise, addresses::parse)?;
         let metrics = Metrics::register(registry)?;
         let pair = options.key.pair();
         let swarm = transport::build(&pair, &options.secrets, &metrics).map_err(|e| {
@@ -89,8 +89,8 @@ impl Mesh {
                 problem: format!("the node's key cannot be used: {e}"),
             }
         })?;
-        let (commands, received) = mpsc::channel(COMMANDS);
-        let (gossip, gossip_work) = gossip::ends();
+        let (commands, received) = mpsc::channel(COMMAND_QUEUE_LEN);
+        let (gossip, gossip_channels) = gossip::channels();
         let shared = Arc::new(Shared::new(
             options.key.node_id(),
             options.name,
@@ -100,7 +100,7 @@ impl Mesh {
             gossip,
             metrics,
         ));
-        let mut driver = Driver::new(swarm, Arc::clone(&shared), received, gossip_work);
+        let mut driver = Driver::new(swarm, Arc::clone(&shared), received, gossip_channels);
         driver.listen(&listen).await?;
         tokio::spawn(driver.run());
         tokio::spawn(link_health::monitor(Arc::clone(&shared)));
@@ -113,7 +113,7 @@ impl Mesh {
     pub fn name(&self) -> &str {
         &self.shared.name
     }
-    /// The addresses told to peers, with the ports that were picked.
+    /// The advertised addresses, with the ports that were actually bound.
     pub fn addresses(&self) -> Vec<String> {
         self.shared.addresses()
     }
@@ -127,8 +127,9 @@ impl Mesh {
     pub fn serve(&self, service: Service, handler: Arc<dyn Handler>) {
         self.shared.serve(service, handler);
     }
-    /// Keeps a link to this node: dials the addresses, again after a break, with backoff.
-    /// Known addresses are replaced; what a peer says about itself is tried too.
+    /// Stays connected to a node, redialling with backoff. These addresses replace earlier ones, and the addresses that
+    /// the peer advertises are tried too.
+    // RENAME keep keep_connected
     pub fn keep(&self, node: NodeId, addresses: &[String]) {
         if node == self.shared.id || self.shared.is_closed() {
             return;
@@ -142,8 +143,8 @@ impl Mesh {
                 }
             }
         }
-        let mut kept = self.shared.kept.lock();
-        if let Some(redialler) = kept.get(&node) {
+        let mut rediallers = self.shared.rediallers.lock();
+        if let Some(redialler) = rediallers.get(&node) {
             redialler.update(usable);
             return;
         }
@@ -151,34 +152,33 @@ impl Mesh {
         if let Some(peer) = self.shared.links.peer(node) {
             redialler.learn(&peer.addresses);
         }
-        kept.insert(node, redialler);
+        rediallers.insert(node, redialler);
     }
-    /// Stops keeping a link and closes it.
+    /// Stops redialling a node and closes its links.
     pub fn forget(&self, node: NodeId) {
-        let redialler = self.shared.kept.lock().remove(&node);
+        let redialler = self.shared.rediallers.lock().remove(&node);
         drop(redialler);
-        for link in self.shared.links.of(Some(node)) {
-            link.end(End::forgotten());
+        for link in self.shared.links.connections(Some(node)) {
+            link.end(CloseReason::forgotten());
         }
     }
-    /// A node says that it stops: its links will end, and nothing is wrong with that.
+    /// Records that a node has announced its shutdown, so that its disconnect is not treated as a failure.
     pub fn expect_disconnect(&self, node: NodeId) {
-        for link in self.shared.links.of(Some(node)) {
-            link.condemn(End::stopping());
+        for link in self.shared.links.connections(Some(node)) {
+            link.set_close_reason(CloseReason::stopping());
         }
     }
     /// Whether a call from or to the node is in flight, on any link.
     pub fn is_busy(&self, node: NodeId) -> bool {
-        let links = self.shared.links.of(Some(node));
+        let links = self.shared.links.connections(Some(node));
         links.iter().any(|link| link.is_in_use())
     }
-    /// Tries an address whose node is not known yet. Answers who is there once it
-    /// is admitted and introduced. An address of this very node is an error.
+    /// Dials an address whose node is unknown, and returns the peer after the handshake.
     ///
     /// # Errors
     /// The connection was refused or failed, the secret is wrong, or the address is this node's own.
     pub async fn find(&self, address: SocketAddr, deadline: Instant) -> Result<Peer, String> {
-        let found = redial::find(&self.shared, addresses::of_socket(address));
+        let found = redial::find(&self.shared, addresses::from_socket_addr(address));
         let node = timeout_at(deadline.into(), found)
             .await
             .map_err(|_| format!("{address} did not respond in time"))??;
@@ -187,7 +187,7 @@ impl Mesh {
             .peer(node)
             .ok_or_else(|| format!("the link to {address} broke"))
     }
-    /// Peers with a link of their own now, by id.
+    /// The directly connected peers, ordered by id.
     pub fn peers(&self) -> Vec<Peer> {
         self.shared.links.peers()
     }
@@ -279,9 +279,9 @@ impl Mesh {
     /// Closes every link and stops listening.
     pub async fn shutdown(&self) {
         self.shared.close();
-        self.shared.kept.lock().clear();
-        for link in self.shared.links.of(None) {
-            link.end(End::shutdown());
+        self.shared.rediallers.lock().clear();
+        for link in self.shared.links.connections(None) {
+            link.end(CloseReason::shutdown());
         }
         let (done, closed) = oneshot::channel();
         if self
@@ -296,7 +296,7 @@ impl Mesh {
     }
 }
 
-fn parsed(
+fn parse_all(
     texts: &[String],
     parse: impl Fn(&str) -> Result<Multiaddr, String>,
 ) -> Result<Vec<Multiaddr>, MeshError> {

@@ -22,17 +22,17 @@ use super::{CallError, Lane, Peer, Service};
 
 /// Why a link ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct End {
-    /// The reason as a label of metrics.
+pub(super) struct CloseReason {
+    /// The metric label.
     pub(super) reason: &'static str,
-    /// The reason as a text for the log.
+    /// The message for the log.
     pub(super) text: String,
     /// Whether the link was ended on purpose.
-    pub(super) wanted: bool,
+    pub(super) intentional: bool,
 }
 
-impl End {
-    /// Every reason; those of frames are [`FrameError`](super::frame::FrameError)'s labels.
+impl CloseReason {
+    /// All reason labels, including the labels of [`FrameError`](super::frame::FrameError).
     pub(super) const REASONS: [&str; 17] = [
         "broken",
         "closed",
@@ -53,83 +53,83 @@ impl End {
         "frame_unexpected",
     ];
 
-    pub(super) fn wrong(reason: &'static str, text: impl Into<String>) -> Self {
+    pub(super) fn failure(reason: &'static str, text: impl Into<String>) -> Self {
         Self {
             reason,
             text: text.into(),
-            wanted: false,
+            intentional: false,
         }
     }
-    fn wanted(reason: &'static str, text: &str) -> Self {
+    fn intentional(reason: &'static str, text: &str) -> Self {
         Self {
-            wanted: true,
-            ..Self::wrong(reason, text)
+            intentional: true,
+            ..Self::failure(reason, text)
         }
     }
     pub(super) fn broken(text: String) -> Self {
-        Self::wrong("broken", text)
+        Self::failure("broken", text)
     }
     /// A stream cannot be written to.
     pub(super) fn unwritable(error: &std::io::Error) -> Self {
         match error.kind() {
-            std::io::ErrorKind::TimedOut => Self::wrong("stalled", error.to_string()),
+            std::io::ErrorKind::TimedOut => Self::failure("stalled", error.to_string()),
             _ => Self::broken(error.to_string()),
         }
     }
     pub(super) fn closed() -> Self {
-        Self::wrong("closed", "the connection was closed")
+        Self::failure("closed", "the connection was closed")
     }
-    /// The peer said that it stops.
+    /// The peer has announced its shutdown.
     pub(super) fn stopping() -> Self {
-        Self::wanted("stopping", "the peer is shutting down")
+        Self::intentional("stopping", "the peer is shutting down")
     }
     pub(super) fn silent() -> Self {
-        Self::wrong("silent", "the peer does not respond")
+        Self::failure("silent", "the peer does not respond")
     }
     pub(super) fn surplus() -> Self {
-        Self::wanted("surplus", "there is a newer link")
+        Self::intentional("surplus", "there is a newer link")
     }
     pub(super) fn forgotten() -> Self {
-        Self::wanted("forgotten", "the node is no longer needed")
+        Self::intentional("forgotten", "the node is no longer needed")
     }
     pub(super) fn shutdown() -> Self {
-        Self::wanted("shutdown", "this node is shutting down")
+        Self::intentional("shutdown", "this node is shutting down")
     }
 }
 
 #[derive(Debug, Clone)]
 enum State {
-    Introducing,
-    Introduced,
-    Ended(End),
+    Handshaking,
+    Established,
+    Ended(CloseReason),
 }
 
 /// A connection and its lanes.
 pub(super) struct Link {
-    /// The place of the connection in the order of all.
+    /// The connection's sequence number. Newer connections have higher numbers.
     pub(super) order: u64,
     pub(super) connection: ConnectionId,
     pub(super) node: NodeId,
     pub(super) address: Multiaddr,
     clients: [Client; 4],
     servers: [Arc<Server>; 4],
-    progress: Mutex<Progress>,
+    progress: Mutex<Handshake>,
     state: watch::Sender<State>,
     /// Counts the reads from the peer.
-    heard: AtomicU64,
+    read_count: AtomicU64,
     retired: AtomicBool,
     /// When the probe that is in flight was sent.
     probe: Mutex<Option<Instant>>,
     has_passed_probe: AtomicBool,
-    /// Why it is going to end: counts more than who closes it first.
-    verdict: Mutex<Option<End>>,
+    /// The reason for an upcoming close. It takes precedence, whichever side closes the link first.
+    pending_close: Mutex<Option<CloseReason>>,
 }
 
-/// The steps of an introduction that are done.
+/// The completed steps of the handshake.
 #[derive(Default)]
-pub(super) struct Progress {
+pub(super) struct Handshake {
     pub(super) hello: Option<Arc<Hello>>,
-    pub(super) greeted: bool,
+    pub(super) hello_acknowledged: bool,
     pub(super) opened: [bool; 4],
     done: bool,
 }
@@ -150,12 +150,12 @@ impl Link {
             clients: Lane::ALL.map(|lane| Client::new(lane, metrics.lane(lane).clone())),
             servers: Lane::ALL.map(|lane| Arc::new(Server::new(lane, metrics))),
             progress: Mutex::default(),
-            state: watch::Sender::new(State::Introducing),
-            heard: AtomicU64::new(0),
+            state: watch::Sender::new(State::Handshaking),
+            read_count: AtomicU64::new(0),
             retired: AtomicBool::new(false),
             probe: Mutex::default(),
             has_passed_probe: AtomicBool::new(false),
-            verdict: Mutex::default(),
+            pending_close: Mutex::default(),
         })
     }
 
@@ -185,25 +185,25 @@ impl Link {
         })
     }
 
-    /// Notes a step of the introduction; after the last one calls may use the link.
-    pub(super) fn advance(self: &Arc<Self>, shared: &Shared, step: impl FnOnce(&mut Progress)) {
-        let introduced = {
+    /// Records a step of the handshake. After the last step, calls may use the link.
+    pub(super) fn advance(self: &Arc<Self>, shared: &Shared, step: impl FnOnce(&mut Handshake)) {
+        let established = {
             let mut progress = self.progress.lock();
             step(&mut progress);
             let complete = progress.hello.is_some()
-                && progress.greeted
+                && progress.hello_acknowledged
                 && progress.opened.iter().all(|opened| *opened);
             complete && !std::mem::replace(&mut progress.done, true)
         };
-        if introduced {
-            // First the table: who waits for the state looks there next.
-            shared.links.introduce(Arc::clone(self));
+        if established {
+            // Update the table first, because tasks that wait for the state look the link up next.
+            shared.links.mark_established(Arc::clone(self));
             self.state.send_if_modified(|state| {
-                let introducing = matches!(state, State::Introducing);
-                if introducing {
-                    *state = State::Introduced;
+                let is_handshaking = matches!(state, State::Handshaking);
+                if is_handshaking {
+                    *state = State::Established;
                 }
-                introducing
+                is_handshaking
             });
             if let Some(peer) = self.peer() {
                 tracing::info!(node = %self.node, name = peer.name, address = %self.address, "connected to a node");
@@ -211,8 +211,8 @@ impl Link {
         }
     }
 
-    /// Whether the peer has said who it is.
-    pub(super) fn knows_peer(&self) -> bool {
+    /// Whether the peer has sent its hello.
+    pub(super) fn has_peer_hello(&self) -> bool {
         self.progress.lock().hello.is_some()
     }
 
@@ -232,32 +232,32 @@ impl Link {
         })
     }
 
-    pub(super) fn is_introduced(&self) -> bool {
-        matches!(*self.state.borrow(), State::Introduced)
+    pub(super) fn is_established(&self) -> bool {
+        matches!(*self.state.borrow(), State::Established)
     }
 
-    /// Waits for the introduction.
-    pub(super) async fn introduced(&self) -> Result<(), End> {
+    /// Waits for the handshake to complete.
+    pub(super) async fn established(&self) -> Result<(), CloseReason> {
         let mut state = self.state.subscribe();
         let reached = state
-            .wait_for(|state| !matches!(state, State::Introducing))
+            .wait_for(|state| !matches!(state, State::Handshaking))
             .await;
         match reached.as_deref() {
             Ok(State::Ended(end)) => Err(end.clone()),
             Ok(_) => Ok(()),
             // The sender is in `self`.
-            Err(_) => Err(End::closed()),
+            Err(_) => Err(CloseReason::closed()),
         }
     }
 
-    /// The link must end, in a moment, and this is why.
-    pub(super) fn condemn(&self, why: End) {
-        self.verdict.lock().get_or_insert(why);
+    /// Records the reason for an upcoming close.
+    pub(super) fn set_close_reason(&self, why: CloseReason) {
+        self.pending_close.lock().get_or_insert(why);
     }
 
-    /// Ends the link: its calls end at once, its task clears away.
-    pub(super) fn end(&self, end: End) {
-        let end = self.verdict.lock().take().unwrap_or(end);
+    /// Closes the link. Its calls fail at once, and its task cleans up.
+    pub(super) fn end(&self, end: CloseReason) {
+        let end = self.pending_close.lock().take().unwrap_or(end);
         let ended = self.state.send_if_modified(|state| {
             let alive = !matches!(state, State::Ended(_));
             if alive {
@@ -279,7 +279,7 @@ impl Link {
         matches!(*self.state.borrow(), State::Ended(_))
     }
 
-    pub(super) async fn ended(&self) -> End {
+    pub(super) async fn ended(&self) -> CloseReason {
         let mut state = self.state.subscribe();
         match state
             .wait_for(|state| matches!(state, State::Ended(_)))
@@ -287,11 +287,11 @@ impl Link {
             .as_deref()
         {
             Ok(State::Ended(end)) => end.clone(),
-            _ => End::closed(),
+            _ => CloseReason::closed(),
         }
     }
 
-    /// Begins no more calls, if there is another link.
+    /// Makes new calls prefer another link, if there is one.
     pub(super) fn retire(&self) {
         self.retired.store(true, Ordering::Relaxed);
     }
@@ -314,7 +314,7 @@ impl Link {
         self.client(Lane::Bulk).is_busy() || self.server(Lane::Bulk).is_busy()
     }
 
-    /// Claims the one probe that may be in flight; false when it is.
+    /// Starts a probe. Returns false if a probe is already in flight.
     pub(super) fn begin_probe(&self) -> bool {
         let mut probe = self.probe.lock();
         let is_free = probe.is_none();
@@ -332,15 +332,15 @@ impl Link {
         self.has_passed_probe.load(Ordering::Relaxed)
     }
 
-    pub(super) fn note_heard(&self) {
-        self.heard.fetch_add(1, Ordering::Relaxed);
+    pub(super) fn record_read(&self) {
+        self.read_count.fetch_add(1, Ordering::Relaxed);
     }
     /// The number of reads from the peer, which grows while it sends anything.
-    pub(super) fn heard(&self) -> u64 {
-        self.heard.load(Ordering::Relaxed)
+    pub(super) fn read_count(&self) -> u64 {
+        self.read_count.load(Ordering::Relaxed)
     }
-    /// The number of the peer's answers.
-    pub(super) fn answered(&self) -> u64 {
-        self.clients.iter().map(Client::answers).sum()
+    /// The number of responses from the peer.
+    pub(super) fn response_count(&self) -> u64 {
+        self.clients.iter().map(Client::responses).sum()
     }
 }

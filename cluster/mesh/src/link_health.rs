@@ -129,7 +129,7 @@ impl PeerHealth {
             penalty >= DEGRADED_FROM || (self.is_degraded && penalty >= STABLE_BELOW);
     }
 
-    /// Counts a probe. With an excuse, something else than the network may have delayed it.
+    /// Records a probe. `has_excuse` means that CPU shortage or a bulk transfer may have delayed it.
     fn note_probe(&mut self, took: Duration, has_excuse: bool) {
         let usual = self.usual_round_trip();
         if self.round_trips.is_empty() || took < usual + usual / 4 + RETRANSMISSION_DELAY {
@@ -268,10 +268,10 @@ impl LinkHealth {
     /// Updates the state of each link, and the routes to kept nodes. Returns whether a route has changed.
     fn update(&self, shared: &Shared) -> bool {
         let now = Instant::now();
-        let kept: Vec<NodeId> = shared.kept.lock().keys().copied().collect();
+        let targets: Vec<NodeId> = shared.rediallers.lock().keys().copied().collect();
         let was_suspended = self.has_lagged_within(TICK);
         let mut peers = self.peers.lock();
-        let nodes = [shared.links.nodes(), kept.clone()].concat();
+        let nodes = [shared.links.nodes(), targets.clone()].concat();
         peers.retain(|node, _| nodes.contains(node));
         for node in nodes {
             let peer = peers.entry(node).or_insert_with(|| PeerHealth::new(now));
@@ -289,7 +289,7 @@ impl LinkHealth {
             }
         }
         let route = |to: NodeId| Some((to, choose_route(shared.id, to, &peers)?));
-        let routes: HashMap<NodeId, Route> = kept.into_iter().filter_map(route).collect();
+        let routes: HashMap<NodeId, Route> = targets.into_iter().filter_map(route).collect();
         let has_changed = *self.routes.read() != routes;
         if has_changed {
             let before = std::mem::replace(&mut *self.routes.write(), routes.clone());

@@ -21,7 +21,7 @@ fn times(count: usize, took: Duration) -> Vec<Duration> {
 }
 
 #[test]
-fn one_outage_unsettles_a_link_and_a_second_degrades_it() {
+fn one_outage_makes_a_link_unstable_and_two_degrade_it() {
     let once = after([OUTAGE]);
     assert!(!once.is_stable() && !once.is_degraded);
     assert!(after([vec![OUTAGE], times(60, FAST)].concat()).is_stable());
@@ -58,7 +58,7 @@ fn state() -> impl Strategy<Value = LinkState> {
 
 proptest! {
     #[test]
-    fn a_healthy_path_is_used_if_there_is_one_and_a_dead_relay_never(
+    fn routing_prefers_healthy_paths_and_avoids_dead_relays(
         direct in state(),
         paths in prop::collection::vec((state(), state(), any::<bool>()), 0..5),
     ) {
@@ -70,8 +70,8 @@ proptest! {
         };
         let mut peers = HashMap::from([(to, peer(direct))]);
         for (n, (first, second, is_current)) in (0..).zip(&paths) {
-            let asked = began + Duration::from_secs(u64::from(*is_current));
-            let report = Some((asked, Arc::new([(to, *second)].into())));
+            let sent_at = began + Duration::from_secs(u64::from(*is_current));
+            let report = Some((sent_at, Arc::new([(to, *second)].into())));
             peers.insert(NodeId(n), PeerHealth { report, ..peer(*first) });
         }
         let is_good = |link: &LinkState| link.is_up && !link.is_degraded;

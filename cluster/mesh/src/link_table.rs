@@ -22,9 +22,9 @@ pub(super) struct LinkTable {
 
 #[derive(Default)]
 struct Table {
-    /// Every connection, introduced or not.
+    /// Every connection, including connections that are still in the handshake.
     all: HashMap<ConnectionId, Arc<Link>>,
-    /// Introduced ones, the newest last.
+    /// The established links of each node, newest last.
     linked: HashMap<NodeId, Vec<Arc<Link>>>,
 }
 
@@ -38,56 +38,55 @@ impl LinkTable {
         }
     }
 
-    /// The place of a new connection in the order of all.
+    /// Allocates the sequence number of a new connection.
     pub(super) fn next_order(&self) -> u64 {
         self.order.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Takes a new connection. Answers the oldest ones of its node that are
-    /// more than `most` with it; they are to end.
-    pub(super) fn insert(&self, link: Arc<Link>, most: usize) -> Vec<Arc<Link>> {
+    /// Adds a connection. Returns the node's oldest connections beyond `limit`, which the caller must close.
+    pub(super) fn insert(&self, link: Arc<Link>, limit: usize) -> Vec<Arc<Link>> {
         let mut table = self.table.write();
         let node = link.node;
         table.all.insert(link.connection, link);
-        let mut same: Vec<Arc<Link>> = table
+        let mut node_links: Vec<Arc<Link>> = table
             .all
             .values()
             .filter(|other| other.node == node)
             .cloned()
             .collect();
-        same.sort_by_key(|link| link.order);
-        same.truncate(same.len().saturating_sub(most));
-        same
+        node_links.sort_by_key(|link| link.order);
+        node_links.truncate(node_links.len().saturating_sub(limit));
+        node_links
     }
 
-    /// A connection is introduced: calls may use it.
-    pub(super) fn introduce(&self, link: Arc<Link>) {
+    /// Makes a connection available for calls after its handshake.
+    pub(super) fn mark_established(&self, link: Arc<Link>) {
         {
             let mut table = self.table.write();
             if !table.all.contains_key(&link.connection) {
                 return;
             }
-            let same = table.linked.entry(link.node).or_default();
-            same.push(link);
+            let node_links = table.linked.entry(link.node).or_default();
+            node_links.push(link);
             self.metrics.links(table.linked.len());
         }
         self.changed();
     }
 
-    /// A connection has ended. Answers whether it was introduced and the last one of its node.
+    /// Removes a closed connection. Returns whether it was the node's last established link.
     pub(super) fn remove(&self, link: &Link) -> bool {
         let last = {
             let mut table = self.table.write();
             table.all.remove(&link.connection);
-            let Some(same) = table.linked.get_mut(&link.node) else {
+            let Some(node_links) = table.linked.get_mut(&link.node) else {
                 return false;
             };
-            let had = same.len();
-            same.retain(|other| other.connection != link.connection);
-            if same.len() == had {
+            let old_len = node_links.len();
+            node_links.retain(|other| other.connection != link.connection);
+            if node_links.len() == old_len {
                 return false;
             }
-            let last = same.is_empty();
+            let last = node_links.is_empty();
             if last {
                 table.linked.remove(&link.node);
                 self.metrics.links(table.linked.len());
@@ -111,11 +110,11 @@ impl LinkTable {
         self.table.read().all.get(&connection).cloned()
     }
 
-    /// The link for a new call: the newest, unless it is to end.
+    /// The link for a new call: the newest open link, preferring links that are not retired.
     pub(super) fn best(&self, node: NodeId) -> Option<Arc<Link>> {
         let table = self.table.read();
-        let same = table.linked.get(&node)?;
-        let usable = || same.iter().rev().filter(|link| !link.has_ended());
+        let node_links = table.linked.get(&node)?;
+        let usable = || node_links.iter().rev().filter(|link| !link.has_ended());
         usable()
             .find(|link| !link.is_retired())
             .or_else(|| usable().next())
@@ -126,8 +125,8 @@ impl LinkTable {
         self.best(node).is_some()
     }
 
-    /// Every connection of a node, or of all.
-    pub(super) fn of(&self, node: Option<NodeId>) -> Vec<Arc<Link>> {
+    /// The connections to one node, or to all nodes.
+    pub(super) fn connections(&self, node: Option<NodeId>) -> Vec<Arc<Link>> {
         let table = self.table.read();
         let all = table.all.values();
         all.filter(|link| node.is_none_or(|node| link.node == node))

@@ -11,31 +11,31 @@ use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use super::frame::FrameError;
-use super::hello::{Greeting, Hello};
+use super::hello::{ControlMessage, Hello};
 use super::lane::Failure;
-use super::link::{End, Link};
+use super::link::{CloseReason, Link};
 use super::shared::Shared;
 use super::transport::{Command, Direction, Opened};
 use super::{BoxFuture, Declined, Incoming, Lane, Service, link_health, relay};
 
-/// How often the peer is asked whether it is there.
+/// The interval between probes, and the length of a tick.
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
-/// Ticks without a byte from the peer after which it is taken for dead. Ticks instead of time,
-/// because a node that was itself stopped for a while has seen few of them.
+/// A peer is considered dead after this many ticks without a byte. Counting ticks instead of time keeps a suspended
+/// node from blaming its peers.
 const SILENT_TICKS: u32 = 6;
-/// Ticks without an answer from a peer that is heard: nothing reaches it, or it
-/// has far too much to send.
-const UNANSWERED_TICKS: u32 = 20;
+/// A peer that still sends is considered dead after this many ticks without a response. Either requests do not reach
+/// it, or its send queue is overloaded.
+const NO_RESPONSE_TICKS: u32 = 20;
 /// How long a request to retire a link may take; beyond it the link has ended.
 const RETIRE_TIMEOUT: Duration = Duration::from_secs(12);
-/// How long an introduction may take.
-const INTRODUCTION_TIMEOUT: Duration = Duration::from_secs(5);
-/// Ticks for which a link must have been surplus before it is ended.
+/// The timeout of the handshake.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+/// A duplicate link is retired after this many ticks.
 const SURPLUS_TICKS: u32 = 2;
-/// How long a refused link stays, so that the peer learns why it goes.
-const REFUSAL_CLOSE_DELAY: Duration = Duration::from_millis(250);
+/// How long a rejected link stays open, so that the peer receives the reason.
+const REJECTION_CLOSE_DELAY: Duration = Duration::from_millis(250);
 
-/// Runs a link to its end.
+/// Runs a link until it closes, and then cleans up.
 pub(super) async fn run(link: Arc<Link>, mut streams: mpsc::Receiver<Opened>, shared: Arc<Shared>) {
     let mut tasks = JoinSet::new();
     let end = tokio::select! {
@@ -44,13 +44,13 @@ pub(super) async fn run(link: Arc<Link>, mut streams: mpsc::Receiver<Opened>, sh
     };
     tasks.abort_all();
     shared.metrics.ended(end.reason);
-    if !end.wanted {
+    if !end.intentional {
         shared.health.note_end(&link);
     }
     let last = shared.links.remove(&link);
     let name = link.peer().map(|peer| peer.name).unwrap_or_default();
     let (node, address, why) = (link.node, &link.address, &end.text);
-    if last && !end.wanted {
+    if last && !end.intentional {
         tracing::warn!(%node, name, %address, why, "the link to a node broke");
     } else if last {
         tracing::info!(%node, name, %address, why, "the link to a node was closed");
@@ -60,7 +60,7 @@ pub(super) async fn run(link: Arc<Link>, mut streams: mpsc::Receiver<Opened>, sh
     let _ = shared.commands.send(Command::Close(link.connection)).await;
 }
 
-/// Answers when it has ended the link.
+/// Handles the link's streams and ticks. Returns after closing the link.
 async fn drive(
     link: &Arc<Link>,
     streams: &mut mpsc::Receiver<Opened>,
@@ -69,38 +69,38 @@ async fn drive(
 ) {
     let mut tick = interval(PROBE_INTERVAL);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let introduce_by = Instant::now() + INTRODUCTION_TIMEOUT;
-    let (mut health, mut is_introduced) = (Health::default(), false);
+    let handshake_deadline = Instant::now() + HANDSHAKE_TIMEOUT;
+    let (mut health, mut is_established) = (Liveness::default(), false);
     loop {
         tokio::select! {
             opened = streams.recv() => match opened {
                 Some(Opened::Stream(lane, Direction::Outbound, stream)) => {
-                    call_on(link, lane, stream, shared, tasks);
+                    spawn_client(link, lane, stream, shared, tasks);
                     link.advance(shared, |progress| progress.opened[lane as usize] = true);
                 }
                 Some(Opened::Stream(lane, Direction::Inbound, stream)) => {
-                    serve_on(link, lane, stream, shared, tasks);
+                    spawn_server(link, lane, stream, shared, tasks);
                 }
-                Some(Opened::Refused(lane)) => {
+                Some(Opened::Rejected(lane)) => {
                     let text = format!("the peer did not accept the lane {}", lane.as_str());
-                    return link.end(End::wrong("lane_refused", text));
+                    return link.end(CloseReason::failure("lane_refused", text));
                 }
-                None => return link.end(End::closed()),
+                None => return link.end(CloseReason::closed()),
             },
-            () = shared.closed() => return link.end(End::shutdown()),
-            _ = link.introduced(), if !is_introduced => {
-                is_introduced = true;
+            () = shared.closed() => return link.end(CloseReason::shutdown()),
+            _ = link.established(), if !is_established => {
+                is_established = true;
                 tick.reset_immediately();
             }
             _ = tick.tick() => {
-                if !link.is_introduced() {
-                    if Instant::now() >= introduce_by {
-                        return link.end(End::wrong("not_introduced", "the peer did not complete the handshake in time"));
+                if !link.is_established() {
+                    if Instant::now() >= handshake_deadline {
+                        return link.end(CloseReason::failure("not_introduced", "the peer did not complete the handshake in time"));
                     }
                     continue;
                 }
                 if health.is_dead(link) {
-                    return link.end(End::silent());
+                    return link.end(CloseReason::silent());
                 }
                 if link.begin_probe() {
                     tasks.spawn(link_health::probe(Arc::clone(link), Arc::clone(shared)));
@@ -115,35 +115,35 @@ async fn drive(
     }
 }
 
-/// The state of the watch over a link, from one tick to the next.
+/// Liveness counters, updated on every tick.
 #[derive(Default)]
-struct Health {
-    heard: u64,
-    answered: u64,
+struct Liveness {
+    read_count: u64,
+    response_count: u64,
     silent: u32,
-    unanswered: u32,
+    ticks_without_response: u32,
     surplus: u32,
 }
 
-impl Health {
+impl Liveness {
     fn is_dead(&mut self, link: &Link) -> bool {
-        let (heard, answered) = (link.heard(), link.answered());
-        self.silent = if heard == self.heard {
+        let (read_count, response_count) = (link.read_count(), link.response_count());
+        self.silent = if read_count == self.read_count {
             self.silent + 1
         } else {
             0
         };
-        self.unanswered = if answered == self.answered {
-            self.unanswered + 1
+        self.ticks_without_response = if response_count == self.response_count {
+            self.ticks_without_response + 1
         } else {
             0
         };
-        (self.heard, self.answered) = (heard, answered);
-        self.silent >= SILENT_TICKS || self.unanswered >= UNANSWERED_TICKS
+        (self.read_count, self.response_count) = (read_count, response_count);
+        self.silent >= SILENT_TICKS || self.ticks_without_response >= NO_RESPONSE_TICKS
     }
 
-    /// Of two nodes the one with the smaller id decides which link goes, so
-    /// that they do not end one each.
+    /// Whether to retire this duplicate link. Only the node with the smaller id decides, so that the two nodes do not
+    /// close one link each.
     fn is_surplus(&mut self, link: &Link, shared: &Shared) -> bool {
         let newer = shared.links.best(link.node);
         let surplus = shared.id < link.node
@@ -154,7 +154,7 @@ impl Health {
     }
 }
 
-fn call_on(
+fn spawn_client(
     link: &Arc<Link>,
     lane: Lane,
     stream: Stream,
@@ -165,21 +165,21 @@ fn call_on(
     let to = Arc::clone(link);
     tasks.spawn(async move {
         if let Err(error) = to.client(lane).write(writer).await {
-            to.end(End::unwritable(&error));
+            to.end(CloseReason::unwritable(&error));
         }
     });
-    let (from, of) = (Arc::clone(link), Arc::clone(shared));
+    let (from, mesh) = (Arc::clone(link), Arc::clone(shared));
     tasks.spawn(async move {
-        if let Err(error) = from.client(lane).read(reader, || from.note_heard()).await {
-            stopped(&from, lane, &error, &of);
+        if let Err(error) = from.client(lane).read(reader, || from.record_read()).await {
+            close_on_read_error(&from, lane, &error, &mesh);
         }
     });
     if lane == Lane::Heartbeat {
-        tasks.spawn(introduce(Arc::clone(link), Arc::clone(shared)));
+        tasks.spawn(send_hellos(Arc::clone(link), Arc::clone(shared)));
     }
 }
 
-fn serve_on(
+fn spawn_server(
     link: &Arc<Link>,
     lane: Lane,
     stream: Stream,
@@ -190,36 +190,38 @@ fn serve_on(
     let to = Arc::clone(link);
     tasks.spawn(async move {
         if let Err(error) = to.server(lane).write(writer).await {
-            to.end(End::unwritable(&error));
+            to.end(CloseReason::unwritable(&error));
         }
     });
-    let (from, of) = (Arc::clone(link), Arc::clone(shared));
+    let (from, mesh) = (Arc::clone(link), Arc::clone(shared));
     tasks.spawn(async move {
         let dispatch = |service, incoming| match service {
-            Service::Hello => (lane == Lane::Heartbeat).then(|| greeted(&from, &of, &incoming)),
-            _ if !from.knows_peer() => None,
-            Service::Links => Some(of.health.respond(&incoming.body)),
-            Service::Relay => relay::serve(&of, lane, incoming),
-            _ => of.dispatch(service, incoming),
+            Service::Hello => {
+                (lane == Lane::Heartbeat).then(|| handle_control_message(&from, &mesh, &incoming))
+            }
+            _ if !from.has_peer_hello() => None,
+            Service::Links => Some(mesh.health.respond(&incoming.body)),
+            Service::Relay => relay::serve(&mesh, lane, incoming),
+            _ => mesh.dispatch(service, incoming),
         };
-        let heard = || from.note_heard();
-        let read = from.server(lane).read(from.node, reader, dispatch, heard);
+        let on_read = || from.record_read();
+        let read = from.server(lane).read(from.node, reader, dispatch, on_read);
         if let Err(error) = read.await {
-            stopped(&from, lane, &error, &of);
+            close_on_read_error(&from, lane, &error, &mesh);
         }
     });
 }
 
-/// A lane cannot be read on: the link ends.
-fn stopped(link: &Link, lane: Lane, error: &FrameError, shared: &Shared) {
+/// Closes the link after a read error on one of its lanes.
+fn close_on_read_error(link: &Link, lane: Lane, error: &FrameError, shared: &Shared) {
     if error.is_violation() {
-        warn_of(link, lane, &error.to_string(), error.label(), shared);
+        log_violation(link, lane, &error.to_string(), error.label(), shared);
     }
-    link.end(End::wrong(error.label(), error.to_string()));
+    link.end(CloseReason::failure(error.label(), error.to_string()));
 }
 
-fn warn_of(link: &Link, lane: Lane, why: &str, label: &'static str, shared: &Shared) {
-    if let Some(suppressed) = shared.quiet.due_for((link.node, label)) {
+fn log_violation(link: &Link, lane: Lane, why: &str, label: &'static str, shared: &Shared) {
+    if let Some(suppressed) = shared.log_limiter.due_for((link.node, label)) {
         tracing::warn!(
             node = %link.node, address = %link.address, lane = lane.as_str(), why, suppressed,
             "a peer violated the mesh protocol; closing its link"
@@ -227,22 +229,24 @@ fn warn_of(link: &Link, lane: Lane, why: &str, label: &'static str, shared: &Sha
     }
 }
 
-/// Introduces this node to the peer, and again whenever its introduction changes.
-async fn introduce(link: Arc<Link>, shared: Arc<Shared>) {
+/// Sends this node's hello, and sends it again whenever it changes.
+async fn send_hellos(link: Arc<Link>, shared: Arc<Shared>) {
     let mut hello = shared.hello();
     loop {
         let ours = Arc::clone(&hello.borrow_and_update());
-        refuse_foreign(&link, ours.cluster, link.cluster(), &shared);
-        let bytes = match Greeting::Hello((*ours).clone()).encode() {
+        reject_other_cluster(&link, ours.cluster, link.cluster(), &shared);
+        let bytes = match ControlMessage::Hello((*ours).clone()).encode() {
             Ok(bytes) => bytes,
-            Err(error) => return link.end(End::wrong("hello", error.to_string())),
+            Err(error) => return link.end(CloseReason::failure("hello", error.to_string())),
         };
         let client = link.client(Lane::Heartbeat);
-        let deadline = Instant::now() + INTRODUCTION_TIMEOUT;
+        let deadline = Instant::now() + HANDSHAKE_TIMEOUT;
         match client.call(Service::Hello, bytes.into(), deadline).await {
-            Ok(_) => link.advance(&shared, |progress| progress.greeted = true),
-            Err(Failure::Declined(why)) => return condemn(&link, End::wrong("refused", why)),
-            Err(Failure::Busy | Failure::Deadline) if link.is_introduced() => {
+            Ok(_) => link.advance(&shared, |progress| progress.hello_acknowledged = true),
+            Err(Failure::Declined(why)) => {
+                return close_soon(&link, CloseReason::failure("refused", why));
+            }
+            Err(Failure::Busy | Failure::Deadline) if link.is_established() => {
                 sleep(PROBE_INTERVAL).await;
                 continue;
             }
@@ -254,16 +258,16 @@ async fn introduce(link: Arc<Link>, shared: Arc<Shared>) {
     }
 }
 
-/// Handles the peer's introduction.
-fn greeted(
+/// Handles a control message from the peer.
+fn handle_control_message(
     link: &Arc<Link>,
     shared: &Arc<Shared>,
     incoming: &Incoming,
 ) -> BoxFuture<'static, Result<Bytes, Declined>> {
-    let answer = match Greeting::decode(&incoming.body) {
-        Ok(Greeting::Ping) => Ok(Bytes::new()),
-        Ok(Greeting::Retire) => {
-            // Only with another link that calls can use from now on.
+    let response = match ControlMessage::decode(&incoming.body) {
+        Ok(ControlMessage::Ping) => Ok(Bytes::new()),
+        Ok(ControlMessage::Retire) => {
+            // Retire the link only if calls can use another link.
             let other = shared.links.best(link.node);
             let other = other.is_some_and(|best| best.connection != link.connection);
             if other {
@@ -271,40 +275,40 @@ fn greeted(
             }
             Ok(Bytes::from(vec![u8::from(other && link.is_idle())]))
         }
-        Ok(Greeting::Hello(hello)) => met(link, shared, hello),
+        Ok(ControlMessage::Hello(hello)) => handle_hello(link, shared, hello),
         Err(error) => {
             let label = "greeting_malformed";
-            warn_of(link, Lane::Heartbeat, &error.to_string(), label, shared);
-            link.end(End::wrong(label, error.to_string()));
+            log_violation(link, Lane::Heartbeat, &error.to_string(), label, shared);
+            link.end(CloseReason::failure(label, error.to_string()));
             Err(Declined(error.to_string()))
         }
     };
-    Box::pin(std::future::ready(answer))
+    Box::pin(std::future::ready(response))
 }
 
-fn met(link: &Arc<Link>, shared: &Arc<Shared>, hello: Hello) -> Result<Bytes, Declined> {
+fn handle_hello(link: &Arc<Link>, shared: &Arc<Shared>, hello: Hello) -> Result<Bytes, Declined> {
     let theirs = hello.cluster;
-    if refuse_foreign(link, shared.cluster(), theirs, shared) {
+    if reject_other_cluster(link, shared.cluster(), theirs, shared) {
         return Err(Declined("this node belongs to another cluster".to_owned()));
     }
-    // Before calls can use the link: it may end at any moment.
-    if let Some(redialler) = shared.kept.lock().get(&link.node) {
+    // Record the addresses before the link is used, because it may close at any moment.
+    if let Some(redialler) = shared.rediallers.lock().get(&link.node) {
         redialler.learn(&hello.addresses);
     }
-    let mut news = false;
+    let mut has_changed = false;
     link.advance(shared, |progress| {
         let hello = Some(Arc::new(hello));
-        news = progress.hello.is_some() && progress.hello != hello;
+        has_changed = progress.hello.is_some() && progress.hello != hello;
         progress.hello = hello;
     });
-    if news {
+    if has_changed {
         shared.links.changed();
     }
     Ok(Bytes::new())
 }
 
-/// Ends a link between clusters.
-fn refuse_foreign(
+/// Closes the link if the nodes belong to different clusters, and returns whether they do.
+fn reject_other_cluster(
     link: &Arc<Link>,
     ours: Option<orama_proto::ClusterId>,
     theirs: Option<orama_proto::ClusterId>,
@@ -316,38 +320,38 @@ fn refuse_foreign(
     if ours == theirs {
         return false;
     }
-    if let Some(suppressed) = shared.quiet.due_for((link.node, "foreign")) {
+    if let Some(suppressed) = shared.log_limiter.due_for((link.node, "foreign")) {
         tracing::warn!(
             node = %link.node, address = %link.address, %ours, %theirs, suppressed,
             "a node of another cluster has the same secret; its link is closed"
         );
     }
-    condemn(link, End::wrong("foreign", crate::FOREIGN));
+    close_soon(link, CloseReason::failure("foreign", crate::FOREIGN));
     true
 }
 
-/// Ends a link a moment later: the peer is to learn why first.
-fn condemn(link: &Arc<Link>, why: End) {
-    link.condemn(why.clone());
+/// Closes a link after a short delay, so that the peer receives the reason first.
+fn close_soon(link: &Arc<Link>, why: CloseReason) {
+    link.set_close_reason(why.clone());
     let link = Arc::clone(link);
     tokio::spawn(async move {
-        sleep(REFUSAL_CLOSE_DELAY).await;
+        sleep(REJECTION_CLOSE_DELAY).await;
         link.end(why);
     });
 }
 
-/// Ends a surplus link once neither side has a call on it.
+/// Closes a duplicate link once neither side has a call on it.
 async fn retire(link: Arc<Link>) {
-    let Ok(bytes) = Greeting::Retire.encode() else {
+    let Ok(bytes) = ControlMessage::Retire.encode() else {
         return;
     };
     let bytes = Bytes::from(bytes);
     loop {
         let deadline = Instant::now() + RETIRE_TIMEOUT;
         let client = link.client(Lane::Heartbeat);
-        let answer = client.call(Service::Hello, bytes.clone(), deadline).await;
-        if answer.is_ok_and(|idle| idle[..] == [1]) && link.is_idle() {
-            return link.end(End::surplus());
+        let response = client.call(Service::Hello, bytes.clone(), deadline).await;
+        if response.is_ok_and(|idle| idle[..] == [1]) && link.is_idle() {
+            return link.end(CloseReason::surplus());
         }
         sleep(PROBE_INTERVAL).await;
     }

@@ -1,4 +1,4 @@
-//! Metrics of the mesh. Those that calls use are looked up once, at the start.
+//! Metrics of the mesh. The series that calls update are looked up once, at startup.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use prometheus::{
 };
 
 use super::admission::AdmissionError;
-use super::link::End;
+use super::link::CloseReason;
 use super::{CallError, Lane, Service};
 
 /// From a round trip on loopback to a call that waits for a client's deadline.
@@ -36,8 +36,8 @@ struct Handles {
     reconnects: IntCounter,
     dials: Counters,
     admissions: Counters,
-    refused: IntCounter,
-    cuts: Counters,
+    rejected: IntCounter,
+    closed_links: Counters,
     /// Metrics of each lane.
     lanes: [LaneMetrics; 4],
     /// Counters of calls by service and outcome.
@@ -69,11 +69,11 @@ impl Metrics {
         };
         let links = IntGauge::new("orama_mesh_links", "Connected peers.")?;
         registry.register(Box::new(links.clone()))?;
-        let refused = IntCounter::new(
+        let rejected = IntCounter::new(
             "orama_mesh_refused_connections_total",
             "Inbound connections that failed at any stage.",
         )?;
-        registry.register(Box::new(refused.clone()))?;
+        registry.register(Box::new(rejected.clone()))?;
         let reconnects = IntCounter::new(
             "orama_mesh_reconnects_total",
             "Reconnections to peers after a broken link.",
@@ -141,11 +141,11 @@ impl Metrics {
                     &[&["admitted"], &AdmissionError::LABELS[..]].concat(),
                 )],
             )?,
-            refused,
-            cuts: counter(
+            rejected,
+            closed_links: counter(
                 "orama_mesh_links_ended_total",
                 "Closed peer connections, by reason.",
-                &[("reason", &End::REASONS)],
+                &[("reason", &CloseReason::REASONS)],
             )?,
             lanes,
             calls: Service::ALL
@@ -176,15 +176,15 @@ impl Metrics {
     pub(super) fn dial(&self, result: &str) {
         self.0.dials.with_label_values(&[result]).inc();
     }
-    pub(super) fn refused(&self) {
-        self.0.refused.inc();
+    pub(super) fn rejected(&self) {
+        self.0.rejected.inc();
     }
 
     pub(super) fn admission(&self, result: &str) {
         self.0.admissions.with_label_values(&[result]).inc();
     }
     pub(super) fn ended(&self, reason: &str) {
-        self.0.cuts.with_label_values(&[reason]).inc();
+        self.0.closed_links.with_label_values(&[reason]).inc();
     }
     pub(super) fn served(&self, service: Service) {
         self.0.served[service as usize - 1].inc();
@@ -216,7 +216,7 @@ impl Metrics {
         self.0.admissions.with_label_values(&[result]).get()
     }
     #[cfg(test)]
-    pub(super) fn cuts(&self, reason: &str) -> u64 {
-        self.0.cuts.with_label_values(&[reason]).get()
+    pub(super) fn closed_links(&self, reason: &str) -> u64 {
+        self.0.closed_links.with_label_values(&[reason]).get()
     }
 }

@@ -17,41 +17,40 @@ use super::addresses;
 use super::shared::Shared;
 use super::transport::{Command, Dialled};
 
-/// First and longest wait between tries.
+/// The initial and maximum backoff.
 const REDIAL_DELAY_MIN: Duration = Duration::from_millis(100);
 const REDIAL_DELAY_MAX: Duration = Duration::from_secs(3);
-/// A link must last this long to prove that all is well. After a shorter one the pauses go on
-/// growing.
+/// A link must last this long to reset the backoff.
 const STABLE_LINK_AGE: Duration = Duration::from_secs(5);
 /// When two nodes lose their link, the one with the greater id waits this much longer, so that they
 /// do not dial each other at the same moment.
-const COURTESY_DELAY: Duration = Duration::from_millis(150);
+const TIE_BREAK_DELAY: Duration = Duration::from_millis(150);
 /// The next address of a node is tried too when the previous one is silent for this long.
 const NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(300);
 /// Addresses tried at most, in one round.
 const ADDRESSES_MAX: usize = 32;
-/// How often an unreachable node is mentioned.
+/// The interval between log lines about an unreachable node.
 const UNREACHABLE_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
-/// A node that is kept. Dropping it stops the dialling; the link stays.
+/// Keeps one node connected. Dropping it stops redialling, but does not close the link.
 pub(super) struct Redialler {
     addresses: watch::Sender<Vec<Multiaddr>>,
-    learned: Learned,
+    learned: AdvertisedAddresses,
     task: AbortHandle,
 }
 
-/// The last introduction of the node.
-type Learned = Arc<Mutex<Vec<Multiaddr>>>;
+/// The addresses from the node's last hello.
+type AdvertisedAddresses = Arc<Mutex<Vec<Multiaddr>>>;
 
 impl Redialler {
     pub(super) fn start(shared: Arc<Shared>, node: NodeId, addresses: Vec<Multiaddr>) -> Self {
         let (sender, addresses) = watch::channel(addresses);
-        let learned = Learned::default();
-        let told = Arc::clone(&learned);
+        let learned = AdvertisedAddresses::default();
+        let advertised = Arc::clone(&learned);
         let task = tokio::spawn(async move {
             tokio::select! {
                 () = shared.closed() => {}
-                () = Task::new(&shared, node, addresses, told).run() => {}
+                () = Task::new(&shared, node, addresses, advertised).run() => {}
             }
         });
         Self {
@@ -88,9 +87,9 @@ struct Task<'a> {
     shared: &'a Shared,
     node: NodeId,
     addresses: watch::Receiver<Vec<Multiaddr>>,
-    learned: Learned,
+    learned: AdvertisedAddresses,
     failures: u32,
-    mentioned: Option<Instant>,
+    logged_at: Option<Instant>,
 }
 
 impl<'a> Task<'a> {
@@ -98,7 +97,7 @@ impl<'a> Task<'a> {
         shared: &'a Shared,
         node: NodeId,
         addresses: watch::Receiver<Vec<Multiaddr>>,
-        learned: Learned,
+        learned: AdvertisedAddresses,
     ) -> Self {
         Self {
             shared,
@@ -106,18 +105,18 @@ impl<'a> Task<'a> {
             addresses,
             learned,
             failures: 0,
-            mentioned: None,
+            logged_at: None,
         }
     }
 
     async fn run(mut self) {
-        let mut again = false;
+        let mut was_connected = false;
         loop {
             if self.shared.links.is_linked(self.node) {
-                if std::mem::replace(&mut again, true) {
+                if std::mem::replace(&mut was_connected, true) {
                     self.shared.metrics.reconnect();
                 }
-                self.mentioned = None;
+                self.logged_at = None;
                 let since = Instant::now();
                 self.until_unlinked().await;
                 if since.elapsed() >= STABLE_LINK_AGE {
@@ -130,13 +129,13 @@ impl<'a> Task<'a> {
             let targets = self.targets().await;
             let shared = self.shared;
             let node = self.node;
-            let tried = tokio::select! {
-                tried = try_all(shared, node, targets) => tried,
+            let result = tokio::select! {
+                result = try_all(shared, node, targets) => result,
                 () = until_linked(shared, node) => Ok(()),
             };
-            if let Err(why) = tried {
+            if let Err(why) = result {
                 self.failures = self.failures.saturating_add(1);
-                self.mention(&why);
+                self.log_failure(&why);
             }
         }
     }
@@ -150,14 +149,14 @@ impl<'a> Task<'a> {
         }
     }
 
-    /// Waits before the next try. False when the node is linked meanwhile.
+    /// Waits for the backoff. Returns false if the node connects meanwhile.
     async fn pause(&mut self) -> bool {
         let mut wait = match self.failures {
             0 => Duration::ZERO,
             n => (REDIAL_DELAY_MIN * 2u32.saturating_pow(n - 1).min(1 << 10)).min(REDIAL_DELAY_MAX),
         };
         if self.shared.id > self.node {
-            wait += COURTESY_DELAY;
+            wait += TIE_BREAK_DELAY;
         }
         let wait = wait.mul_f64(jitter());
         let shared = self.shared;
@@ -166,7 +165,7 @@ impl<'a> Task<'a> {
             () = until_linked(shared, self.node) => false,
             changed = self.addresses.changed() => {
                 self.failures = 0;
-                // Without a sender nobody keeps the node any more; the task is being aborted.
+                // An error means that the redialler was dropped and this task is being aborted.
                 changed.is_ok()
             }
         }
@@ -188,11 +187,11 @@ impl<'a> Task<'a> {
         targets
     }
 
-    fn mention(&mut self, why: &str) {
+    fn log_failure(&mut self, why: &str) {
         let node = self.node;
         let due = |at: Instant| at.elapsed() >= UNREACHABLE_LOG_INTERVAL;
-        if self.mentioned.is_none_or(due) {
-            self.mentioned = Some(Instant::now());
+        if self.logged_at.is_none_or(due) {
+            self.logged_at = Some(Instant::now());
             tracing::info!(%node, why, "a node cannot be reached; retrying");
         } else {
             tracing::debug!(%node, why, failures = self.failures, "a node cannot be reached");
@@ -209,13 +208,13 @@ async fn until_linked(shared: &Shared, node: NodeId) {
     }
 }
 
-/// Between 0.75 and 1.25. Without random numbers nothing is lost but the spread.
+/// A random factor between 0.75 and 1.25, or 1 if the random source fails.
 fn jitter() -> f64 {
     let drawn = getrandom::u32().unwrap_or(u32::MAX / 2);
     0.75 + 0.5 * f64::from(drawn) / f64::from(u32::MAX)
 }
 
-/// Tries the addresses, each a moment after the one before; the first link counts.
+/// Dials the addresses with staggered starts, until one connects.
 async fn try_all(shared: &Shared, node: NodeId, targets: Vec<Multiaddr>) -> Result<(), String> {
     let mut rest = targets.into_iter();
     let mut tries = FuturesUnordered::new();
@@ -228,7 +227,7 @@ async fn try_all(shared: &Shared, node: NodeId, targets: Vec<Multiaddr>) -> Resu
         }
         let stagger = tokio::time::Instant::now() + NEXT_ADDRESS_DELAY;
         tokio::select! {
-            Some(tried) = tries.next() => match tried {
+            Some(result) = tries.next() => match result {
                 Ok(()) => return Ok(()),
                 Err(why) => last = why,
             },
@@ -242,7 +241,7 @@ async fn try_one(shared: &Shared, node: NodeId, address: Multiaddr) -> Result<()
     let problem = |why: String| format!("{at}: {why}");
     match dial(shared, address, Some(node)).await.map_err(problem)? {
         Dialled::Link(link) if link.node == node => {
-            link.introduced().await.map_err(|end| problem(end.text))
+            link.established().await.map_err(|end| problem(end.text))
         }
         Dialled::Link(link) => Err(problem(format!(
             "the address belongs to node {}",
@@ -260,22 +259,26 @@ pub(super) async fn dial(
     address: Multiaddr,
     expected: Option<NodeId>,
 ) -> Result<Dialled, String> {
-    let (answer, dialled) = oneshot::channel();
+    let (response, dialled) = oneshot::channel();
     let command = Command::Dial {
         address,
         expected,
-        answer,
+        response,
     };
-    let gone = || "the mesh is shut down".to_owned();
-    shared.commands.send(command).await.map_err(|_| gone())?;
-    dialled.await.map_err(|_| gone())?
+    let shut_down = || "the mesh is shut down".to_owned();
+    shared
+        .commands
+        .send(command)
+        .await
+        .map_err(|_| shut_down())?;
+    dialled.await.map_err(|_| shut_down())?
 }
 
-/// Connects to an address and waits for the introduction of who is there.
+/// Connects to an address, and returns the peer's id after the handshake.
 pub(super) async fn find(shared: &Shared, address: Multiaddr) -> Result<NodeId, String> {
     match dial(shared, address, None).await? {
         Dialled::Link(link) => {
-            link.introduced().await.map_err(|end| end.text)?;
+            link.established().await.map_err(|end| end.text)?;
             Ok(link.node)
         }
         Dialled::Linked(node) => Ok(node),

@@ -91,7 +91,7 @@ pub(super) fn serve(
     let Incoming { from, deadline, .. } = incoming;
     let (hop, service, node, body) = decode(&incoming.body)?;
     // A node that was removed from the cluster may still know its secret, and must not speak for a member.
-    if !shared.kept.lock().contains_key(&from) {
+    if !shared.rediallers.lock().contains_key(&from) {
         return None;
     }
     if let Hop::ToTarget = hop {

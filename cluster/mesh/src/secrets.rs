@@ -4,26 +4,25 @@ use std::sync::Arc;
 
 use zeroize::Zeroizing;
 
-/// Shortest secret, bytes.
-const SHORTEST: usize = 16;
-/// Secrets that may be valid at a time.
-pub(super) const MOST: usize = 2;
+/// The minimum length of a secret.
+const SECRET_MIN_BYTES: usize = 16;
+/// The number of secrets that may be valid at once.
+pub(super) const SECRETS_MAX: usize = 2;
 
 /// The secrets that admit a node: one, or two while it is rotated. `Debug` never shows them.
 #[derive(Clone)]
 pub struct ClusterSecrets(Arc<[Zeroizing<Vec<u8>>]>);
 
 impl ClusterSecrets {
-    /// From the setting's text: one secret of at least 16 bytes, or two with a comma between.
-    /// White space around a secret does not belong to it.
+    /// Parses one secret, or two separated by a comma. Each is trimmed, and must have at least 16 bytes.
     ///
     /// # Errors
     /// The message is meant for the operator and never contains the secret.
     pub fn parse(text: &str) -> Result<Self, String> {
         let parts: Vec<&str> = text.split(',').map(str::trim).collect();
-        if parts.len() > MOST {
+        if parts.len() > SECRETS_MAX {
             return Err(format!(
-                "the cluster secret has {} comma-separated values; at most {MOST} are allowed",
+                "the cluster secret has {} comma-separated values; at most {SECRETS_MAX} are allowed",
                 parts.len()
             ));
         }
@@ -35,9 +34,9 @@ impl ClusterSecrets {
                     format!("value {} of the cluster secret is empty", i + 1)
                 });
             }
-            if part.len() < SHORTEST {
+            if part.len() < SECRET_MIN_BYTES {
                 return Err(format!(
-                    "value {} of the cluster secret has {} bytes; it needs at least {SHORTEST}",
+                    "value {} of the cluster secret has {} bytes; it needs at least {SECRET_MIN_BYTES}",
                     i + 1,
                     part.len()
                 ));
@@ -51,7 +50,7 @@ impl ClusterSecrets {
         ))
     }
 
-    /// Each of them, the one to prefer first.
+    /// The secrets, in order of preference.
     pub(super) fn iter(&self) -> impl Iterator<Item = &[u8]> {
         self.0.iter().map(|secret| secret.as_slice())
     }
@@ -68,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_or_two_long_ones_are_taken() {
+    fn one_or_two_secrets_are_accepted() {
         let one = ClusterSecrets::parse("0123456789abcdef\n").unwrap();
         assert_eq!(one.iter().collect::<Vec<_>>(), [b"0123456789abcdef"]);
         let two = ClusterSecrets::parse("0123456789abcdef, fedcba9876543210").unwrap();
@@ -77,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn others_are_refused_without_repeating_them() {
+    fn invalid_secrets_are_rejected_without_being_echoed() {
         for bad in [
             "",
             " ",

@@ -12,7 +12,7 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::{mpsc, watch};
 
 use super::addresses;
-use super::gossip::GossipEnds;
+use super::gossip::GossipHandle;
 use super::hello::Hello;
 use super::link_health::LinkHealth;
 use super::link_table::LinkTable;
@@ -21,27 +21,27 @@ use super::redial::Redialler;
 use super::transport::Command;
 use super::types::{BoxFuture, CallError, Declined, Handler, Incoming, Lane, Service};
 
-/// Links that are tried for one call: each further one only when the call was not written to the one before.
-const TRIES: usize = 3;
+/// The most links that one call tries. It moves to another link only if the request was not sent.
+const ATTEMPTS_MAX: usize = 3;
 
 pub(super) struct Shared {
     pub(super) id: NodeId,
     pub(super) name: String,
     version: String,
-    /// As configured; empty means those listened on.
+    /// The configured addresses to advertise. If empty, the listen addresses are advertised.
     advertise: Vec<String>,
     listening: Mutex<Vec<Multiaddr>>,
-    /// What this node says about itself; links watch it.
+    /// This node's hello. Every link resends it when it changes.
     hello: watch::Sender<Arc<Hello>>,
     services: RwLock<HashMap<Service, Arc<dyn Handler>>>,
     pub(super) links: LinkTable,
     pub(super) health: LinkHealth,
-    pub(super) kept: Mutex<HashMap<NodeId, Redialler>>,
+    pub(super) rediallers: Mutex<HashMap<NodeId, Redialler>>,
     pub(super) commands: mpsc::Sender<Command>,
-    pub(super) gossip: GossipEnds,
+    pub(super) gossip: GossipHandle,
     pub(super) metrics: Metrics,
     /// Limits log lines about peers that break the protocol.
-    pub(super) quiet: LogLimiter<(NodeId, &'static str)>,
+    pub(super) log_limiter: LogLimiter<(NodeId, &'static str)>,
     closed: watch::Sender<bool>,
 }
 
@@ -52,7 +52,7 @@ impl Shared {
         version: String,
         advertise: Vec<String>,
         commands: mpsc::Sender<Command>,
-        gossip: GossipEnds,
+        gossip: GossipHandle,
         metrics: Metrics,
     ) -> Self {
         let hello = Hello {
@@ -71,11 +71,11 @@ impl Shared {
             services: RwLock::default(),
             links: LinkTable::new(metrics.clone()),
             health: LinkHealth::new(),
-            kept: Mutex::default(),
+            rediallers: Mutex::default(),
             commands,
             gossip,
             metrics,
-            quiet: LogLimiter::every(crate::LOG_INTERVAL),
+            log_limiter: LogLimiter::every(crate::LOG_INTERVAL),
             closed: watch::Sender::new(false),
         }
     }
@@ -93,7 +93,7 @@ impl Shared {
     }
 
     pub(super) fn set_cluster_id(&self, cluster: ClusterId) {
-        self.say(Some(cluster));
+        self.update_hello(Some(cluster));
     }
 
     /// For tests.
@@ -109,18 +109,18 @@ impl Shared {
                 listening.push(address);
             }
         }
-        self.say(None);
+        self.update_hello(None);
     }
 
     pub(super) fn not_listening(&self, address: &Multiaddr) {
         self.listening.lock().retain(|other| other != address);
-        self.say(None);
+        self.update_hello(None);
     }
 
-    /// Makes what this node says about itself anew; links hear of it when it differs.
-    fn say(&self, cluster: Option<ClusterId>) {
+    /// Rebuilds this node's hello, and notifies the links if it has changed.
+    fn update_hello(&self, cluster: Option<ClusterId>) {
         let addresses = if self.advertise.is_empty() {
-            addresses::to_tell(&self.listening.lock())
+            addresses::advertisable(&self.listening.lock())
         } else {
             self.advertise.clone()
         };
@@ -144,7 +144,7 @@ impl Shared {
         self.services.write().insert(service, handler);
     }
 
-    /// The run of a call; `None` when nobody serves it.
+    /// Returns the handler's future, or `None` if the service has no handler.
     pub(super) fn dispatch(
         &self,
         service: Service,
@@ -154,7 +154,7 @@ impl Shared {
         Some(handler.call(incoming))
     }
 
-    /// Calls a peer on its own link.
+    /// Calls a peer over a direct link.
     pub(super) async fn call_directly(
         &self,
         to: NodeId,
@@ -163,7 +163,7 @@ impl Shared {
         body: Bytes,
         deadline: Instant,
     ) -> Result<Bytes, CallError> {
-        for _ in 0..TRIES {
+        for _ in 0..ATTEMPTS_MAX {
             let Some(link) = self.links.best(to) else {
                 break;
             };
@@ -177,7 +177,7 @@ impl Shared {
 
     pub(super) fn close(&self) {
         self.closed.send_replace(true);
-        // Handlers may hold the mesh; without them nothing holds itself any more.
+        // Handlers may hold the mesh, so dropping them breaks the reference cycle.
         self.services.write().clear();
     }
 

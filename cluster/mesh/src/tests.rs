@@ -1,9 +1,9 @@
-//! The mesh as its users see it: several in this process, on loopback.
+//! The test harness: several meshes in this process, on loopback.
 
 mod attacks;
 mod calls;
-mod cuts;
 mod links;
+mod partitions;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -17,14 +17,14 @@ use tokio::time::timeout;
 use super::*;
 
 pub(super) const SECRET: &str = "a secret for the tests of the mesh";
-/// Anything takes less, also where everything else runs at the same time.
+/// Long enough for any step, even on a busy machine.
 pub(super) const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
-pub(super) fn soon() -> Instant {
+pub(super) fn test_deadline() -> Instant {
     Instant::now() + TEST_TIMEOUT
 }
 
-/// A node with handlers that can be watched.
+/// A running test node.
 pub(super) struct Node {
     pub(super) mesh: Mesh,
     pub(super) key: NodeKey,
@@ -35,7 +35,7 @@ pub(super) async fn start_as(key: NodeKey, secret: &str, listen: &str) -> Node {
     start_behind(key, secret, listen, Vec::new()).await
 }
 
-/// One that tells peers other addresses than it listens on.
+/// Starts a node whose advertised addresses differ from its listen address.
 pub(super) async fn start_behind(
     key: NodeKey,
     secret: &str,
@@ -76,14 +76,18 @@ impl Node {
     }
 
     /// Waits until a condition on the links holds.
-    pub(super) async fn until(&self, what: &str, check: impl Fn(&Mesh) -> bool) {
+    pub(super) async fn until(&self, description: &str, check: impl Fn(&Mesh) -> bool) {
         let mut changes = self.mesh.changes();
         let reached = timeout(TEST_TIMEOUT, async {
             while !check(&self.mesh) {
                 changes.changed().await.unwrap();
             }
         });
-        assert!(reached.await.is_ok(), "{what}: {:?}", self.mesh.peers());
+        assert!(
+            reached.await.is_ok(),
+            "{description}: {:?}",
+            self.mesh.peers()
+        );
     }
 
     pub(super) async fn linked(&self, other: &Node) {
@@ -96,14 +100,14 @@ impl Node {
         self.until("unlinked", |mesh| !mesh.linked(id)).await;
     }
 
-    /// Waits until something was counted: that happens after it could be seen.
-    pub(super) async fn counted(&self, what: &str, check: impl Fn(&Metrics) -> bool) {
-        let counted = timeout(TEST_TIMEOUT, async {
+    /// Waits for a condition on the metrics, which are updated after the event is visible.
+    pub(super) async fn until_metrics(&self, description: &str, check: impl Fn(&Metrics) -> bool) {
+        let until_metrics = timeout(TEST_TIMEOUT, async {
             while !check(&self.mesh.shared.metrics) {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         });
-        assert!(counted.await.is_ok(), "{what} was not counted");
+        assert!(until_metrics.await.is_ok(), "{description} was not counted");
     }
 
     pub(super) async fn call(
@@ -114,7 +118,7 @@ impl Node {
     ) -> Result<Bytes, CallError> {
         let body = body.into();
         self.mesh
-            .call(to.id, lane, Service::Invoke, body, soon())
+            .call(to.id, lane, Service::Invoke, body, test_deadline())
             .await
     }
 }
@@ -154,15 +158,15 @@ pub(super) fn echo() -> Arc<dyn Handler> {
     Arc::new(Serve(|incoming: Incoming| async move { Ok(incoming.body) }))
 }
 
-/// A handler whose calls wait until they are let go; it reports beginnings and ends.
+/// A handler that blocks calls until they are released, and reports when each starts and ends.
 pub(super) struct Gate {
     pub(super) events: Mutex<mpsc::UnboundedReceiver<&'static str>>,
     pub(super) go: Arc<Notify>,
 }
 
-struct Reports(mpsc::UnboundedSender<&'static str>, bool);
+struct ReportOnDrop(mpsc::UnboundedSender<&'static str>, bool);
 
-impl Drop for Reports {
+impl Drop for ReportOnDrop {
     fn drop(&mut self) {
         let _ = self.0.send(if self.1 { "done" } else { "dropped" });
     }
@@ -178,7 +182,7 @@ impl Gate {
             Arc::new(Serve(move |incoming: Incoming| {
                 let (sender, gate) = (sender.clone(), Arc::clone(&gate));
                 async move {
-                    let mut reports = Reports(sender, false);
+                    let mut reports = ReportOnDrop(sender, false);
                     let _ = reports.0.send("began");
                     gate.notified().await;
                     reports.1 = true;

@@ -13,12 +13,12 @@ pub struct MeshOptions {
     pub key: NodeKey,
     /// The display name that other nodes show.
     pub name: String,
-    /// The program's version, told to peers.
+    /// This node's release, which is sent to peers.
     pub version: String,
     /// Multiaddresses to listen on, such as `/ip4/0.0.0.0/tcp/4001`; port 0 picks one.
     pub listen: Vec<String>,
-    /// Multiaddresses told to peers; when empty, those listened on (an unspecified
-    /// address stands for this machine's addresses).
+    /// Multiaddresses to advertise to peers. The default is the listen addresses, where an unspecified address stands
+    /// for all addresses of this host.
     pub advertise: Vec<String>,
     /// The secrets that admit nodes to the mesh.
     pub secrets: ClusterSecrets,
@@ -39,7 +39,7 @@ pub enum Lane {
 
 impl Lane {
     pub const ALL: [Self; 4] = [Self::Heartbeat, Self::Consensus, Self::Calls, Self::Bulk];
-    /// Longest body of a frame, bytes. A longer one cuts the link before anything is allocated for it.
+    /// The size limit of a frame's body. A larger frame closes the link before memory is allocated for it.
     pub const fn frame_max(self) -> usize {
         match self {
             Self::Heartbeat => 64 << 10,
@@ -48,7 +48,7 @@ impl Lane {
             Self::Bulk => (1 << 20) + (64 << 10),
         }
     }
-    /// Calls of one peer that may be handled at once; further ones are answered [`CallError::Busy`].
+    /// The limit of concurrent calls from one peer. Further calls fail with [`CallError::Busy`].
     pub const fn in_flight_max(self) -> usize {
         match self {
             Self::Heartbeat => 256,
@@ -57,8 +57,8 @@ impl Lane {
             Self::Bulk => 4,
         }
     }
-    /// Bytes of requests being handled, or of frames waiting to be written, for one peer.
-    /// Room for at least one frame of the greatest length. Further calls are answered [`CallError::Busy`].
+    /// The per-peer limit for the bytes of running requests, and for the bytes of queued frames. At least one frame of
+    /// the maximum size fits. Further calls fail with [`CallError::Busy`].
     pub const fn bytes_max(self) -> usize {
         match self {
             Self::Heartbeat => 4 << 20,
@@ -82,7 +82,7 @@ impl Lane {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum Service {
-    /// Introductions of peers; the mesh uses it itself.
+    /// The hello exchange and other control messages, internal to the mesh.
     Hello = 1,
     /// Raft messages of all groups.
     Raft = 2,
@@ -102,9 +102,9 @@ pub enum Service {
     Data = 9,
     /// Whether a change of the metadata is visible on the peer.
     Visible = 10,
-    /// Live messages that gossip lost, and who subscribes to what.
+    /// Pub/sub subscriptions, and retransmission of messages that gossip lost.
     PubSub = 11,
-    /// Live state: copies, and questions to its leaders.
+    /// Replication of live state, and requests to its leaders.
     Live = 12,
     /// Files of namespaces.
     Files = 13,
@@ -116,7 +116,7 @@ pub enum Service {
     RateLimit = 16,
     /// Asks a node to write the usage that it has counted.
     Usage = 17,
-    /// What namespaces have used of their limits.
+    /// The namespaces' consumption of their quotas.
     Quotas = 18,
     /// A node's samples of the last hour.
     Stats = 19,
@@ -182,36 +182,36 @@ impl Service {
     }
 }
 
-/// A call as the handler gets it.
+/// An inbound call.
 #[derive(Debug)]
 pub struct Incoming {
-    /// Who calls; proven by admission and its key, or named by the node that relayed the call.
+    /// The caller, authenticated by its key or named by the node that relayed the call.
     pub from: NodeId,
     /// When the caller stops waiting.
     pub deadline: Instant,
     pub body: Bytes,
 }
 
-/// The handler did not do what was asked; nothing changed. The text is for the caller's log.
+/// The handler rejected the request and changed nothing. The message is for the caller's log.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Declined(pub String);
 
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// Answers calls of one service. The future is dropped when the caller cancels
-/// or its link breaks; what must not stop halfway is spawned by the handler.
+/// Handles the calls of one service. The future is dropped when the caller cancels or the link breaks, so the handler
+/// must spawn any work that is not cancel-safe.
 pub trait Handler: Send + Sync + 'static {
     fn call(&self, incoming: Incoming) -> BoxFuture<'static, Result<Bytes, Declined>>;
 }
 
-/// Why a call has no answer.
+/// Why a call failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
-    /// There is no link to the node, or it broke before the request was written: it was not seen.
+    /// There is no link, or it broke before the request was written. The peer has not seen the request.
     #[error("there is no link to node {0}")]
     NotSent(NodeId),
-    /// The peer has as many calls of this lane as it takes, or no handler: it did nothing.
+    /// The peer's lane is full, or the service has no handler. The request was not handled.
     #[error("node {0} is not accepting more requests")]
     Busy(NodeId),
     /// The handler declined; nothing changed.
@@ -220,7 +220,7 @@ pub enum CallError {
     /// The link broke after the request was written: it may have been handled.
     #[error("the link to node {0} broke before the response arrived")]
     Lost(NodeId),
-    /// No answer in time: it may have been handled, and the peer was told to stop.
+    /// The deadline passed. The request may have been handled, and a cancellation was sent.
     #[error("node {0} did not respond in time")]
     Deadline(NodeId),
     /// The request is over the lane's limit.
@@ -235,14 +235,14 @@ impl CallError {
     }
 }
 
-/// A peer with a link, admitted and introduced.
+/// A connected peer that has completed the handshake.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Peer {
     pub id: NodeId,
     /// The node's name, shown to operators.
     pub name: String,
     pub version: String,
-    /// The addresses at which the node says it can be reached.
+    /// The addresses that the node advertises.
     pub addresses: Vec<String>,
     /// The cluster it belongs to; `None` when it belongs to none yet.
     pub cluster: Option<ClusterId>,

@@ -12,97 +12,110 @@ use parking_lot::Mutex;
 
 use super::types::Position;
 
-/// What one replica has.
+/// The highest committed position that one replica has acknowledged.
 #[derive(Debug)]
 struct Acknowledged {
-    /// Another one for a replica that was removed and let in again.
-    number: u64,
+    /// Identifies this record. A replica that is removed and added again gets a new id.
+    id: u64,
     upto: Position,
-    broken: bool,
+    lost_entries: bool,
 }
 
-/// What a group's replicas have acknowledged to this node while it led, since its start.
+/// The acknowledgements that this node has received as a group's leader since it started.
 #[derive(Debug, Default)]
 pub(super) struct AckTracker(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
-    last: u64,
-    of: BTreeMap<NodeId, Acknowledged>,
-    /// The members by the last entry that changed them; `None` before the first one since the start.
+    last_id: u64,
+    replicas: BTreeMap<NodeId, Acknowledged>,
+    /// The members as of the last membership entry, or `None` if there was no such entry since startup.
     members: Option<BTreeSet<NodeId>>,
 }
 
 impl AckTracker {
-    /// A replica has its log up to `has`, and everything up to `committed` stays as it is.
-    pub(super) fn note(&self, node: NodeId, has: Option<Position>, committed: Option<Position>) {
-        let (Some(has), Some(committed)) = (has, committed) else {
+    /// Records that a replica's log matches up to `matched`. Only committed entries count, as others may be truncated.
+    pub(super) fn record(
+        &self,
+        node: NodeId,
+        matched: Option<Position>,
+        committed: Option<Position>,
+    ) {
+        let (Some(matched), Some(committed)) = (matched, committed) else {
             return;
         };
-        let upto = if has.index < committed.index {
-            has
+        let upto = if matched.index < committed.index {
+            matched
         } else {
             committed
         };
-        let State { last, of, members } = &mut *self.0.lock();
-        // An answer that was on its way when the replica was removed. It may be let in again with nothing.
+        let State {
+            last_id,
+            replicas,
+            members,
+        } = &mut *self.0.lock();
+        // Ignore a response that was in flight when the replica was removed, because it may rejoin with an empty log.
         if members
             .as_ref()
             .is_some_and(|members| !members.contains(&node))
         {
             return;
         }
-        let promise = of.entry(node).or_insert_with(|| {
-            *last += 1;
+        let record = replicas.entry(node).or_insert_with(|| {
+            *last_id += 1;
             Acknowledged {
-                number: *last,
+                id: *last_id,
                 upto,
-                broken: false,
+                lost_entries: false,
             }
         });
-        if promise.upto.index < upto.index {
-            promise.upto = upto;
+        if record.upto.index < upto.index {
+            record.upto = upto;
         }
     }
 
     /// The id of a replica's acknowledgement record, if it covers this index.
-    pub(super) fn of(&self, node: NodeId, index: u64) -> Option<u64> {
+    pub(super) fn covering(&self, node: NodeId, index: u64) -> Option<u64> {
         let state = self.0.lock();
-        let promise = state.of.get(&node);
-        promise
-            .filter(|promise| index <= promise.upto.index)
-            .map(|promise| promise.number)
+        let record = state.replicas.get(&node);
+        record
+            .filter(|record| index <= record.upto.index)
+            .map(|record| record.id)
     }
 
     /// Notes that a replica lacks an entry that this acknowledgement record covers.
-    pub(super) fn break_it(&self, group: GroupId, node: NodeId, number: u64, lacks: Position) {
+    pub(super) fn mark_lost_entries(&self, group: GroupId, node: NodeId, id: u64, lacks: Position) {
         let mut state = self.0.lock();
-        let promise = state.of.get_mut(&node);
-        let Some(promise) = promise.filter(|promise| promise.number == number) else {
+        let record = state.replicas.get_mut(&node);
+        let Some(record) = record.filter(|record| record.id == id) else {
             return;
         };
-        if !std::mem::replace(&mut promise.broken, true) {
-            let had = promise.upto.index;
+        if !std::mem::replace(&mut record.lost_entries, true) {
+            let had = record.upto.index;
             tracing::error!(%group, %node, had, lacks = lacks.index, "a node lacks entries that it had acknowledged: its data directory was restored from \
                 an older copy. It is rejected until it rejoins with an empty directory");
         }
     }
 
-    pub(super) fn is_broken(&self, node: NodeId) -> bool {
-        self.0.lock().of.get(&node).is_some_and(|p| p.broken)
+    pub(super) fn has_lost_entries(&self, node: NodeId) -> bool {
+        self.0
+            .lock()
+            .replicas
+            .get(&node)
+            .is_some_and(|p| p.lost_entries)
     }
 
-    /// Forgets nodes that are no members: one may be let in again with nothing.
-    pub(super) fn keep(&self, members: BTreeSet<NodeId>) {
+    /// Drops the records of non-members, because they may rejoin with an empty log.
+    pub(super) fn set_members(&self, members: BTreeSet<NodeId>) {
         let mut state = self.0.lock();
-        state.of.retain(|node, _| members.contains(node));
+        state.replicas.retain(|node, _| members.contains(node));
         state.members = Some(members);
     }
 
-    /// Forgets all acknowledgements, when the members are not known either.
-    pub(super) fn forget(&self) {
+    /// Drops all records and the member list.
+    pub(super) fn clear(&self) {
         let mut state = self.0.lock();
-        state.of.clear();
+        state.replicas.clear();
         state.members = None;
     }
 }
@@ -112,8 +125,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_late_answer_of_a_removed_replica_is_no_promise() {
-        let promises = AckTracker::default();
+    fn late_acknowledgement_from_a_removed_replica_is_ignored() {
+        let acks = AckTracker::default();
         let at = |index| {
             Some(Position {
                 term: 1,
@@ -122,14 +135,14 @@ mod tests {
             })
         };
         let (one, two) = (NodeId(1), NodeId(2));
-        promises.keep(BTreeSet::from([one, two]));
-        promises.note(two, at(11), at(11));
-        assert!(promises.of(two, 11).is_some());
-        promises.keep(BTreeSet::from([one]));
-        promises.note(two, at(12), at(12));
-        promises.keep(BTreeSet::from([one, two]));
-        assert_eq!(promises.of(two, 1), None);
-        promises.note(two, at(3), at(13));
-        assert!(promises.of(two, 3).is_some() && promises.of(two, 4).is_none());
+        acks.set_members(BTreeSet::from([one, two]));
+        acks.record(two, at(11), at(11));
+        assert!(acks.covering(two, 11).is_some());
+        acks.set_members(BTreeSet::from([one]));
+        acks.record(two, at(12), at(12));
+        acks.set_members(BTreeSet::from([one, two]));
+        assert_eq!(acks.covering(two, 1), None);
+        acks.record(two, at(3), at(13));
+        assert!(acks.covering(two, 3).is_some() && acks.covering(two, 4).is_none());
     }
 }

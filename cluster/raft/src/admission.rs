@@ -9,10 +9,10 @@ use tokio::sync::oneshot;
 
 use super::group::{Group, ProposeFault};
 
-/// How long a command may wait for its turn, and never for more than half of its time.
-const TURN_TIMEOUT: Duration = Duration::from_secs(4);
-/// A command counts as under way until its fate is known, even when whoever proposed it is gone.
-/// But only for this long: a leader that lost its peers would wait for ever.
+/// How long a command may wait for admission. It never waits for more than half of its remaining time.
+const ADMISSION_TIMEOUT: Duration = Duration::from_secs(4);
+/// A command counts as in flight until its outcome is known, even if the proposer has stopped waiting. The timeout is
+/// needed because a leader that has lost its peers never learns the outcome.
 const OUTCOME_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Held while a command is in flight.
@@ -20,46 +20,48 @@ pub type AdmissionPermit = Box<dyn Send + Sync>;
 
 /// Whether a command may be appended.
 pub enum Admission {
-    /// The command may be appended at once. Without a permit it does not count as under way.
+    /// The command may be appended at once. Without a permit it does not count as in flight.
     Now(Option<AdmissionPermit>),
-    /// The command may be appended once the permit arrives. If the sender is dropped no permit will
-    /// come, and the command has to ask again.
+    /// The command may be appended once the permit arrives. If the sender is dropped, the caller must request admission
+    /// again.
     Later {
         /// Receives the permit.
+        // RENAME pass permit
         pass: oneshot::Receiver<AdmissionPermit>,
         /// When to try again if the permit does not come in time.
+        // RENAME again retry_after
         again: Duration,
     },
-    /// The command is refused now and may be tried again after this time.
+    /// The command is rejected, and may be retried after this delay.
     Busy(Duration),
 }
 
-/// Why a command was not let in. Nothing was appended.
+/// Why a command was not admitted. Nothing was appended.
 pub(super) enum NotAdmitted {
     Fault(ProposeFault),
-    /// The leader may be another one.
-    Again,
+    /// The leader may have changed, so the caller should retry.
+    Retry,
 }
 
 impl Group {
-    /// Waits for a command's turn on this node, the leader.
-    pub(super) async fn admitted(
+    /// Waits until the disk machine admits a command. Called on the leader.
+    pub(super) async fn wait_for_admission(
         &self,
         command: &[u8],
         until: Instant,
     ) -> Result<Option<AdmissionPermit>, NotAdmitted> {
-        let Some(keeping) = &self.inner.keeping else {
+        let Some(driver) = &self.inner.driver else {
             return Ok(None);
         };
-        match keeping.keeper.admit(command, self.term()) {
+        match driver.disk_machine.admit(command, self.term()) {
             Admission::Now(pass) => Ok(pass),
             Admission::Busy(again) => Err(NotAdmitted::Fault(ProposeFault::Busy(again))),
             Admission::Later { pass, again } => {
                 let now = Instant::now();
-                let wait = (until.saturating_duration_since(now) / 2).min(TURN_TIMEOUT);
+                let wait = (until.saturating_duration_since(now) / 2).min(ADMISSION_TIMEOUT);
                 match tokio::time::timeout(wait, pass).await {
                     Ok(Ok(pass)) => Ok(Some(pass)),
-                    Ok(Err(_)) => Err(NotAdmitted::Again),
+                    Ok(Err(_)) => Err(NotAdmitted::Retry),
                     Err(_) => Err(NotAdmitted::Fault(ProposeFault::Busy(again))),
                 }
             }
@@ -67,40 +69,40 @@ impl Group {
     }
 }
 
-/// A command that was handed over. Its permit outlives whoever waits for the answer.
+/// A command submitted to openraft. Its permit is held until the write completes, even if the caller stops waiting.
 pub(super) struct InFlight<T: Send + 'static> {
     write: Option<Pin<Box<dyn Future<Output = T> + Send>>>,
-    pass: Option<AdmissionPermit>,
+    permit: Option<AdmissionPermit>,
 }
 
 impl<T: Send + 'static> InFlight<T> {
     pub(super) fn new(
         write: impl Future<Output = T> + Send + 'static,
-        pass: Option<AdmissionPermit>,
+        permit: Option<AdmissionPermit>,
     ) -> Self {
         Self {
             write: Some(Box::pin(write)),
-            pass,
+            permit,
         }
     }
 
-    /// The answer; `None` when it was not there within `wait`.
-    pub(super) async fn answer(mut self, wait: Duration) -> Option<T> {
+    /// Returns the write's result, or `None` if it takes longer than `wait`.
+    pub(super) async fn response(mut self, wait: Duration) -> Option<T> {
         let write = self.write.as_mut()?;
-        let answer = tokio::time::timeout(wait, write).await.ok()?;
+        let response = tokio::time::timeout(wait, write).await.ok()?;
         self.write = None;
-        Some(answer)
+        Some(response)
     }
 }
 
 impl<T: Send + 'static> Drop for InFlight<T> {
     fn drop(&mut self) {
-        if let (Some(write), Some(pass)) = (self.write.take(), self.pass.take())
+        if let (Some(write), Some(permit)) = (self.write.take(), self.permit.take())
             && let Ok(runtime) = Handle::try_current()
         {
             runtime.spawn(async move {
-                let _pass = pass;
-                // Only its end is of interest.
+                let _permit = permit;
+                // Only completion matters here, not the result.
                 let _ = tokio::time::timeout(OUTCOME_TIMEOUT, write).await;
             });
         }
@@ -112,28 +114,28 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_pass_is_held_until_the_answer_even_when_nobody_waits() {
+    async fn permit_is_held_until_the_write_completes_even_after_a_timeout() {
         let (held, watched) = std::sync::mpsc::channel::<()>();
-        let pass = |held: &std::sync::mpsc::Sender<()>| -> Option<AdmissionPermit> {
+        let permit = |held: &std::sync::mpsc::Sender<()>| -> Option<AdmissionPermit> {
             Some(Box::new(parking_lot::Mutex::new(held.clone())))
         };
-        let (answer, write) = oneshot::channel::<u8>();
-        let under_way = InFlight::new(write, pass(&held));
+        let (response, write) = oneshot::channel::<u8>();
+        let in_flight = InFlight::new(write, permit(&held));
         drop(held);
-        assert!(under_way.answer(Duration::ZERO).await.is_none(), "late");
-        let gone = |watched: &std::sync::mpsc::Receiver<()>| {
+        assert!(in_flight.response(Duration::ZERO).await.is_none(), "late");
+        let is_released = |watched: &std::sync::mpsc::Receiver<()>| {
             watched.try_recv() == Err(std::sync::mpsc::TryRecvError::Disconnected)
         };
         tokio::task::yield_now().await;
-        assert!(!gone(&watched), "still under way");
-        answer.send(1).unwrap();
-        while !gone(&watched) {
+        assert!(!is_released(&watched), "still in flight");
+        response.send(1).unwrap();
+        while !is_released(&watched) {
             tokio::task::yield_now().await;
         }
         let (held, watched) = std::sync::mpsc::channel::<()>();
-        let under_way = InFlight::new(async { 2 }, pass(&held));
+        let in_flight = InFlight::new(async { 2 }, permit(&held));
         drop(held);
-        assert_eq!(under_way.answer(Duration::from_secs(9)).await, Some(2));
-        assert!(gone(&watched));
+        assert_eq!(in_flight.response(Duration::from_secs(9)).await, Some(2));
+        assert!(is_released(&watched));
     }
 }

@@ -55,12 +55,12 @@ impl Applier {
         for queued in entries {
             let command = queued.0.command.as_deref();
             let route = command.map_or(Route::Queue(QueueKey::GROUP), |command| {
-                self.driver.keeper.route(command)
+                self.driver.disk_machine.route(command)
             });
             let exclusive = matches!(route, Route::Exclusive(_));
             let may_push =
                 |state: &State| state.has_room() && (!exclusive || state.is_idle(QueueKey::GROUP));
-            if !queues.look(may_push) {
+            if !queues.inspect(may_push) {
                 self.start_all(&mut idle);
                 queues.until(may_push).await?;
             }
@@ -79,7 +79,7 @@ impl Applier {
 
     fn start_all(&self, idle: &mut Vec<QueueKey>) {
         for key in idle.drain(..) {
-            if let Some(turn) = self.turn_or_later(key) {
+            if let Some(turn) = self.acquire_or_schedule(key) {
                 self.clone().spawn(key, turn);
             }
         }
@@ -87,13 +87,13 @@ impl Applier {
     }
 
     /// Returns the queue's turn if a thread is free. Otherwise the queue is started once its turn comes.
-    fn turn_or_later(&self, key: QueueKey) -> Option<Turn> {
+    fn acquire_or_schedule(&self, key: QueueKey) -> Option<Turn> {
         // Elections and membership changes must not wait for the pool.
         if key == QueueKey::GROUP {
             return Some(Turn { _permit: None });
         }
         let pool = &self.published.pool;
-        let threads = match self.published.queues.look(|state| state.is_slow(key)) {
+        let threads = match self.published.queues.inspect(|state| state.is_slow(key)) {
             true => &pool.slow,
             false => &pool.quick,
         };
@@ -117,7 +117,7 @@ impl Applier {
                 let has_more = self.run_batch(key);
                 // A queue that waits for the pool gets this permit first.
                 drop(turn);
-                next = has_more.then(|| self.turn_or_later(key)).flatten();
+                next = has_more.then(|| self.acquire_or_schedule(key)).flatten();
             }
         });
     }
@@ -144,7 +144,7 @@ impl Applier {
         let count = u32::try_from(indexes.len()).unwrap_or(u32::MAX);
         let is_slow = began.elapsed() / count >= SLOW_ENTRY;
         let has_more = queues.finish(key, &indexes, is_slow, |(at, members)| {
-            self.driver.keeper.finished(*at, members);
+            self.driver.disk_machine.finished(*at, members);
             let index = at.map_or(0, |at| at.index);
             self.published.applied.send_replace(index);
         });

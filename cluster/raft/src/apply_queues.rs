@@ -120,8 +120,8 @@ impl State {
 }
 
 impl ApplyQueues {
-    pub(super) fn look<T>(&self, look: impl FnOnce(&State) -> T) -> T {
-        look(&self.state.lock())
+    pub(super) fn inspect<T>(&self, inspect: impl FnOnce(&State) -> T) -> T {
+        inspect(&self.state.lock())
     }
 
     pub(super) fn has_failed(&self) -> bool {
@@ -135,7 +135,7 @@ impl ApplyQueues {
             if let Some(error) = &*self.failure.borrow() {
                 return Err(io::Error::new(error.kind(), error.to_string()));
             }
-            if self.look(&holds) {
+            if self.inspect(&holds) {
                 return Ok(());
             }
             changed.changed().await.map_err(io::Error::other)?;

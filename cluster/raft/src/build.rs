@@ -22,11 +22,11 @@ pub(super) enum Source {
         pairs: io::Result<Vec<Pair>>,
         db: StateDb,
     },
-    /// A disk machine, whose copies may be farther than the moment and say so themselves.
+    /// A disk machine. Its copies may be ahead of the snapshot's position, and record their own applied index.
     Files(Arc<DiskMachineDriver>),
 }
 
-/// Writes one moment's state to a file while applying goes on.
+/// Writes the state at one log position to a file, concurrently with applying.
 pub struct Builder {
     pub(super) group: GroupId,
     pub(super) source: Option<Source>,
@@ -37,7 +37,7 @@ pub struct Builder {
 }
 
 impl Builder {
-    /// `None` when a leader's newer snapshot is there already.
+    /// Writes the snapshot. Returns `None` if a newer snapshot from the leader is already installed.
     pub(super) async fn write(&mut self) -> io::Result<Option<SnapshotFile>> {
         let source = self
             .source
@@ -45,7 +45,7 @@ impl Builder {
             .ok_or_else(|| io::Error::other("the snapshot was built already"))?;
         let (resumed, snapshots) = (self.resumed.clone(), Arc::clone(&self.snapshots));
         blocking(move || match source {
-            Source::Files(keeping) => keeping.build(&resumed),
+            Source::Files(driver) => driver.build(&resumed),
             Source::Pairs { pairs, db } => {
                 let pairs = pairs?;
                 // Keeps the replay after a crash short; nothing depends on it.
@@ -74,10 +74,10 @@ impl RaftSnapshotBuilder<Types> for Builder {
         self.metrics.snapshots.with_label_values(&labels).inc();
         let file = match result {
             Ok(Some(file)) => file,
-            Ok(None) => return Ok(no_news()),
+            Ok(None) => return Ok(empty_snapshot()),
             Err(error) => {
                 tracing::warn!(group = %self.group, %error, "cannot write a snapshot; postponing it");
-                return Ok(no_news());
+                return Ok(empty_snapshot());
             }
         };
         self.log.limit_purge(self.snapshots.purge_limit());
@@ -90,12 +90,11 @@ impl RaftSnapshotBuilder<Types> for Builder {
     }
 }
 
-/// The answer to openraft when no snapshot could be written. It takes an error for the end of the
-/// group; one of nothing is older than what it knows and changes nothing. The next is due after as
-/// many entries again.
-fn no_news() -> RaftSnapshot<SnapshotFile> {
+/// The result for openraft when no snapshot was written. An error would stop the group, whereas openraft ignores an
+/// empty snapshot as outdated, and tries again after the usual number of entries.
+fn empty_snapshot() -> RaftSnapshot<SnapshotFile> {
     openraft::Snapshot {
         meta: RaftSnapshotMeta::default(),
-        snapshot: SnapshotFile::nothing(),
+        snapshot: SnapshotFile::empty(),
     }
 }

@@ -17,13 +17,13 @@ async fn campaign_later(group: Weak<Inner>, mut votes: watch::Receiver<bool>) {
     }
     if let Some(group) = group.upgrade() {
         group.raft.runtime_config().elect(true);
-        // A group that has stopped says so itself.
+        // This fails only if the group has stopped, which is reported elsewhere.
         let _ = group.raft.trigger().elect(true).await;
     }
 }
 
 impl Group {
-    /// Stands for election if this node is a voter; alone, until it leads.
+    /// Starts an election if this node is a voter. A sole voter also waits until it is the leader.
     pub(super) async fn campaign(
         &self,
         last: Option<u64>,
@@ -41,9 +41,9 @@ impl Group {
         if !voters.contains(&self.inner.shared.node.0) {
             return Ok(());
         }
-        // Alone there is nobody to wait for.
-        let alone = voters.len() == 1;
-        if !alone && !*self.inner.shared.votes.borrow() {
+        // A sole voter needs no permission to vote.
+        let is_sole_voter = voters.len() == 1;
+        if !is_sole_voter && !*self.inner.shared.votes.borrow() {
             raft.runtime_config().elect(false);
             tokio::spawn(campaign_later(
                 Arc::downgrade(&self.inner),
@@ -51,21 +51,21 @@ impl Group {
             ));
             return Ok(());
         }
-        // With peers the others refuse while they hear a leader (pre-vote), and nothing is disturbed.
+        // With pre-vote, peers that still have a leader reject the request, so that leader is not disrupted.
         raft.trigger()
-            .elect(!alone)
+            .elect(!is_sole_voter)
             .await
             .map_err(|e| failed(e.to_string()))?;
-        if alone {
-            self.ready(last, within).await?;
+        if is_sole_voter {
+            self.wait_until_ready(last, within).await?;
         }
         Ok(())
     }
 
-    /// Leads, and has applied an entry of its own term and all that was there before.
-    async fn ready(&self, last: Option<u64>, within: Duration) -> Result<(), OpenFault> {
+    /// Waits until this node is the leader, and has applied its whole log and an entry of its own term.
+    async fn wait_until_ready(&self, last: Option<u64>, within: Duration) -> Result<(), OpenFault> {
         let wait = self.inner.raft.wait(Some(within));
-        let ready = wait.metrics(
+        let wait_until_ready = wait.metrics(
             |m| {
                 let applied = m.last_applied.as_ref();
                 m.running_state.is_err()
@@ -81,7 +81,7 @@ impl Group {
                 what,
             })
         };
-        match ready.await {
+        match wait_until_ready.await {
             Ok(m) => match m.running_state {
                 Ok(()) => {
                     let drained = self.inner.published.queues.drained();

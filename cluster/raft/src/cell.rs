@@ -6,20 +6,20 @@ use orama_proto::record::{self, RecordError};
 use serde::{Serialize, de::DeserializeOwned};
 use xxhash_rust::xxh3::Xxh3;
 
-const SUM: usize = 8;
+const CHECKSUM_BYTES: usize = 8;
 
-/// A cell that cannot be served.
+/// Why a cell cannot be decoded.
 #[derive(Debug, thiserror::Error)]
 pub enum CellError {
     /// Bytes changed since they were written, or belong to another key.
     #[error("its checksum does not match")]
     Checksum,
-    /// The checksum matches, and this program does not know the contents.
+    /// The checksum matches, but this release cannot decode the record.
     #[error(transparent)]
     Record(#[from] RecordError),
 }
 
-fn sum(key: &[u8], record: &[u8]) -> [u8; SUM] {
+fn checksum(key: &[u8], record: &[u8]) -> [u8; CHECKSUM_BYTES] {
     let mut hash = Xxh3::new();
     hash.update(&(key.len() as u64).to_be_bytes());
     hash.update(key);
@@ -27,19 +27,21 @@ fn sum(key: &[u8], record: &[u8]) -> [u8; SUM] {
     hash.digest().to_be_bytes()
 }
 
-/// The cell of `value` under `key`.
+/// Encodes `value` with a checksum that also covers `key`.
 pub fn seal<T: Serialize>(key: &[u8], version: u8, value: &T) -> Result<Vec<u8>, RecordError> {
     let record = record::encode(version, value)?;
-    let mut cell = Vec::with_capacity(SUM + record.len());
-    cell.extend_from_slice(&sum(key, &record));
+    let mut cell = Vec::with_capacity(CHECKSUM_BYTES + record.len());
+    cell.extend_from_slice(&checksum(key, &record));
     cell.extend_from_slice(&record);
     Ok(cell)
 }
 
-/// Reads back what [`seal`] wrote under the same key and version.
+/// Verifies and decodes a cell that [`seal`] wrote with the same key and version.
 pub fn open<T: DeserializeOwned>(key: &[u8], version: u8, cell: &[u8]) -> Result<T, CellError> {
-    let (found, record) = cell.split_at_checked(SUM).ok_or(CellError::Checksum)?;
-    if found != sum(key, record) {
+    let (found, record) = cell
+        .split_at_checked(CHECKSUM_BYTES)
+        .ok_or(CellError::Checksum)?;
+    if found != checksum(key, record) {
         return Err(CellError::Checksum);
     }
     Ok(record::decode(version, record)?)
@@ -50,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_flipped_bit_and_a_foreign_key_are_noticed() {
+    fn flipped_bits_and_a_wrong_key_fail_the_checksum() {
         let cell = seal(b"key", 1, &("value", 7u64)).unwrap();
         assert_eq!(open::<(String, u64)>(b"key", 1, &cell).unwrap().1, 7);
         for at in 0..cell.len() * 8 {

@@ -7,10 +7,10 @@ use openraft::EntryPayload;
 use super::disk_machine::CommandLog;
 use super::log::GroupLog;
 
-/// So many bytes are held at once, one entry at least.
+/// The size limit of one read. A read returns at least one entry.
 const READ_BYTES: usize = 1 << 20;
 
-fn gone(index: u64) -> io::Error {
+fn purged_error(index: u64) -> io::Error {
     io::Error::new(
         io::ErrorKind::NotFound,
         format!("the log no longer has entry {index}"),
@@ -18,8 +18,8 @@ fn gone(index: u64) -> io::Error {
 }
 
 impl CommandLog for GroupLog {
-    // Entries may be purged while they are read: every batch must begin where the last one
-    // ended, so that nothing is ever left out in silence.
+    // Entries may be purged during the read. Each batch must start where the previous batch ended, so that no entry is
+    // silently skipped.
     fn commands(
         &self,
         after: u64,
@@ -32,11 +32,11 @@ impl CommandLog for GroupLog {
                 .read(from, to.saturating_add(1), READ_BYTES)
                 .map_err(io::Error::other)?;
             if entries.first().map(|entry| entry.log_id.index) != Some(from) {
-                return Err(gone(from));
+                return Err(purged_error(from));
             }
             for entry in entries {
                 if entry.log_id.index != from {
-                    return Err(gone(from));
+                    return Err(purged_error(from));
                 }
                 if let EntryPayload::Normal(command) = &entry.payload {
                     each(from, &command.0)?;

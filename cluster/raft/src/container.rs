@@ -15,9 +15,9 @@ use super::types::{MembershipRecord, Position};
 
 const MAGIC: &[u8; 8] = b"ORAMASNP";
 const HEADER_VERSION: u8 = 1;
-/// A header is small; a larger length is damage.
+/// Headers are small, so a larger length indicates corruption.
 const HEADER_MAX: usize = 64 << 10;
-const SUM: usize = 16;
+const CHECKSUM_BYTES: usize = 16;
 /// The header of a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Header {
@@ -30,22 +30,22 @@ pub struct Header {
     pub body: u64,
 }
 
-pub(super) fn damaged(what: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, what.to_owned())
+pub(super) fn damaged(message: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, message.to_owned())
 }
 
-/// Whether the error is about the contents. A sector that cannot be read is
-/// damage too: the other snapshot may do.
-pub(super) fn is_damage(error: &io::Error) -> bool {
+/// Whether the error indicates corrupt contents. An unreadable sector counts too, because the other snapshot may still
+/// be usable.
+pub(super) fn is_corruption(error: &io::Error) -> bool {
     matches!(
         error.kind(),
         io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof
     ) || error.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error())
 }
 
-/// Whether what a manifest names is not there or not what it was. Not a sector that cannot be
-/// read or written: the message does not say of which file.
-pub(super) fn is_spoiled(error: &io::Error) -> bool {
+/// Whether a file listed in a manifest is missing or corrupt. `EIO` does not count, because the error does not identify
+/// the file.
+pub(super) fn is_missing_or_corrupt(error: &io::Error) -> bool {
     matches!(
         error.kind(),
         io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof | io::ErrorKind::NotFound
@@ -53,30 +53,30 @@ pub(super) fn is_spoiled(error: &io::Error) -> bool {
 }
 
 pub(super) fn take(rest: &mut &[u8]) -> io::Result<Vec<u8>> {
-    let cut = || damaged("a key-value pair is truncated");
-    let (length, after) = rest.split_first_chunk::<4>().ok_or_else(cut)?;
+    let truncated = || damaged("a key-value pair is truncated");
+    let (length, after) = rest.split_first_chunk::<4>().ok_or_else(truncated)?;
     let length = u32::from_be_bytes(*length) as usize;
-    let (bytes, after) = after.split_at_checked(length).ok_or_else(cut)?;
+    let (bytes, after) = after.split_at_checked(length).ok_or_else(truncated)?;
     *rest = after;
     Ok(bytes.to_vec())
 }
 
 pub(super) fn parse(bytes: &[u8]) -> io::Result<(Header, &[u8])> {
-    let cut = || damaged("it is too short");
-    let (content, sum) = bytes
-        .split_at_checked(bytes.len().saturating_sub(SUM))
-        .ok_or_else(cut)?;
+    let truncated = || damaged("it is too short");
+    let (content, checksum) = bytes
+        .split_at_checked(bytes.len().saturating_sub(CHECKSUM_BYTES))
+        .ok_or_else(truncated)?;
     let mut hash = Xxh3::new();
     hash.update(content);
-    if hash.digest128().to_be_bytes() != sum {
+    if hash.digest128().to_be_bytes() != checksum {
         return Err(damaged("its checksum does not match"));
     }
     let rest = content
         .strip_prefix(MAGIC)
         .ok_or_else(|| damaged("it is not a snapshot file"))?;
-    let (length, rest) = rest.split_first_chunk::<4>().ok_or_else(cut)?;
+    let (length, rest) = rest.split_first_chunk::<4>().ok_or_else(truncated)?;
     let length = u32::from_be_bytes(*length) as usize;
-    let (header, body) = rest.split_at_checked(length).ok_or_else(cut)?;
+    let (header, body) = rest.split_at_checked(length).ok_or_else(truncated)?;
     let header: Header =
         record::decode(HEADER_VERSION, header).map_err(|e| damaged(&e.to_string()))?;
     if body.len() as u64 != header.body {
@@ -90,7 +90,7 @@ pub(super) fn verify(path: &Path) -> io::Result<Header> {
     let file = File::open(path)?;
     let size = file.metadata()?.len();
     let content = size
-        .checked_sub(SUM as u64)
+        .checked_sub(CHECKSUM_BYTES as u64)
         .ok_or_else(|| damaged("it is too short"))?;
     let mut input = BufReader::with_capacity(64 << 10, file);
     let mut head = [0; 12];
@@ -125,9 +125,9 @@ pub(super) fn verify(path: &Path) -> io::Result<Header> {
         hash.update(chunk);
         left -= want as u64;
     }
-    let mut sum = [0; SUM];
-    input.read_exact(&mut sum)?;
-    if hash.digest128().to_be_bytes() != sum {
+    let mut checksum = [0; CHECKSUM_BYTES];
+    input.read_exact(&mut checksum)?;
+    if hash.digest128().to_be_bytes() != checksum {
         return Err(damaged("its checksum does not match"));
     }
     let header: Header =
@@ -138,14 +138,14 @@ pub(super) fn verify(path: &Path) -> io::Result<Header> {
     Ok(header)
 }
 
-/// Writes and sums up; counts what it writes.
-struct Summed<W> {
+/// A writer that hashes and counts the bytes that pass through it.
+struct HashingWriter<W> {
     out: W,
     hash: Xxh3,
     bytes: u64,
 }
 
-impl<W: Write> Write for Summed<W> {
+impl<W: Write> Write for HashingWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.out.write_all(bytes)?;
         self.hash.update(bytes);
@@ -168,7 +168,7 @@ pub(super) fn write_file<'a>(
     header: &Header,
     pairs: impl Iterator<Item = (&'a [u8], &'a [u8])>,
 ) -> io::Result<()> {
-    write_around(path, header, |out| {
+    write_with_body(path, header, |out| {
         for (key, value) in pairs {
             put(out, key)?;
             put(out, value)?;
@@ -177,14 +177,14 @@ pub(super) fn write_file<'a>(
     })
 }
 
-/// Writes a file around a body, which must have as many bytes as the header says; synced. Blocks.
-pub(super) fn write_around(
+/// Writes and syncs a snapshot file. `body` must write exactly `header.body` bytes. Blocks.
+pub(super) fn write_with_body(
     path: &Path,
     header: &Header,
     body: impl FnOnce(&mut dyn Write) -> io::Result<()>,
 ) -> io::Result<()> {
     let record = record::encode(HEADER_VERSION, header).map_err(io::Error::other)?;
-    let mut file = Summed {
+    let mut file = HashingWriter {
         out: BufWriter::with_capacity(256 << 10, File::create(path)?),
         hash: Xxh3::new(),
         bytes: 0,
@@ -195,14 +195,14 @@ pub(super) fn write_around(
     body(&mut file)?;
     let written = file.bytes - head;
     if written != header.body {
-        let what = format!(
+        let message = format!(
             "expected a body of {} bytes, but {written} were written",
             header.body
         );
-        return Err(io::Error::other(what));
+        return Err(io::Error::other(message));
     }
-    let sum = file.hash.digest128().to_be_bytes();
-    file.out.write_all(&sum)?;
+    let checksum = file.hash.digest128().to_be_bytes();
+    file.out.write_all(&checksum)?;
     file.out
         .into_inner()
         .map_err(|e| e.into_error())?

@@ -20,9 +20,10 @@ pub struct CommittedEntry {
     pub at: Position,
     /// A change of members, effective from here on.
     pub membership: Option<MembershipRecord>,
-    /// A command; neither for an entry that only marks a new leader.
+    /// The command. An entry that only marks a new leader has neither a command nor a membership.
     pub command: Option<Vec<u8>>,
-    /// Whether somebody waits for the reply. If not, only the effect matters.
+    /// Whether a proposer is waiting for the reply. If not, only the effect matters.
+    // RENAME asked needs_reply
     pub asked: bool,
 }
 
@@ -53,20 +54,20 @@ impl Route {
     }
 }
 
-/// How far a disk machine's state is on disk.
+/// The log position and membership that a disk machine has persisted.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+// RENAME Resumed ResumePoint
 pub struct Resumed {
     pub at: Option<Position>,
     pub membership: MembershipRecord,
 }
 
-/// Pairs that describe a snapshot: small, and kept by the consensus layer as its snapshot file.
+/// A short list of key-value pairs that describes a snapshot. This crate stores it as the snapshot file.
 pub type Manifest = Vec<(Vec<u8>, Vec<u8>)>;
 
-/// Reads commands that are applied already back from the group's log. Blocks.
+/// Reads already applied commands from the group's log. Blocks.
 pub trait CommandLog: Send + Sync {
-    /// Hands the commands with an index in `after + 1 ..= to` to `each`, in order. An error when
-    /// the log does not reach back that far.
+    /// Calls `each` for the commands in `after + 1 ..= to`, in order. Fails if any of them has been purged.
     fn commands(
         &self,
         after: u64,
@@ -75,49 +76,52 @@ pub trait CommandLog: Send + Sync {
     ) -> io::Result<()>;
 }
 
-/// A machine that keeps its own state. Its methods are called on blocking threads and may block, unless they say
-/// that they do not wait. `apply` and `adopt` are never called at the same time, nor two of `apply` for
-/// one queue, nor `save` and `adopt`, nor two of `save`; `keep` never during an `unpack`.
-/// Everything else may be called while they run.
+/// A state machine that stores its own state. Its methods run on blocking threads, and may block unless noted.
+///
+/// Calls may be concurrent, except for these pairs:
+/// - `apply` and `adopt`, or two `apply` calls for one queue
+/// - `save` and `adopt`, or two `save` calls
+/// - `keep` and `unpack`
 pub trait DiskMachine: Send + Sync + 'static {
-    /// Opens what is on disk. The inner error is why it cannot be trusted: then [`Self::rebuild`]
-    /// is called. Called once, before anything else.
+    /// Opens the state on disk. Called once, before any other method. The inner error explains why the state cannot be
+    /// trusted, and leads to [`Self::rebuild`].
     fn open(&self, log: Arc<dyn CommandLog>) -> Result<Result<Resumed, String>, StorageFault>;
 
-    /// Throws everything away and begins from a snapshot of this node, or from nothing. Errors
-    /// of the kinds named at [`Self::write_body`] say that the snapshot's files are damaged:
-    /// then it is called again with the older one.
+    /// Discards the state and restores a local snapshot, or starts empty. The error kinds listed at
+    /// [`Self::write_body`] mean that the snapshot is corrupt, and the call is repeated with the older snapshot.
     fn rebuild(&self, snapshot: Option<(&Manifest, &Resumed)>) -> io::Result<()>;
 
-    /// The last entry that anything in the files has. After a kill they may have more than
-    /// [`Self::open`] said, and more than the log. Called after `open`, while nothing is applied.
+    /// The highest index applied to any file. After a crash it may exceed both the result of [`Self::open`] and the end
+    /// of the log. Called after `open`, while no entry is being applied.
+    // RENAME reach highest_applied_index
     fn reach(&self) -> io::Result<u64>;
 
-    /// The queue of a command, which may be anybody's bytes. Does not wait.
+    /// Selects the queue for a command, whose bytes are untrusted. Must not block.
     fn route(&self, _command: &[u8]) -> Route {
         Route::Queue(QueueKey::GROUP)
     }
 
-    /// Applies entries of one queue; answers a reply for each. What is answered is in the files (not
-    /// synced: the log is). An error stops the group on this node.
+    /// Applies entries of one queue and returns a reply for each. Their effects must be written, but need no fsync
+    /// because the log is durable. An error stops the group on this node.
     fn apply(&self, entries: Vec<CommittedEntry>) -> io::Result<Vec<Vec<u8>>>;
 
-    /// Every entry up to `at` has been applied, in all queues. Only such a position may become the
-    /// floor. Does not wait.
+    /// Reports that all queues have applied every entry up to `at`. Only such a position may become the floor, from
+    /// which a restart replays the log. Must not block.
     fn finished(&self, _at: Option<Position>, _membership: &MembershipRecord) {}
 
-    /// Hash of the whole state, equal on replicas with the same applied index whose queues are
-    /// empty. Does not wait.
+    /// Hash of the whole state. It is equal on replicas with the same applied index and empty queues. Must not block.
     fn hash(&self) -> u128;
 
-    /// Makes everything up to `at` safe on disk, so that a restart goes on there at least,
-    /// and the snapshot that a manifest describes. `at` was applied before the call.
+    /// Makes the state durable up to `at`, which is already applied, so that a restart resumes there or later. Also
+    /// writes a durable snapshot and returns its manifest.
     fn save(&self, at: &Resumed) -> io::Result<Manifest>;
 
-    /// Forgets what belongs to no snapshot any more; these are kept. Also called after `open`.
+    /// Deletes the snapshot files that none of these manifests lists. Also called after `open`.
+    // RENAME keep retain_snapshots
     fn keep(&self, manifests: &[Manifest]) -> io::Result<()>;
 
-    /// Whether a snapshot is worth its cost: `entries` and `bytes` of commands and `seconds` since the last.
+    /// Whether a snapshot is worth its cost, given the entries, command bytes and seconds since the last snapshot.
+    // RENAME due is_snapshot_due
     fn due(&self, entries: u64, bytes: u64, seconds: u64) -> bool;
 
     /// Bytes that [`Self::save`] will write at most, beside the manifest.
@@ -125,40 +129,38 @@ pub trait DiskMachine: Send + Sync + 'static {
 
     /// Bytes that [`Self::write_body`] writes.
     fn body_bytes(&self, manifest: &Manifest) -> io::Result<u64>;
-    /// Writes the whole snapshot, files included, for another replica. `InvalidData`,
-    /// `UnexpectedEof` and `NotFound` say that its files are damaged: it is set aside then.
+    /// Writes the whole snapshot, including its files, for another replica. `InvalidData`, `UnexpectedEof` and
+    /// `NotFound` mean that its files are corrupt, and the snapshot is then set aside.
     fn write_body(&self, manifest: &Manifest, out: &mut dyn io::Write) -> io::Result<()>;
 
-    /// Takes a whole snapshot from another replica beside the present state; answers its
-    /// manifest. The present state changes only at [`Self::adopt`].
+    /// Unpacks another replica's snapshot and returns its manifest. The current state is unchanged until
+    /// [`Self::adopt`].
     fn unpack(&self, body: &mut dyn io::Read) -> io::Result<Manifest>;
-    /// Replaces the present state by a snapshot that was unpacked. Atomic over crashes. Also
-    /// called after `open`, for one that a crash kept from being adopted.
+    /// Replaces the current state with an unpacked snapshot, atomically even across a crash. Also called after `open`
+    /// if a crash interrupted the installation.
     fn adopt(&self, manifest: &Manifest, at: &Resumed) -> io::Result<()>;
 
-    /// Called on the leader right before a command is appended: it adds what only a leader may
-    /// decide. The command may be anybody's bytes. Called again, on the bytes as they were
-    /// proposed, when the command is tried again. Does not wait. An error, which says why: it must
-    /// not get into the log, where it could not be taken out again.
+    /// Adds the values that only the leader may choose, just before a command is appended. The bytes are untrusted, and
+    /// a retry passes the original bytes again. An error rejects the command, which could not be removed from the log
+    /// later. Must not block.
     fn stamp(&self, command: &mut Vec<u8>) -> Result<(), String>;
 
-    /// Asked on the leader of this term before a command is appended, which may be anybody's
-    /// bytes: whether its turn has come. Does not wait.
+    /// Decides whether the leader of this term may append a command now. The bytes are untrusted. Must not block.
     fn admit(&self, _command: &[u8], _term: u64) -> Admission {
         Admission::Now(None)
     }
 
-    /// Closes the files; what was held back is written. Also called when opening failed.
+    /// Flushes buffered changes and closes the files. Also called when opening failed.
     fn close(&self);
-    /// Deletes everything. Called after `close`, or without anything being open.
+    /// Deletes all files. Called after `close`, or if the machine was never opened.
     fn erase(&self) -> io::Result<()>;
 }
 
-/// The place where a group's state is kept.
+/// The storage of a group's state.
 #[derive(Clone)]
 pub enum Backend {
-    /// Pairs in sled, and a machine that gives its changes away.
+    /// The machine returns its changes as key-value pairs, which this crate stores in sled.
     Pairs(Arc<dyn Machine>),
-    /// Files of its own.
+    /// The machine manages its own files.
     Files(Arc<dyn DiskMachine>),
 }

@@ -3,7 +3,7 @@
 //! blocks.
 //!
 //! A local snapshot is a manifest that lists the machine's files; [`SnapshotStore`] stores it as pairs. The machine
-//! deletes files that no manifest lists ([`DiskMachineDriver::forget`]). A manifest is therefore written before
+//! deletes files that no manifest lists ([`DiskMachineDriver::delete_unreferenced`]). A manifest is therefore written before
 //! anything depends on it, and pinned while it is in use.
 
 use std::io;
@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use orama_proto::GroupId;
 use parking_lot::{Mutex, RwLock};
 
-use super::container::{self, Header, is_spoiled};
+use super::container::{self, Header, is_missing_or_corrupt};
 use super::disk_machine::{CommittedEntry, DiskMachine, Manifest, Resumed};
 use super::outgoing_snapshots::{Body, OutgoingSnapshots};
 use super::snapshot::{SnapshotFile, SnapshotStore};
@@ -27,57 +27,57 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The index and the time at which the last snapshot was begun.
 #[derive(Debug, Clone, Copy)]
-struct Since {
+struct LastSnapshot {
     index: u64,
     at: Instant,
 }
 
-/// Places where tests cut the power.
+/// Points at which tests inject a crash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Step {
-    /// Saved, and no manifest says so.
+    /// The snapshot's files are saved, but its manifest is not written.
     Saved,
-    /// Its manifest is written, files of older ones are still there.
+    /// The manifest is written, and the files of older snapshots still exist.
     Written,
-    /// A leader's snapshot is unpacked, nothing names it.
+    /// The leader's snapshot is unpacked, but its manifest is not written.
     Unpacked,
-    /// Its manifest is written, the state is the old one.
-    Named,
-    /// The state is the new one, older manifests are there.
+    /// The manifest of the leader's snapshot is written, but the state is not replaced.
+    ManifestStored,
+    /// The state is replaced, and older manifests still exist.
     Adopted,
-    /// Older manifests are gone, their files are not.
-    Forgotten,
+    /// Older manifests are deleted, but their files still exist.
+    OldManifestsDeleted,
 }
 
 /// A disk machine, with the operations that its group performs on it.
 pub(super) struct DiskMachineDriver {
     group: GroupId,
     dir: PathBuf,
-    pub(super) keeper: Arc<dyn DiskMachine>,
+    pub(super) disk_machine: Arc<dyn DiskMachine>,
     snapshots: Arc<SnapshotStore>,
     outgoing: OutgoingSnapshots,
     /// Shared while entries are applied, exclusive while the state is replaced; false when it is closed.
     open: RwLock<bool>,
-    /// Held while a snapshot is built or installed: one at a time.
+    /// Serializes building and installing snapshots.
     saving: Mutex<()>,
-    /// Manifests in use, whose files stay even if the store does not name them (any more, or yet).
-    /// Held while files appear that no manifest names yet, and while such files are deleted.
+    /// Manifests in use, whose files are retained even if the store does not list them. The lock is held while unlisted
+    /// files are created or deleted.
     pins: Mutex<Vec<Weak<Manifest>>>,
-    since: Mutex<Since>,
-    /// The newest snapshot proved damaged: another one is due.
-    spoiled: AtomicBool,
+    last_snapshot: Mutex<LastSnapshot>,
+    /// The newest snapshot is corrupt, so a new snapshot is due.
+    corrupt: AtomicBool,
     #[cfg(test)]
     pub(super) crash: Mutex<Option<Step>>,
 }
 
-/// Bytes of commands that may gather while a snapshot is being sent.
+/// While a snapshot is being sent, new snapshots are postponed until this many command bytes have accumulated.
 const SENDING_BYTES: u64 = 4 << 30;
 
 fn closed() -> io::Error {
     io::Error::new(io::ErrorKind::BrokenPipe, "the state is closed")
 }
 
-/// Whether something failed because the state was closed before.
+/// Whether the error means that the state was already closed.
 pub(super) fn is_closed(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::BrokenPipe
 }
@@ -86,31 +86,31 @@ impl DiskMachineDriver {
     pub(super) fn new(
         group: GroupId,
         dir: &Path,
-        keeper: Arc<dyn DiskMachine>,
+        disk_machine: Arc<dyn DiskMachine>,
         snapshots: Arc<SnapshotStore>,
     ) -> Self {
         let index = snapshots.newest().and_then(|s| s.header.at);
         Self {
             group,
             dir: dir.to_owned(),
-            keeper,
+            disk_machine,
             snapshots,
             outgoing: OutgoingSnapshots::new(dir, group),
             open: RwLock::new(true),
             saving: Mutex::default(),
             pins: Mutex::default(),
-            since: Mutex::new(Since {
+            last_snapshot: Mutex::new(LastSnapshot {
                 index: index.map_or(0, |at| at.index),
                 at: Instant::now(),
             }),
-            spoiled: AtomicBool::new(false),
+            corrupt: AtomicBool::new(false),
             #[cfg(test)]
             crash: Mutex::default(),
         }
     }
 
     #[cfg(test)]
-    fn passes(&self, step: Step) -> io::Result<()> {
+    fn crash_point(&self, step: Step) -> io::Result<()> {
         match *self.crash.lock() == Some(step) {
             true => Err(io::Error::other(format!("killed at {step:?}"))),
             false => Ok(()),
@@ -123,18 +123,18 @@ impl DiskMachineDriver {
         clippy::unnecessary_wraps,
         reason = "tests crash here"
     )]
-    fn passes(&self, _: Step) -> io::Result<()> {
+    fn crash_point(&self, _: Step) -> io::Result<()> {
         Ok(())
     }
 
-    /// Applies entries; answers a reply for each.
+    /// Applies entries and returns a reply for each.
     pub(super) fn apply(&self, entries: Vec<CommittedEntry>) -> io::Result<Vec<Vec<u8>>> {
         let open = self.open.read();
         if !*open {
             return Err(closed());
         }
         let count = entries.len();
-        let replies = self.keeper.apply(entries)?;
+        let replies = self.disk_machine.apply(entries)?;
         match replies.len() == count {
             true => Ok(replies),
             false => Err(io::Error::other(format!(
@@ -146,43 +146,43 @@ impl DiskMachineDriver {
 
     /// Whether a snapshot is due.
     pub(super) fn is_due(&self, applied: u64, bytes: u64) -> bool {
-        if self.spoiled.load(Ordering::Acquire) {
+        if self.corrupt.load(Ordering::Acquire) {
             return true;
         }
-        let since = *self.since.lock();
-        let entries = applied.saturating_sub(since.index);
-        // Whoever is being sent one goes on from there by the log, which the next but one would end.
-        let waits = self.outgoing.is_wanted() && bytes < SENDING_BYTES;
+        let last_snapshot = *self.last_snapshot.lock();
+        let entries = applied.saturating_sub(last_snapshot.index);
+        // A replica that is receiving a snapshot needs the log after it, which two more snapshots would purge.
+        let is_postponed = self.outgoing.is_in_use() && bytes < SENDING_BYTES;
         entries > 0
-            && !waits
+            && !is_postponed
             && self
-                .keeper
-                .due(entries, bytes, since.at.elapsed().as_secs())
+                .disk_machine
+                .due(entries, bytes, last_snapshot.at.elapsed().as_secs())
     }
 
-    /// A snapshot of this index was begun, or put off: the next one is due after as much again.
-    pub(super) fn begun(&self, index: u64) {
-        self.spoiled.store(false, Ordering::Release);
-        *self.since.lock() = Since {
+    /// Restarts the snapshot interval at this index, after a snapshot was started or postponed.
+    pub(super) fn reset_snapshot_interval(&self, index: u64) {
+        self.corrupt.store(false, Ordering::Release);
+        *self.last_snapshot.lock() = LastSnapshot {
             index,
             at: Instant::now(),
         };
     }
 
-    /// Whether there is room for the next snapshot; else how many bytes it needs.
+    /// Checks the disk space for the next snapshot. The error is the number of bytes needed.
     pub(super) fn has_room(&self) -> Result<(), u64> {
-        let bytes = self.keeper.save_bytes();
+        let bytes = self.disk_machine.save_bytes();
         match disk::has_room(&self.dir, bytes) {
             true => Ok(()),
             false => Err(bytes),
         }
     }
 
-    /// Builds a snapshot; applying goes on meanwhile. `None` when a leader's newer one was
-    /// installed before it was its turn.
+    /// Builds a snapshot, concurrently with applying. Returns `None` if a newer snapshot from the leader was installed
+    /// first.
     ///
-    /// The disk machine's files come first, then the manifest, then the files of older manifests go.
-    /// A crash before the manifest leaves files that nothing names; they go at the next start.
+    /// It writes the machine's files, then the manifest, and then deletes the files of older snapshots. A crash before
+    /// the manifest leaves unreferenced files, which the next startup deletes.
     pub(super) fn build(&self, at: &Resumed) -> io::Result<Option<SnapshotFile>> {
         let _saving = self.saving.lock();
         if !*self.open.read() {
@@ -192,65 +192,65 @@ impl DiskMachineDriver {
         if newest.and_then(|s| s.header.at) >= at.at {
             return Ok(None);
         }
-        let manifest = self.keeper.save(at)?;
-        self.passes(Step::Saved)?;
+        let manifest = self.disk_machine.save(at)?;
+        self.crash_point(Step::Saved)?;
         let file = self
             .snapshots
             .write(at.at, at.membership.clone(), &manifest)?;
-        self.passes(Step::Written)?;
-        self.forget();
-        self.tidy();
+        self.crash_point(Step::Written)?;
+        self.delete_unreferenced();
+        self.delete_unused_body();
         Ok(Some(file))
     }
 
     /// Deletes the disk machine's files that no manifest names.
-    fn try_forget(&self) -> io::Result<()> {
+    fn try_delete_unreferenced(&self) -> io::Result<()> {
         let mut pins = self.pins.lock();
         pins.retain(|pin| pin.strong_count() > 0);
         let mut manifests = Vec::new();
         for file in self.snapshots.kept() {
-            // A manifest that cannot be read may name anything: nothing is deleted then.
+            // An unreadable manifest may list any file, so nothing is deleted.
             manifests.push(file.pairs()?);
         }
         let pinned = pins.iter().filter_map(Weak::upgrade);
         manifests.extend(pinned.map(|manifest| (*manifest).clone()));
-        self.keeper.keep(&manifests)
+        self.disk_machine.keep(&manifests)
     }
 
-    /// Deletes the body and the files of older snapshots, after waiting for whoever still needs them.
+    /// Deletes the packed body and the files of older snapshots, once they are no longer in use.
     pub(super) fn sweep(&self) -> io::Result<()> {
         let newest = self.snapshots.newest().and_then(|s| s.header.at);
         self.outgoing.delete_old(newest)?;
         let _saving = self.saving.lock();
-        self.try_forget()
+        self.try_delete_unreferenced()
     }
 
-    /// [`Self::try_forget`] for callers that go on after a failure.
-    pub(super) fn forget(&self) {
-        if let Err(error) = self.try_forget() {
+    /// Like [`Self::try_delete_unreferenced`], but only logs a failure.
+    pub(super) fn delete_unreferenced(&self) {
+        if let Err(error) = self.try_delete_unreferenced() {
             tracing::warn!(group = %self.group, %error, "cannot delete the files of older snapshots; retrying after the next snapshot");
         }
     }
 
-    /// Deletes the body that nobody wants any more.
-    pub(super) fn tidy(&self) {
+    /// Deletes the packed body if no replica needs it any more.
+    pub(super) fn delete_unused_body(&self) {
         self.outgoing
-            .tidy(self.snapshots.newest().and_then(|s| s.header.at));
+            .delete_unused_body(self.snapshots.newest().and_then(|s| s.header.at));
     }
 
-    /// The whole of a snapshot as one file, for another replica.
-    pub(super) fn body(&self, of: &SnapshotFile) -> io::Result<Body> {
-        self.outgoing.open(of, |path| {
-            let manifest = self.pin(of)?;
-            // Somebody needs it now: the older one goes out, and a new one is built.
-            let spoiled = |error: io::Error| {
-                if is_spoiled(&error) {
-                    self.snapshots.set_aside(of, &error);
-                    self.spoiled.store(true, Ordering::Release);
+    /// Packs a snapshot into one file for another replica.
+    pub(super) fn body(&self, snapshot: &SnapshotFile) -> io::Result<Body> {
+        self.outgoing.open(snapshot, |path| {
+            let manifest = self.pin(snapshot)?;
+            // A replica is waiting, so a corrupt snapshot is set aside: the older one is sent while a new one is built.
+            let corrupt = |error: io::Error| {
+                if is_missing_or_corrupt(&error) {
+                    self.snapshots.set_aside(snapshot, &error);
+                    self.corrupt.store(true, Ordering::Release);
                 }
                 error
             };
-            let body = self.keeper.body_bytes(&manifest).map_err(spoiled)?;
+            let body = self.disk_machine.body_bytes(&manifest).map_err(corrupt)?;
             if !disk::has_space_for_bulk(&self.dir, body) {
                 return Err(io::Error::new(
                     io::ErrorKind::StorageFull,
@@ -259,77 +259,76 @@ impl DiskMachineDriver {
             }
             let header = Header {
                 body,
-                ..(*of.header).clone()
+                ..(*snapshot.header).clone()
             };
-            container::write_around(path, &header, |out| {
-                self.keeper.write_body(&manifest, out).map_err(spoiled)
+            container::write_with_body(path, &header, |out| {
+                self.disk_machine
+                    .write_body(&manifest, out)
+                    .map_err(corrupt)
             })
         })
     }
 
-    /// A manifest of the store whose files stay as long as this is held.
-    fn pin(&self, of: &SnapshotFile) -> io::Result<Arc<Manifest>> {
+    /// Loads a stored manifest. Its files are retained until the result is dropped.
+    fn pin(&self, snapshot: &SnapshotFile) -> io::Result<Arc<Manifest>> {
         let mut pins = self.pins.lock();
-        if !self.snapshots.holds(of) {
-            let what = "a newer snapshot has replaced it";
-            return Err(io::Error::new(io::ErrorKind::NotFound, what));
+        if !self.snapshots.contains(snapshot) {
+            let message = "a newer snapshot has replaced it";
+            return Err(io::Error::new(io::ErrorKind::NotFound, message));
         }
-        let manifest = Arc::new(of.pairs()?);
+        let manifest = Arc::new(snapshot.pairs()?);
         pins.push(Arc::downgrade(&manifest));
         Ok(manifest)
     }
 
-    /// Takes a leader's whole snapshot apart, into files beside the present ones. Whatever is
-    /// wrong with it, or with the disk, is found here, where it can still be declined.
-    pub(super) fn unpack(&self, mut whole: SnapshotFile) -> io::Result<SnapshotFile> {
+    /// Unpacks the leader's snapshot next to the current files. Corruption and disk errors surface here, while the
+    /// snapshot can still be declined.
+    pub(super) fn unpack(&self, mut packed: SnapshotFile) -> io::Result<SnapshotFile> {
         let mut pins = self.pins.lock();
         if !*self.open.read() {
             return Err(closed());
         }
-        let unpack = || self.keeper.unpack(&mut whole.body()?);
-        // A panic must not keep the place of incoming snapshots for ever.
+        let unpack = || self.disk_machine.unpack(&mut packed.body()?);
+        // A panic must not leave the slot for incoming snapshots occupied.
         let manifest = catch_unwind(AssertUnwindSafe(unpack))
             .unwrap_or_else(|_| Err(io::Error::other("unpacking it panicked")))?;
         let manifest = Arc::new(manifest);
         pins.push(Arc::downgrade(&manifest));
-        whole.unpacked = Some(manifest);
-        Ok(whole)
+        packed.unpacked = Some(manifest);
+        Ok(packed)
     }
 
-    /// Makes a leader's snapshot the state.
+    /// Replaces the state with the leader's snapshot. A crash after any step is safe:
     ///
-    /// 1. [`Self::unpack`] wrote its files. A crash: nothing names them, the state is the old one.
-    /// 2. Its manifest is written, and so a snapshot of this node. A crash: the next start finds
-    ///    a snapshot ahead of the state, and does 3 before anything else.
-    /// 3. The disk machine adopts it, at once or not at all. A crash: the state is that of the newest
-    ///    snapshot, beyond the log, and the log is purged up to it.
-    /// 4. Older manifests go, then the files that only they named. A crash: the next snapshot,
-    ///    or the next start, deletes what is left.
+    /// - [`Self::unpack`] has written the files. After a crash they are unreferenced, and the old state remains.
+    /// - The manifest is written. After a crash, startup finds a snapshot ahead of the state and adopts it first.
+    /// - The machine adopts the snapshot atomically. After a crash, the log is purged up to the snapshot.
+    /// - Older manifests are deleted, then their files. After a crash, the next snapshot or startup deletes the rest.
     pub(super) fn install(&self, snapshot: &SnapshotFile) -> io::Result<Resumed> {
         let _saving = self.saving.lock();
         let resumed = snapshot.resumed();
         let manifest = match &snapshot.unpacked {
             Some(manifest) => {
-                self.passes(Step::Unpacked)?;
+                self.crash_point(Step::Unpacked)?;
                 self.snapshots
                     .write(resumed.at, resumed.membership.clone(), manifest)?;
                 Arc::clone(manifest)
             }
             None => self.pin(snapshot)?,
         };
-        self.passes(Step::Named)?;
+        self.crash_point(Step::ManifestStored)?;
         let open = self.open.write();
         if !*open {
             return Err(closed());
         }
-        self.keeper.adopt(&manifest, &resumed)?;
+        self.disk_machine.adopt(&manifest, &resumed)?;
         drop(open);
-        self.passes(Step::Adopted)?;
+        self.crash_point(Step::Adopted)?;
         self.snapshots.keep_newest_only()?;
-        self.passes(Step::Forgotten)?;
-        self.forget();
-        self.tidy();
-        self.begun(resumed.at.map_or(0, |at| at.index));
+        self.crash_point(Step::OldManifestsDeleted)?;
+        self.delete_unreferenced();
+        self.delete_unused_body();
+        self.reset_snapshot_interval(resumed.at.map_or(0, |at| at.index));
         Ok(resumed)
     }
 
@@ -338,7 +337,7 @@ impl DiskMachineDriver {
         let _saving = self.saving.try_lock_for(CLOSE_TIMEOUT);
         let mut open = self.open.write();
         if std::mem::replace(&mut *open, false) {
-            self.keeper.close();
+            self.disk_machine.close();
         }
     }
 }

@@ -19,27 +19,26 @@ use super::recover::Recovered;
 use super::types::{Position, VoteRecord};
 use super::wire::Append;
 
-/// How long a message may be under way: one that was sent before this node was started may say less
-/// than what was committed here after it.
-const OLD_MESSAGES: Duration = Duration::from_secs(5);
+/// How long a message may be in flight. A message sent before this node started may carry an outdated commit index.
+const MESSAGE_AGE_MAX: Duration = Duration::from_secs(5);
 
-/// What a replica knows of its own history, to compare a leader's with it.
+/// This replica's committed history, for comparison with the leader's log.
 pub(super) struct History {
     log: GroupLog,
     started: Instant,
-    /// How far the group was committed for certain when it was started here.
+    /// The position known to be committed when the group started on this node.
     committed: Option<Position>,
-    /// The leader was seen to have another one.
-    parted: OnceLock<LogDivergence>,
+    /// Set when the leader's log is found to differ.
+    divergence: OnceLock<LogDivergence>,
 }
 
 impl History {
-    pub(super) fn of(recovered: &Recovered) -> Self {
+    pub(super) fn new(recovered: &Recovered) -> Self {
         Self {
             log: recovered.log.clone(),
             started: Instant::now(),
             committed: recovered.log.committed().max(recovered.store.at()),
-            parted: OnceLock::new(),
+            divergence: OnceLock::new(),
         }
     }
 }
@@ -59,12 +58,12 @@ pub struct LogDivergence {
 }
 
 impl Group {
-    /// Why this replica takes nothing from its leader, if it has seen that their histories differ.
+    /// The divergence that makes this replica reject its leader's entries, if any.
     pub fn divergence(&self) -> Option<LogDivergence> {
-        self.inner.history.parted.get().cloned()
+        self.inner.history.divergence.get().cloned()
     }
 
-    /// Compares what a leader says of its log with what is committed here.
+    /// Checks the leader's append request against the entries committed on this replica.
     pub(super) async fn compare(&self, append: &Append) -> Result<(), Declined> {
         let leader = (append.vote.term(), append.vote.node());
         // A leader that has committed an entry of its own term knows everything that was committed
@@ -73,19 +72,21 @@ impl Group {
             && (ours.term, ours.leader) <= leader
             && (theirs.term, theirs.leader) == leader
             && theirs.index < ours.index
-            && self.inner.heard.committed() < ours.index
+            && self.inner.leader_contact.committed() < ours.index
         {
-            return Err(match self.inner.history.started.elapsed() < OLD_MESSAGES {
-                true => Declined("the message may predate this node's start".into()),
-                false => self.part(ours, theirs),
-            });
+            return Err(
+                match self.inner.history.started.elapsed() < MESSAGE_AGE_MAX {
+                    true => Declined("the message may predate this node's start".into()),
+                    false => self.record_divergence(ours, theirs),
+                },
+            );
         }
         let entries = append.entries.iter().map(|entry| entry.at);
         self.compare_positions(append.vote, append.prev.into_iter().chain(entries))
             .await
     }
 
-    /// Compares places in the log of this vote's leader, in order, with what is applied here.
+    /// Checks ascending positions from the log of this vote's leader against the applied entries.
     pub(super) async fn compare_positions(
         &self,
         vote: VoteRecord,
@@ -95,13 +96,13 @@ impl Group {
             let metrics = self.inner.raft.metrics();
             metrics.borrow_watched().last_applied
         };
-        // An earlier leader may have others: openraft tells it that it leads no more. A term can have several
-        // leaders, of which the one with the higher id is the later.
+        // A deposed leader may have different entries, and openraft rejects it anyway. A term can have several leaders,
+        // and the higher node id is the later leader.
         let is_current = |at: &Position| (at.term, at.leader) <= (vote.term(), vote.node());
         let Some(applied) = applied.map(Position::from).filter(is_current) else {
             return Ok(());
         };
-        // Two logs with the same entry at a place are the same before it: the last one is enough.
+        // Logs that match at an index also match before it, so checking the last position is enough.
         let Some(theirs) = theirs.filter(|at| at.index <= applied.index).last() else {
             return Ok(());
         };
@@ -110,24 +111,24 @@ impl Group {
         } else {
             let log = self.inner.history.log.clone();
             let find = move || log.position(theirs.index).map_err(std::io::Error::other);
-            // One that is purged, or cannot be read, says nothing.
+            // A purged or unreadable entry cannot be compared.
             blocking(find).await.unwrap_or_default()
         };
         match ours {
-            Some(ours) if ours != theirs => Err(self.part(ours, theirs)),
+            Some(ours) if ours != theirs => Err(self.record_divergence(ours, theirs)),
             _ => Ok(()),
         }
     }
 
-    fn part(&self, ours: Position, theirs: Position) -> Declined {
+    fn record_divergence(&self, ours: Position, theirs: Position) -> Declined {
         let group = self.inner.id;
-        let parted = LogDivergence {
+        let divergence = LogDivergence {
             group,
             ours,
             theirs,
         };
-        let why = Declined(parted.to_string());
-        if self.inner.history.parted.set(parted).is_ok() {
+        let why = Declined(divergence.to_string());
+        if self.inner.history.divergence.set(divergence).is_ok() {
             tracing::error!(%group, why = why.0, "this replica has diverged from its leader and rejects its entries");
         }
         why

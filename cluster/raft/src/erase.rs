@@ -53,7 +53,7 @@ impl Groups {
                     fs::remove_file(file)?;
                 }
             }
-            inner.keeping.as_ref().map_or(Ok(()), |it| it.sweep())
+            inner.driver.as_ref().map_or(Ok(()), |it| it.sweep())
         })
         .await
     }
@@ -141,9 +141,9 @@ impl Group {
 
     /// Starts a snapshot that is newer than the one at `newest`, unless one is being built.
     async fn snapshot_after(&self, newest: Option<u64>, no_op: &[u8]) -> io::Result<()> {
-        if let Some(keeping) = self.inner.keeping.clone() {
+        if let Some(driver) = self.inner.driver.clone() {
             // With these arguments, a disk machine only declines while it needs its old snapshots.
-            let is_allowed = blocking(move || Ok(keeping.keeper.due(1, 0, u64::MAX)));
+            let is_allowed = blocking(move || Ok(driver.disk_machine.due(1, 0, u64::MAX)));
             if !is_allowed.await? {
                 return Err(io::Error::other("a fenced database postpones snapshots"));
             }

@@ -22,7 +22,7 @@ pub enum StorageFault {
          a backup of the whole directory"
     )]
     LogFile { path: PathBuf, what: String },
-    /// The log is gone, and what was made after it is there.
+    /// The log is missing, but files that are created after it exist.
     #[error(
         "the Raft log {path} is gone, but {witness} exists: acknowledged changes are missing, so \
          this node will not start. If the other nodes still have a quorum, move this node's whole \
@@ -50,7 +50,7 @@ pub enum StorageFault {
         record: String,
         what: String,
     },
-    /// The only voter's state knows more than its log: acknowledged entries are gone from the log.
+    /// The sole voter's state is ahead of its log, so the log has lost acknowledged entries.
     #[error(
         "the Raft log of group {group} ends at index {log}, but {witness} of this node reaches \
          index {reached}: acknowledged changes are missing from the log (was an older copy \
@@ -62,27 +62,29 @@ pub enum StorageFault {
         log: String,
         /// `the state` or `a snapshot`.
         witness: &'static str,
-        /// The last index that the state or snapshot knows.
+        /// The last index in the state or snapshot.
         reached: u64,
     },
-    /// The state must be rebuilt, and nothing bridges the gap.
+    /// The state must be rebuilt, but no valid snapshot reaches the start of the log.
     #[error(
         "the state of group {group} must be rebuilt ({why}), but the log starts after index {purged} and no valid snapshot reaches that far{}",
         damaged.iter().map(|d| format!("; {d}")).collect::<String>()
     )]
+    // RENAME NoBridge SnapshotGap
     NoBridge {
         group: GroupId,
         /// Why the state cannot be used.
         why: String,
         /// Everything up to here was purged from the log.
         purged: u64,
-        /// What is wrong with each snapshot that was refused.
+        /// The reason why each snapshot was rejected.
         damaged: Vec<String>,
     },
     /// The directory belongs to another node.
     #[error("the Raft log of group {group} does not list this node ({node}) as a member")]
+    // RENAME Foreign WrongNode
     Foreign { group: GroupId, node: NodeId },
-    /// The state machine cannot use what is stored.
+    /// The state machine cannot load the stored state.
     #[error("the state of group {group}: {what}")]
     State { group: GroupId, what: String },
     /// Anything else that keeps the group from starting.
@@ -99,7 +101,7 @@ impl StorageFault {
     }
 }
 
-/// Why a running group stopped; the first reason stays.
+/// Why a running group stopped. Only the first reason is recorded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Halt {
     /// No space for the log.
@@ -130,7 +132,7 @@ impl HaltReason {
     }
 }
 
-/// Whether the error means that there is no room.
+/// Whether the error means that the disk is full.
 pub fn is_full(error: &io::Error) -> bool {
     matches!(
         error.kind(),

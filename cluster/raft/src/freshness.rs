@@ -21,9 +21,8 @@ pub(super) struct LeaderContact {
 }
 
 impl LeaderContact {
-    /// Notes a message of the present leader, which arrived at `at`. What it says is committed
-    /// stays so.
-    pub(super) fn note(&self, at: Instant, committed: Option<u64>) {
+    /// Records a message from the current leader that arrived at `at`. The commit index never decreases.
+    pub(super) fn record(&self, at: Instant, committed: Option<u64>) {
         let mut last = self.at.lock();
         *last = (*last).max(Some(at));
         drop(last);
@@ -39,8 +38,8 @@ impl LeaderContact {
 }
 
 impl Group {
-    /// Time since this replica's last contact with its leader. Zero on a leader that a majority
-    /// answered within its lease; `None` when there was no contact since the start.
+    /// Time since this replica's last contact with its leader, or `None` if there was none since startup. It is zero on
+    /// a leader that a quorum has acknowledged within the lease.
     pub fn since_leader_contact(&self) -> Option<Duration> {
         let metrics = self.inner.raft.metrics();
         let now = metrics.borrow_watched();
@@ -53,12 +52,12 @@ impl Group {
             return Some(if since < LEASE { Duration::ZERO } else { since });
         }
         drop(now);
-        let at = *self.inner.heard.at.lock();
+        let at = *self.inner.leader_contact.at.lock();
         at.map(|at| at.elapsed())
     }
 
-    /// The term in which this node leads for certain: a majority answered it within its lease,
-    /// and it has not asked another one to take over, who would not wait for the lease to end.
+    /// The term in which this node holds the leader lease. A quorum must have acknowledged it recently, and it must not
+    /// have started a leadership transfer, whose target does not wait for the lease to expire.
     pub fn lease(&self) -> Option<u64> {
         let metrics = self.inner.raft.metrics();
         let now = metrics.borrow_watched();
@@ -67,11 +66,11 @@ impl Group {
             return None;
         }
         let me = self.inner.shared.node.0;
-        let alone = now.membership_config.voter_ids().eq([me]);
-        let answered = now.last_quorum_acked.as_ref();
-        let holds = alone || answered.is_some_and(|at| at.elapsed() < LEASE);
-        let given_away = self.inner.given_away.load(Ordering::Acquire) == term;
-        (holds && !given_away).then_some(term)
+        let is_sole_voter = now.membership_config.voter_ids().eq([me]);
+        let acked_at = now.last_quorum_acked.as_ref();
+        let is_valid = is_sole_voter || acked_at.is_some_and(|at| at.elapsed() < LEASE);
+        let transferred = self.inner.transferred.load(Ordering::Acquire) == term;
+        (is_valid && !transferred).then_some(term)
     }
 
     /// Entries that this replica knows to be committed and has not applied.
@@ -79,17 +78,17 @@ impl Group {
         self.known_committed().saturating_sub(self.applied_index())
     }
 
-    /// The same for one queue: zero if none of those entries can belong to it.
+    /// Like [`Self::behind`], for one queue. It is zero if no unapplied entry can belong to the queue.
     pub fn behind_in(&self, queue: QueueKey) -> u64 {
         let known = self.known_committed();
         let queues = &self.inner.published.queues;
-        known.saturating_sub(queues.look(|state| state.finished_in(queue)))
+        known.saturating_sub(queues.inspect(|state| state.finished_in(queue)))
     }
 
     /// Whether a queue has unfinished entries on this replica.
     pub fn is_applying(&self, queue: QueueKey) -> bool {
         let queues = &self.inner.published.queues;
-        queues.look(|state| !state.is_idle(queue))
+        queues.inspect(|state| !state.is_idle(queue))
     }
 
     fn known_committed(&self) -> u64 {
@@ -100,6 +99,6 @@ impl Group {
             let cluster = now.cluster_committed.as_ref().map_or(0, |at| at.index);
             local.max(cluster)
         };
-        known.max(self.inner.heard.committed())
+        known.max(self.inner.leader_contact.committed())
     }
 }

@@ -1,4 +1,4 @@
-//! What groups store and say to each other stays what it is.
+//! Golden tests for the formats of snapshot files and Raft messages.
 
 use orama_proto::GroupId;
 use serde::Serialize;
@@ -41,7 +41,7 @@ fn golden_snapshot_files() {
     let path = dir.path().join("snap");
     let write = |header: &Header, body: &[u8]| {
         let put = |out: &mut dyn std::io::Write| out.write_all(body);
-        container::write_around(&path, header, put).unwrap();
+        container::write_with_body(&path, header, put).unwrap();
         std::fs::read(&path).unwrap()
     };
     let header = Header {
@@ -72,7 +72,7 @@ fn golden_snapshot_files() {
     });
 }
 
-fn asked<T: Serialize + DeserializeOwned>(golden: &mut Golden, sample: &str, message: &T) {
+fn check_request<T: Serialize + DeserializeOwned>(golden: &mut Golden, sample: &str, message: &T) {
     let written = wire::request(GroupId(300), message).unwrap();
     golden.holds(sample, &written, |bytes| {
         let (group, message) = wire::read_request::<T>(bytes).unwrap();
@@ -80,7 +80,7 @@ fn asked<T: Serialize + DeserializeOwned>(golden: &mut Golden, sample: &str, mes
     });
 }
 
-fn answered<T: Serialize + DeserializeOwned>(golden: &mut Golden, sample: &str, message: &T) {
+fn check_response<T: Serialize + DeserializeOwned>(golden: &mut Golden, sample: &str, message: &T) {
     let written = wire::response(message).unwrap();
     golden.holds(sample, &written, |bytes| {
         wire::response(&wire::read_response::<T>(bytes).unwrap())
@@ -131,14 +131,14 @@ fn golden_messages_of_replicas() {
     ];
     has_every_variant(requests.iter().map(|(_, it)| it));
     for (sample, request) in requests {
-        asked(golden, sample, &request);
+        check_request(golden, sample, &request);
     }
     let voted = RaftResponse::Vote {
         vote,
         granted: true,
         last: Some(AT),
     };
-    let answers = [
+    let responses = [
         ("appended-all", RaftResponse::Append(Appended::All)),
         (
             "appended-upto",
@@ -158,13 +158,13 @@ fn golden_messages_of_replicas() {
         ("want", RaftResponse::Want(77)),
         ("installed", RaftResponse::Snapshot(vote)),
     ];
-    has_every_variant(answers.iter().map(|(_, it)| it));
-    has_every_variant(answers.iter().filter_map(|(_, it)| match it {
+    has_every_variant(responses.iter().map(|(_, it)| it));
+    has_every_variant(responses.iter().filter_map(|(_, it)| match it {
         RaftResponse::Append(appended) => Some(appended),
         _ => None,
     }));
-    for (sample, answer) in answers {
-        answered(golden, sample, &answer);
+    for (sample, response) in responses {
+        check_response(golden, sample, &response);
     }
 }
 
@@ -185,13 +185,13 @@ fn golden_messages_to_the_leader() {
     ];
     has_every_variant(requests.iter().map(|(_, it)| it));
     for (sample, request) in requests {
-        asked(golden, sample, &request);
+        check_request(golden, sample, &request);
     }
     let committed = GroupResponse::Committed {
         index: 300,
         reply: ByteBuf::from(b"reply".to_vec()),
     };
-    let answers = [
+    let responses = [
         ("committed", committed),
         ("index", GroupResponse::ReadIndex(300)),
         ("not-leader", GroupResponse::NotLeader),
@@ -202,8 +202,8 @@ fn golden_messages_to_the_leader() {
         ("refused", GroupResponse::Refused("why".into())),
         ("busy", GroupResponse::Busy(70_000)),
     ];
-    has_every_variant(answers.iter().map(|(_, it)| it));
-    for (sample, answer) in answers {
-        answered(golden, sample, &answer);
+    has_every_variant(responses.iter().map(|(_, it)| it));
+    for (sample, response) in responses {
+        check_response(golden, sample, &response);
     }
 }

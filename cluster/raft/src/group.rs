@@ -37,10 +37,10 @@ use super::types::{Position, RaftEntry, Types};
 use super::watch::Observer;
 use orama_sql::disk;
 
-/// A proposal is at most so large.
+/// The size limit of a proposal.
 pub const ENTRY_MAX_BYTES: usize = 1 << 20;
-/// Proposals that openraft queues; further ones wait.
-const QUEUE: u64 = 4096;
+/// The capacity of openraft's proposal queue. Further proposals wait.
+const PROPOSAL_QUEUE_LEN: u64 = 4096;
 
 /// Settings of a group.
 #[derive(Debug, Clone)]
@@ -62,7 +62,7 @@ pub enum OpenFault {
     NotReady(Duration),
 }
 
-/// A proposal was not made, or its fate is unknown.
+/// A proposal failed, or its outcome is unknown.
 #[derive(Debug, thiserror::Error)]
 pub enum ProposeFault {
     #[error("there is no leader")]
@@ -71,16 +71,16 @@ pub enum ProposeFault {
     Full,
     #[error("the group has stopped: {0}")]
     Stopped(String),
-    /// Sent to the leader, or accepted here, and no answer in time: it may still be committed.
+    /// The proposal was submitted, but no response arrived in time. It may still be committed.
     #[error("the outcome is unknown: {0}")]
     Unknown(String),
     #[error("{0} bytes exceed the size limit of a log entry")]
     TooLarge(usize),
-    /// The leader's disk machine does not let it into the log; nothing was appended.
+    /// The leader's disk machine rejected the command. Nothing was appended.
     #[error("the leader rejected the change: {0}")]
+    // RENAME Refused Rejected
     Refused(String),
-    /// The command's turn did not come at the leader, and nothing was appended. Has the time after
-    /// which to try again.
+    /// The leader did not admit the command in time, and nothing was appended. Contains the retry delay.
     #[error("the leader is throttling writes")]
     Busy(Duration),
 }
@@ -128,7 +128,7 @@ pub struct GroupView {
     pub applied: u64,
     pub voters: BTreeSet<NodeId>,
     pub learners: BTreeSet<NodeId>,
-    /// A change of members is under way (joint configuration).
+    /// A membership change is in progress (joint configuration).
     pub changing: bool,
     /// On the leader: how far each other member's log is known to match.
     pub matched: BTreeMap<NodeId, u64>,
@@ -145,7 +145,7 @@ impl GroupView {
     }
 }
 
-/// A proposal that is durable on a majority and applied here.
+/// A proposal that is durable on a quorum and applied on this node.
 #[derive(Debug)]
 pub struct Committed {
     pub index: u64,
@@ -164,8 +164,8 @@ pub(super) struct Shared {
     pub(super) node: NodeId,
     pub(super) links: Links,
     pub(super) metrics: Metrics,
-    /// Room for the bytes of proposals under way.
-    pub(super) room: Arc<Semaphore>,
+    /// Limits the total bytes of proposals in flight.
+    pub(super) proposal_budget: Arc<Semaphore>,
     pub(super) pool: ApplyPool,
     /// Whether this node may vote and be elected where there are other voters.
     pub(super) votes: Arc<watch::Sender<bool>>,
@@ -180,11 +180,11 @@ pub(super) struct Inner {
     pub(super) log_halt: HaltReason,
     pub(super) published: Arc<Published>,
     pub(super) history: History,
-    /// What other replicas have acknowledged to this one.
-    pub(super) promises: Arc<AckTracker>,
+    /// The positions that other replicas have acknowledged to this node.
+    pub(super) acks: Arc<AckTracker>,
     pub(super) disk: PathBuf,
-    /// The disk machine of a group whose state is in files of its own.
-    pub(super) keeping: Option<Arc<DiskMachineDriver>>,
+    /// Present if the group has a disk machine.
+    pub(super) driver: Option<Arc<DiskMachineDriver>>,
     pub(super) readers: Readers,
     /// Readers whose index is confirmed by the leader's lease.
     pub(super) weak: Readers,
@@ -193,27 +193,26 @@ pub(super) struct Inner {
     /// This group's series of two counters, which every read increments.
     pub(super) reads_confirmed: IntCounter,
     pub(super) read_rounds: IntCounter,
-    pub(super) heard: LeaderContact,
+    pub(super) leader_contact: LeaderContact,
     pub(super) quorum: QuorumContact,
     pub(super) timing: Timing,
     pub(super) incoming: Incoming,
     pub(super) snapshots: Arc<SnapshotStore>,
     pub(super) views: watch::Sender<u64>,
-    /// Whether the leader's place is being given away for lack of room.
-    pub(super) stepping: AtomicBool,
-    /// Whether entries are refused for lack of room; said once each time.
-    pub(super) refusing: AtomicBool,
-    /// The last term in which this node asked another one to lead.
-    pub(super) given_away: AtomicU64,
-    /// The group was told to stop.
+    /// Whether leadership is being transferred because the disk is full.
+    pub(super) stepping_down: AtomicBool,
+    /// Whether entries are being rejected because the disk is full. Used to log once per episode.
+    pub(super) rejecting_entries: AtomicBool,
+    /// The last term in which this node started a leadership transfer.
+    pub(super) transfer_term: AtomicU64,
+    /// Whether shutdown was requested.
     pub(super) stopping: Arc<AtomicBool>,
 }
 
-/// Begins the log of a new group: the entry that makes this node its only member.
+/// Initializes the log of a new group with the entry that makes this node its only member.
 ///
-/// `Raft::initialize` writes the same one, but stands for election before it is
-/// on disk, and so warns of its own message at most first starts. And a node that
-/// dies between entry and election leaves just this, which every start can take up.
+/// `Raft::initialize` writes the same entry, but starts an election before it is durable, which usually logs a spurious
+/// warning. A crash between this entry and the election is safe, because every startup campaigns.
 pub(super) async fn begin(mut log: GroupLog, node: NodeId) -> io::Result<()> {
     let members = BTreeSet::from([node.0]);
     let first = Position {
@@ -231,9 +230,13 @@ pub(super) async fn begin(mut log: GroupLog, node: NodeId) -> io::Result<()> {
     log.blocking_append([entry]).await.map_err(io::Error::other)
 }
 
-fn config(id: GroupId, options: &GroupOptions, keeps: bool) -> Result<Arc<Config>, StorageFault> {
-    // A disk machine says itself when a snapshot is due.
-    let snapshot_policy = match keeps {
+fn config(
+    id: GroupId,
+    options: &GroupOptions,
+    has_disk_machine: bool,
+) -> Result<Arc<Config>, StorageFault> {
+    // A disk machine decides when a snapshot is due.
+    let snapshot_policy = match has_disk_machine {
         true => SnapshotPolicy::Never,
         false => SnapshotPolicy::LogsSinceLast(options.snapshot_every.max(1)),
     };
@@ -246,22 +249,20 @@ fn config(id: GroupId, options: &GroupOptions, keeps: bool) -> Result<Arc<Config
         election_timeout_min,
         election_timeout_max,
         enable_pre_vote: Some(true),
-        // A restarted leader stands for election like everybody else: its first
-        // entry then commits whatever its log holds. Restoring leadership
-        // without one could serve a state that lags behind the log.
+        // A restarted leader must be elected again, so that its first entry commits its whole log. With restored
+        // leadership, it could serve a state that lags behind the log.
         enable_leader_restore: Some(false),
-        // A leader that nobody answers falls silent, so that those who still hear
-        // it elect another one.
+        // A leader without responses from a quorum pauses its heartbeats, so that the followers that still receive them
+        // elect a new leader.
         quorum_loss_probe_interval: Some(millis(timing.silence())),
-        // A replica whose disk lost what it had synced is brought up to date
-        // again; openraft's other answer is a panic of the leader.
+        // Without this, the leader panics when a replica has lost synced entries, instead of replicating them again.
         allow_log_reversion: Some(true),
         snapshot_policy,
-        // The observer says how far it goes: to the older of two snapshots, so that a replica
-        // that was away for a moment gets entries and not the whole state.
+        // The observer purges the log instead, up to the older of two snapshots. A replica that was briefly offline
+        // then catches up from the log and needs no snapshot.
         max_in_snapshot_log_to_keep: u64::MAX,
         max_payload_entries: 1024,
-        api_channel_size: Some(QUEUE),
+        api_channel_size: Some(PROPOSAL_QUEUE_LEN),
         ..Config::default()
     }
     .validate()
@@ -272,9 +273,9 @@ fn config(id: GroupId, options: &GroupOptions, keeps: bool) -> Result<Arc<Config
     })
 }
 
-/// A group that stopped for lack of room does not go on by itself.
-fn full(room_again: bool) -> ProposeFault {
-    if room_again {
+/// The error for a group that stopped on a full disk. It needs a restart even after space is freed.
+fn disk_full_fault(has_space_again: bool) -> ProposeFault {
+    if has_space_again {
         ProposeFault::Stopped(
             "the disk was full when the log or the state was written; space is available again: \
              restart the node"
@@ -286,8 +287,8 @@ fn full(room_again: bool) -> ProposeFault {
 }
 
 /// Closes a disk machine's files.
-pub(super) async fn close(group: GroupId, keeping: Arc<DiskMachineDriver>) {
-    let closed = tokio::task::spawn_blocking(move || keeping.close()).await;
+pub(super) async fn close(group: GroupId, driver: Arc<DiskMachineDriver>) {
+    let closed = tokio::task::spawn_blocking(move || driver.close()).await;
     if let Err(error) = closed {
         tracing::warn!(%group, %error, "the state was not closed cleanly");
     }
@@ -318,17 +319,17 @@ impl Group {
                 .map_err(|e| failed(e.to_string()))?;
         }
         let (_, last) = recovered.log.ends();
-        let history = History::of(&recovered);
-        let promises = Arc::<AckTracker>::default();
+        let history = History::new(&recovered);
+        let acks = Arc::<AckTracker>::default();
         let published = Arc::new(Published {
             pool: shared.pool.clone(),
             ..Published::default()
         });
         let halt = HaltReason::default();
         let snapshot_dir = storage.paths.snapshots.clone();
-        let keeping = recovered.store.keeping();
+        let driver = recovered.store.driver();
         // While it is installed the state takes as much again, and a disk machine's unpacked files too.
-        let copies = if keeping.is_some() { 3 } else { 2 };
+        let copies = if driver.is_some() { 3 } else { 2 };
         let incoming = Incoming::new(&snapshot_dir, id, copies);
         let machine = GroupMachine {
             group: id,
@@ -337,7 +338,7 @@ impl Group {
             snapshot_dir,
             log: recovered.log.clone(),
             published: Arc::clone(&published),
-            promises: Arc::clone(&promises),
+            acks: Arc::clone(&acks),
             halt: halt.clone(),
             metrics: shared.metrics.clone(),
         };
@@ -347,11 +348,11 @@ impl Group {
             node,
             links: shared.links.clone(),
             metrics: shared.metrics.clone(),
-            keeping: keeping.clone(),
-            promises: Arc::clone(&promises),
+            driver: driver.clone(),
+            acks: Arc::clone(&acks),
             published: Arc::clone(&published),
         };
-        let config = config(id, options, keeping.is_some())?;
+        let config = config(id, options, driver.is_some())?;
         let log = recovered.log.clone();
         let raft = Raft::new(node.0, config, network, recovered.log, machine)
             .await
@@ -368,23 +369,23 @@ impl Group {
             log_halt: storage.log.halt().clone(),
             published,
             history,
-            promises,
+            acks,
             disk: disk.map_or_else(PathBuf::new, PathBuf::from),
-            keeping,
+            driver,
             readers: Readers::default(),
             weak: Readers::default(),
             has_grown: AtomicBool::new(false),
             reads_confirmed,
             read_rounds,
-            heard: LeaderContact::default(),
+            leader_contact: LeaderContact::default(),
             quorum: QuorumContact::new(),
             timing: Timing::new(options.heartbeat),
             incoming,
             snapshots: recovered.snapshots,
             views: watch::Sender::new(0),
-            stepping: AtomicBool::new(false),
-            refusing: AtomicBool::new(false),
-            given_away: AtomicU64::new(0),
+            stepping_down: AtomicBool::new(false),
+            rejecting_entries: AtomicBool::new(false),
+            transfer_term: AtomicU64::new(0),
             stopping: Arc::default(),
         };
         let group = Self {
@@ -424,7 +425,7 @@ impl Group {
     pub(super) fn stopped(&self, fallback: &str) -> ProposeFault {
         let reason = self.inner.halt.get().or_else(|| self.inner.log_halt.get());
         match reason {
-            Some(Halt::Full) => full(disk::has_room(&self.inner.disk, 0)),
+            Some(Halt::Full) => disk_full_fault(disk::has_room(&self.inner.disk, 0)),
             Some(Halt::Broken(what)) => ProposeFault::Stopped(what.clone()),
             None => ProposeFault::Stopped(fallback.to_owned()),
         }
@@ -445,7 +446,7 @@ impl Group {
         *self.inner.published.applied.borrow()
     }
 
-    /// A number that grows while this node's copy of the group comes, by the log or as a snapshot.
+    /// A counter that grows while this replica catches up, from the log or from a snapshot.
     pub fn progress(&self) -> u64 {
         let labels = [self.inner.id.to_string(), "received".to_owned()];
         let bytes = &self.inner.shared.metrics.snapshot_bytes;
@@ -457,29 +458,29 @@ impl Group {
 
     /// Hash of the whole state. A disk machine may have to look at its files for it.
     pub fn state_hash(&self) -> u128 {
-        match &self.inner.keeping {
-            Some(keeping) => keeping.keeper.hash(),
+        match &self.inner.driver {
+            Some(driver) => driver.disk_machine.hash(),
             None => self.inner.published.hashes.lock().last().1,
         }
     }
 
-    /// The last applied entry of a group whose state is pairs, and the hash of the state after it. Replicas
-    /// that have applied the same have the same hash.
+    /// The last applied index of a key-value group, and the state's hash at that index. Replicas have the same hash at
+    /// the same index.
     pub fn latest_hash(&self) -> (u64, u128) {
         self.inner.published.hashes.lock().last()
     }
 
-    /// The hash after an entry, if it is one of the latest.
+    /// The state's hash after a recent entry.
     pub fn hash_after(&self, entry: u64) -> Option<u128> {
         self.inner.published.hashes.lock().after(entry)
     }
 
-    /// Announces the applied index.
+    /// Subscribes to the applied index.
     pub fn changes(&self) -> watch::Receiver<u64> {
         self.inner.published.applied.subscribe()
     }
 
-    /// Waits until the entry with this index is applied here; false when it was not in time.
+    /// Waits until this node has applied `index`. Returns false at the deadline.
     pub async fn wait_applied(&self, index: u64, deadline: Instant) -> bool {
         let mut changes = self.changes();
         let reached = changes.wait_for(|applied| *applied >= index);
@@ -494,8 +495,8 @@ impl Group {
         if let Err(error) = self.inner.raft.shutdown().await {
             tracing::warn!(group = %self.inner.id, error = %error, "the group did not stop cleanly");
         }
-        if let Some(keeping) = self.inner.keeping.clone() {
-            close(self.inner.id, keeping).await;
+        if let Some(driver) = self.inner.driver.clone() {
+            close(self.inner.id, driver).await;
         }
     }
 }
@@ -505,9 +506,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_group_that_met_a_full_disk_says_when_it_needs_a_restart() {
-        assert!(matches!(full(false), ProposeFault::Full));
-        let text = full(true).to_string();
+    fn disk_full_error_advises_a_restart_once_space_is_free() {
+        assert!(matches!(disk_full_fault(false), ProposeFault::Full));
+        let text = disk_full_fault(true).to_string();
         assert!(text.contains("restart"), "{text}");
     }
 }

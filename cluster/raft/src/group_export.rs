@@ -17,7 +17,7 @@ pub struct ExportedGroups {
     pub(super) groups: Vec<(GroupId, Position)>,
 }
 
-/// Replaces what a directory has of a group. Blocks.
+/// Replaces a group's files and snapshots in `to` with copies from `from`. Blocks.
 pub(super) fn copy_group(group: GroupId, from: &Paths, to: &Paths) -> Result<(), StorageFault> {
     let fault = |e| StorageFault::io(&to.databases, e);
     erase_files(to, group, None)?;

@@ -15,21 +15,23 @@ use super::fault::StorageFault;
 use super::group::{Group, GroupOptions, OpenFault, Shared, close};
 use super::link::Links;
 use super::metrics::Metrics;
-use super::propose::ROOM_BYTES;
+use super::propose::IN_FLIGHT_BYTES_MAX;
 use super::recover::{Paths, Storage, erase_files, recover};
 use super::serve;
 use super::snapshot::SnapshotStore;
 use orama_mesh::{Handler, Mesh, Service};
 
-/// How long an earlier handle of this process may take to let go of the files.
+/// How long to wait for an earlier handle in this process to release the files.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause before a file that is still held is tried again.
 const BUSY_RETRY_DELAY: Duration = Duration::from_millis(5);
 
-/// What to do with a group of which this node has nothing yet.
+/// How to start a group that has no data on this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+// RENAME Begin StartMode
 pub enum Begin {
-    /// Begin its log, with this node as its only voter.
+    /// Initialize the log, with this node as the only voter.
+    // RENAME Found Bootstrap
     Found,
     /// Wait until its leader makes this node a learner.
     Wait,
@@ -47,12 +49,12 @@ pub(super) struct Inner {
     running: Mutex<HashMap<GroupId, Group>>,
 }
 
-/// A group that runs, found by whoever serves other nodes.
+/// Looks up a running group for an RPC handler.
 pub(super) fn running(groups: &Weak<Inner>, id: GroupId) -> Option<Group> {
     groups.upgrade()?.running.lock().get(&id).cloned()
 }
 
-/// Runs what blocks.
+/// Runs `work` on a blocking thread.
 pub(super) async fn blocking<T: Send + 'static>(
     group: GroupId,
     work: impl FnOnce() -> Result<T, StorageFault> + Send + 'static,
@@ -74,7 +76,7 @@ impl Groups {
         metrics: Metrics,
     ) -> Result<Self, StorageFault> {
         let links: Links = mesh.clone().map(|mesh| Arc::new(mesh) as _);
-        let groups = Self::over(paths, node, links, metrics).await?;
+        let groups = Self::with_links(paths, node, links, metrics).await?;
         if let Some(mesh) = mesh {
             let (raft, group) = groups.handlers();
             mesh.serve(Service::Raft, raft);
@@ -83,8 +85,8 @@ impl Groups {
         Ok(groups)
     }
 
-    /// The same over links that the caller chose, who also serves [`Self::handlers`].
-    pub(super) async fn over(
+    /// Like [`Self::open`], with a custom transport. The caller must serve [`Self::handlers`].
+    pub(super) async fn with_links(
         paths: &Paths,
         node: NodeId,
         links: Links,
@@ -105,7 +107,7 @@ impl Groups {
             node,
             links,
             metrics,
-            room: Arc::new(Semaphore::new(ROOM_BYTES)),
+            proposal_budget: Arc::new(Semaphore::new(IN_FLIGHT_BYTES_MAX)),
             pool: ApplyPool::default(),
             votes: Arc::new(watch::Sender::new(true)),
         };
@@ -128,9 +130,8 @@ impl Groups {
         self.inner.storage.log.is_pristine(id)
     }
 
-    /// Starts a group, or answers the one that runs. It answers as soon as the group runs;
-    /// whether it is up to date says [`Group::confirm`]. (A group of one leads, and has
-    /// applied all of its log, when this returns.)
+    /// Starts a group, or returns it if it is already running. The group may still be catching up: see
+    /// [`Group::confirm`]. A sole voter is the leader and has applied its whole log when this returns.
     pub async fn start(
         &self,
         id: GroupId,
@@ -143,12 +144,12 @@ impl Groups {
         }
         let storage = Arc::clone(&self.inner.storage);
         let recovered = blocking(id, move || recover(&storage, id, &backend)).await?;
-        let keeping = recovered.store.keeping();
+        let driver = recovered.store.driver();
         let shared = self.inner.shared.clone();
         let storage = &self.inner.storage;
         let started = Group::start(storage, shared, id, recovered, options, begin).await;
-        if let (Err(_), Some(keeping)) = (&started, keeping) {
-            close(id, keeping).await;
+        if let (Err(_), Some(driver)) = (&started, driver) {
+            close(id, driver).await;
         }
         let group = started?;
         self.inner.running.lock().insert(id, group.clone());
@@ -169,32 +170,31 @@ impl Groups {
         self.inner.running.lock().get(&id).cloned()
     }
 
-    /// Sets whether this node votes and stands for election in groups with other voters. One whose data
-    /// directory may be an older copy must not: it may have acknowledged what it lacks.
+    /// Sets whether this node may vote and campaign in groups with other voters. It must not while its data directory
+    /// may be an older copy, which could lack acknowledged entries.
     pub fn set_votes(&self, allowed: bool) {
         let votes = &self.inner.shared.votes;
         votes.send_if_modified(|votes| std::mem::replace(votes, allowed) != allowed);
     }
 
-    /// Whether a node lacks entries of a group led here that it had: its directory is an older copy.
+    /// Whether a node has lost entries that it acknowledged to this leader, so its directory is an older copy.
     pub fn lost_acknowledged(&self, node: NodeId) -> bool {
         let running = self.inner.running.lock();
         running
             .values()
-            .any(|group| group.inner.promises.is_broken(node))
+            .any(|group| group.inner.acks.has_lost_entries(node))
     }
 
-    /// Stops a group and deletes what is stored of it. Only for a replica that
-    /// its group has removed and that the topology does not name any more.
+    /// Stops a group and deletes its data. The replica must already be removed from both the group and the topology.
     pub async fn remove(&self, id: GroupId) -> Result<(), StorageFault> {
         let group = self.inner.running.lock().remove(&id);
-        let keeping = group.as_ref().and_then(|g| g.inner.keeping.clone());
+        let driver = group.as_ref().and_then(|g| g.inner.driver.clone());
         if let Some(group) = group {
             group.shutdown().await;
         }
         let storage = Arc::clone(&self.inner.storage);
-        // The log first: what is left beside an empty one is swept away at the next start,
-        // a log without its snapshots could not be opened again.
+        // Erase the log first. Startup deletes files left beside an empty log, but cannot open a log without its
+        // snapshots.
         storage
             .log
             .erase(id)
@@ -203,15 +203,15 @@ impl Groups {
         blocking(id, move || {
             let dir = &storage.paths.snapshots;
             SnapshotStore::erase(dir, id).map_err(|e| StorageFault::io(dir, e))?;
-            let keeper = keeping.as_ref().map(|keeping| keeping.keeper.as_ref());
-            erase_files(&storage.paths, id, keeper)?;
+            let disk_machine = driver.as_ref().map(|driver| driver.disk_machine.as_ref());
+            erase_files(&storage.paths, id, disk_machine)?;
             let state = &storage.paths.state;
             storage.db.erase(id).map_err(|e| StorageFault::io(state, e))
         })
         .await
     }
 
-    /// Stops every group, writes what was held back, closes the log.
+    /// Stops every group, flushes buffered writes and closes the log.
     pub async fn shutdown(&self) {
         let running: Vec<_> = self.inner.running.lock().drain().collect();
         futures::future::join_all(running.iter().map(|(_, group)| group.shutdown())).await;
@@ -221,7 +221,7 @@ impl Groups {
         }
         let db = storage.db.clone();
         let flushed = tokio::task::spawn_blocking(move || db.flush()).await;
-        // Nothing is lost: the log has it.
+        // A failure loses nothing, because the state can be replayed from the log.
         if let Err(error) = flushed.unwrap_or_else(|e| Err(std::io::Error::other(e))) {
             tracing::warn!(%error, "the state was not flushed");
         }

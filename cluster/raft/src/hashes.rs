@@ -2,11 +2,11 @@
 
 use std::collections::VecDeque;
 
-/// How many states a replica remembers the hash of. Others ask for one that they have at the same moment, so
-/// it needs no more than are applied within some round trips.
+/// The number of hashes retained. Peers request the hash of their current state, so this only has to cover the entries
+/// applied during a few round trips.
 const HASHES_MAX: usize = 1024;
 
-/// The hashes of a group's latest states, by the last entry that each has.
+/// The hashes of a group's latest states, by applied index.
 #[derive(Debug, Default)]
 pub struct RecentHashes(VecDeque<(u64, u128)>);
 

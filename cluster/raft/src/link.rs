@@ -44,5 +44,5 @@ impl Link for Mesh {
     }
 }
 
-/// The way to the other nodes, if this node has one.
+/// The transport to other nodes, if this node has one.
 pub type Links = Option<Arc<dyn Link>>;

@@ -43,10 +43,10 @@ pub struct Applied {
     pub changes: Vec<Change>,
 }
 
-/// What a group replicates. Both methods are deterministic: the same calls in
-/// the same order lead to the same changes on every replica.
+/// A replicated key-value state machine. Both methods must be deterministic, so that the same calls produce the same
+/// changes on every replica.
 pub trait Machine: Send + Sync + 'static {
-    /// Forgets everything and starts from these pairs.
+    /// Replaces the whole state with these pairs.
     fn load(&self, pairs: &mut dyn Iterator<Item = (&[u8], &[u8])>) -> Result<(), String>;
 
     /// Applies one command.
@@ -62,9 +62,9 @@ pub struct Published {
     pub applied: watch::Sender<u64>,
     pub queues: ApplyQueues,
     pub pool: ApplyPool,
-    /// Hashes of the pairs after the latest entries; a disk machine is asked for its own.
+    /// Hashes of the pairs after the latest entries. A disk machine computes its own hash.
     pub hashes: Mutex<RecentHashes>,
-    /// Bytes of commands applied since a snapshot was last begun or put off.
+    /// Bytes of commands applied since a snapshot was last started or postponed.
     pub unsaved: AtomicU64,
 }
 
@@ -82,14 +82,14 @@ impl Default for Published {
 
 /// The state of a group, in sled or in a disk machine's files.
 pub enum Store {
-    /// Pairs in sled, and who understands them.
+    /// Key-value pairs in sled, and the machine that interprets them.
     Pairs {
         state: PairsState,
         machine: Arc<dyn Machine>,
     },
     /// Files of a disk machine, and the last entry that was dispatched to its queues.
     Files {
-        keeping: Arc<DiskMachineDriver>,
+        driver: Arc<DiskMachineDriver>,
         resumed: Resumed,
     },
 }
@@ -109,15 +109,15 @@ impl Store {
         }
     }
 
-    pub fn keeping(&self) -> Option<Arc<DiskMachineDriver>> {
+    pub fn driver(&self) -> Option<Arc<DiskMachineDriver>> {
         match self {
             Self::Pairs { .. } => None,
-            Self::Files { keeping, .. } => Some(Arc::clone(keeping)),
+            Self::Files { driver, .. } => Some(Arc::clone(driver)),
         }
     }
 }
 
-/// Everything the state machine of one group consists of.
+/// One group's implementation of openraft's state machine.
 pub struct GroupMachine {
     pub group: GroupId,
     pub store: Store,
@@ -125,19 +125,19 @@ pub struct GroupMachine {
     pub snapshot_dir: PathBuf,
     pub log: GroupLog,
     pub published: Arc<Published>,
-    pub promises: Arc<AckTracker>,
+    pub acks: Arc<AckTracker>,
     pub halt: HaltReason,
     pub metrics: Metrics,
 }
 
 type Batch = Vec<(RaftEntry, Option<ApplyResponder<Types>>)>;
 
-/// The members that an entry sets, as they are recorded.
-fn recorded(at: RaftLogId, members: Membership<u64, ()>) -> MembershipRecord {
+/// Converts a membership entry to its stored form.
+fn membership_record(at: RaftLogId, members: Membership<u64, ()>) -> MembershipRecord {
     MembershipRecord::from(&StoredMembership::new(Some(at), members))
 }
 
-/// Runs what blocks; a panic is an error like any other.
+/// Runs `work` on a blocking thread, and converts a panic into an error.
 pub(super) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
@@ -166,7 +166,7 @@ pub(super) fn report_stop(group: GroupId, halt: &HaltReason, what: &str, error: 
 }
 
 impl GroupMachine {
-    /// Shows the present state to readers. A disk machine's queues must be drained.
+    /// Publishes the current state to readers. A disk machine's queues must be drained.
     pub fn publish(&self) {
         let index = self.store.at().map_or(0, |at| at.index);
         match &self.store {
@@ -178,14 +178,14 @@ impl GroupMachine {
 
     /// The position up to which every entry has been applied.
     fn finished(&self) -> Resumed {
-        let before = self.published.queues.look(State::before_unfinished);
+        let before = self.published.queues.inspect(State::before_unfinished);
         before.unwrap_or_else(|| Resumed {
             at: self.store.at(),
             membership: self.store.membership().clone(),
         })
     }
 
-    /// What a snapshot of this moment is made of: nothing is dispatched while this is awaited.
+    /// Captures the source of a snapshot. No entry is dispatched while this is awaited.
     async fn source(&self) -> Source {
         match &self.store {
             Store::Pairs { state, .. } => {
@@ -195,7 +195,7 @@ impl GroupMachine {
                     db: state.db(),
                 }
             }
-            Store::Files { keeping, .. } => Source::Files(Arc::clone(keeping)),
+            Store::Files { driver, .. } => Source::Files(Arc::clone(driver)),
         }
     }
 
@@ -214,7 +214,7 @@ impl GroupMachine {
         for (entry, _) in &batch {
             if let EntryPayload::Membership(members) = &entry.payload {
                 let members = members.nodes().map(|(id, _)| NodeId(*id));
-                self.promises.keep(members.collect());
+                self.acks.set_members(members.collect());
             }
         }
         match &mut self.store {
@@ -232,7 +232,7 @@ impl GroupMachine {
 
     /// Hands entries to the disk machine's queues. They are not applied yet when this returns.
     async fn apply_files(&mut self, batch: Batch) -> io::Result<()> {
-        let Store::Files { keeping, resumed } = &mut self.store else {
+        let Store::Files { driver, resumed } = &mut self.store else {
             return Ok(());
         };
         let mut entries = Vec::with_capacity(batch.len());
@@ -242,7 +242,9 @@ impl GroupMachine {
             let (membership, command) = match entry.payload {
                 EntryPayload::Blank => (None, None),
                 EntryPayload::Normal(command) => (None, Some(command.0)),
-                EntryPayload::Membership(members) => (Some(recorded(entry.log_id, members)), None),
+                EntryPayload::Membership(members) => {
+                    (Some(membership_record(entry.log_id, members)), None)
+                }
             };
             resumed.at = Some(at);
             if let Some(members) = &membership {
@@ -261,21 +263,21 @@ impl GroupMachine {
         unsaved.fetch_add(bytes as u64, Ordering::Relaxed);
         let applier = Applier {
             group: self.group,
-            driver: Arc::clone(keeping),
+            driver: Arc::clone(driver),
             published: Arc::clone(&self.published),
             halt: self.halt.clone(),
         };
         applier.dispatch(entries).await
     }
 
-    fn stops(&self, what: &'static str, error: &io::Error) {
+    fn report_failure(&self, what: &'static str, error: &io::Error) {
         // A queue that failed has reported the cause.
         if !self.published.queues.has_failed() {
             report_stop(self.group, &self.halt, what, error);
         }
     }
 
-    fn put_off(&self, bytes: u64) {
+    fn report_postponed(&self, bytes: u64) {
         tracing::warn!(group = %self.group, bytes, "not enough disk space for a snapshot; postponing it");
         let labels = [self.group.to_string(), "put_off".into()];
         self.metrics.snapshots.with_label_values(&labels).inc();
@@ -307,7 +309,7 @@ fn apply_pairs(
                 Reply(applied.reply)
             }
             EntryPayload::Membership(members) => {
-                membership = recorded(entry.log_id, members);
+                membership = membership_record(entry.log_id, members);
                 Reply::default()
             }
         };
@@ -319,7 +321,7 @@ fn apply_pairs(
     Ok(replies)
 }
 
-/// Replaces the pairs by a leader's.
+/// Replaces the pairs with the leader's snapshot.
 fn install_pairs(
     mut state: PairsState,
     machine: &dyn Machine,
@@ -327,7 +329,7 @@ fn install_pairs(
     snapshot: &SnapshotFile,
 ) -> io::Result<PairsState> {
     let pairs = snapshot.pairs()?;
-    if !snapshots.holds(snapshot) {
+    if !snapshots.contains(snapshot) {
         snapshots.adopt(snapshot)?;
         snapshots.keep_newest_only()?;
     }
@@ -344,7 +346,7 @@ impl RaftStateMachine<Types> for GroupMachine {
     type SnapshotBuilder = Builder;
 
     async fn applied_state(&mut self) -> io::Result<(Option<RaftLogId>, RaftMembership)> {
-        // openraft asks at startup, after it has replayed the log, so the group starts with the replay done.
+        // openraft calls this at startup after dispatching the log, so the group starts with the replay finished.
         self.published.queues.drained().await?;
         Ok((
             self.store.at().map(Into::into),
@@ -365,7 +367,7 @@ impl RaftStateMachine<Types> for GroupMachine {
                 Err(error) => Err(error),
             };
             if let Err(error) = done {
-                self.stops("entries cannot be applied", &error);
+                self.report_failure("entries cannot be applied", &error);
                 return Err(error);
             }
         }
@@ -374,8 +376,8 @@ impl RaftStateMachine<Types> for GroupMachine {
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Builder> {
         self.published.unsaved.store(0, Ordering::Relaxed);
         let source = self.source().await;
-        // Without a snapshot the log just grows.
-        let room = match &source {
+        // Postponing a snapshot is safe: the log only grows.
+        let space = match &source {
             Source::Pairs { pairs, .. } => {
                 let pairs = pairs.iter().flatten();
                 let size = pairs.map(|(k, v)| (k.len() + v.len() + 8) as u64).sum();
@@ -384,18 +386,18 @@ impl RaftStateMachine<Types> for GroupMachine {
                     false => Err(size),
                 }
             }
-            Source::Files(keeping) => {
-                keeping.begun(self.finished().at.map_or(0, |at| at.index));
-                let keeping = Arc::clone(keeping);
-                let room = blocking(move || Ok(keeping.has_room())).await;
+            Source::Files(driver) => {
+                driver.reset_snapshot_interval(self.finished().at.map_or(0, |at| at.index));
+                let driver = Arc::clone(driver);
+                let space = blocking(move || Ok(driver.has_room())).await;
                 match force {
                     true => Ok(()),
-                    false => room.unwrap_or(Ok(())),
+                    false => space.unwrap_or(Ok(())),
                 }
             }
         };
-        if let Err(bytes) = room {
-            self.put_off(bytes);
+        if let Err(bytes) = space {
+            self.report_postponed(bytes);
             return None;
         }
         Some(self.builder(source))
@@ -423,20 +425,20 @@ impl RaftStateMachine<Types> for GroupMachine {
                 };
                 blocking(install).await
             }
-            Store::Files { keeping, .. } => {
-                let keeping = Arc::clone(keeping);
+            Store::Files { driver, .. } => {
+                let driver = Arc::clone(driver);
                 let install = move || {
-                    let resumed = keeping.install(&snapshot)?;
-                    Ok(Store::Files { keeping, resumed })
+                    let resumed = driver.install(&snapshot)?;
+                    Ok(Store::Files { driver, resumed })
                 };
                 blocking(install).await
             }
         };
-        self.store =
-            installed.inspect_err(|error| self.stops("a snapshot cannot be installed", error))?;
-        // It may have jumped over changes of members.
-        self.promises.forget();
-        // The log ahead of it came from a leader, which can send it again.
+        self.store = installed
+            .inspect_err(|error| self.report_failure("a snapshot cannot be installed", error))?;
+        // The snapshot may have skipped membership changes.
+        self.acks.clear();
+        // No older snapshot is needed as a fallback, because the leader can send the data again.
         self.log.limit_purge(super::log::PurgeLimit::Snapshot(at));
         self.publish();
         Ok(())
@@ -450,18 +452,18 @@ impl RaftStateMachine<Types> for GroupMachine {
         let file = match newest {
             Some(file) => file,
             None if self.store.at().is_none() => return Ok(None),
-            // They were damaged or deleted, and somebody needs what the log no longer has.
+            // The snapshots were corrupted or deleted, and a replica needs entries that are purged.
             None => {
                 let mut builder = self.get_snapshot_builder().await;
                 let written = builder.write().await.unwrap_or_else(|error| {
                     tracing::warn!(group = %self.group, %error, "cannot write the snapshot that a replica needs; will retry");
                     None
                 });
-                // Another one was built meanwhile. Where there is none at all, one of nothing fails on its
-                // way and is asked for again; openraft would take an error, or no answer, for the group's end.
+                // Fall back to a concurrently built snapshot, or to an empty one, whose transfer fails and is retried.
+                // openraft would stop the group on an error or on `None`.
                 written
                     .or_else(|| self.snapshots.newest())
-                    .unwrap_or_else(SnapshotFile::nothing)
+                    .unwrap_or_else(SnapshotFile::empty)
             }
         };
         Ok(Some(openraft::Snapshot {

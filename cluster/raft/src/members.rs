@@ -19,8 +19,8 @@ use super::types::Types;
 pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to wait at most until the view shows a committed change.
 const VIEW_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a leader whose disk is full tries to give its place away.
-const STEP_ASIDE_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a leader whose disk is full tries to transfer leadership.
+const STEP_DOWN_TIMEOUT: Duration = Duration::from_secs(3);
 
 type WriteError = RaftError<Types, ClientWriteError<Types>>;
 
@@ -37,7 +37,7 @@ impl Group {
         self.inner.raft.metrics().borrow_watched().current_term
     }
 
-    /// Waits until this replica knows of another leader than this one.
+    /// Waits until this replica learns of a different leader.
     pub(super) async fn superseded(&self, leader: NodeId) {
         let mut views = self.views();
         while self.leader().is_none_or(|now| now == leader) {
@@ -61,7 +61,7 @@ impl Group {
         let metrics = self.inner.raft.metrics();
         let now = metrics.borrow_watched();
         let members = &now.membership_config;
-        let settled = &now.committed_membership_config;
+        let committed = &now.committed_membership_config;
         let matched = now.replication.iter().flatten();
         let dispatched = now.last_applied.as_ref().map_or(0, |at| at.index);
         GroupView {
@@ -71,7 +71,8 @@ impl Group {
             applied: dispatched.min(self.applied_index()),
             voters: members.voter_ids().map(NodeId).collect(),
             learners: members.membership().learner_ids().map(NodeId).collect(),
-            changing: members.get_joint_config().len() > 1 || members.log_id() != settled.log_id(),
+            changing: members.get_joint_config().len() > 1
+                || members.log_id() != committed.log_id(),
             matched: matched
                 .filter_map(|(id, at)| Some((NodeId(*id), at.as_ref()?.index)))
                 .collect(),
@@ -84,10 +85,10 @@ impl Group {
         self.inner.views.subscribe()
     }
 
-    /// Leader only: adds a learner and answers when the change is committed, not when it has
-    /// caught up. `NoLeader` also while another change is under way: nothing was done.
+    /// Leader only: adds a learner. Returns when the change is committed, without waiting for the learner to catch up.
+    /// Fails with `NoLeader`, and has no effect, while another change is in progress.
     pub async fn add_learner(&self, node: NodeId) -> Result<(), ProposeFault> {
-        let view = self.leading()?;
+        let view = self.check_can_change_members()?;
         if view.voters.contains(&node) || view.learners.contains(&node) {
             return Ok(());
         }
@@ -97,10 +98,10 @@ impl Group {
             .await
     }
 
-    /// Leader only: makes these the voters; each must be a member. A voter that is not among
-    /// them becomes a learner. `NoLeader` also while another change is under way.
+    /// Leader only: sets the voters, which must already be members. Other voters become learners. Fails with `NoLeader`
+    /// while another change is in progress.
     pub async fn set_voters(&self, voters: BTreeSet<NodeId>) -> Result<(), ProposeFault> {
-        let view = self.leading()?;
+        let view = self.check_can_change_members()?;
         if view.voters == voters && !view.changing {
             return Ok(());
         }
@@ -109,22 +110,21 @@ impl Group {
             .await
     }
 
-    /// Leader only: forgets a learner. `NoLeader` also while another change is under way.
+    /// Leader only: removes a learner. Fails with `NoLeader` while another change is in progress.
     pub async fn remove_learner(&self, node: NodeId) -> Result<(), ProposeFault> {
-        let view = self.leading()?;
+        let view = self.check_can_change_members()?;
         if !view.learners.contains(&node) {
             return Ok(());
         }
-        let gone = ChangeMembers::RemoveNodes(BTreeSet::from([node.0]));
-        self.change(self.inner.raft.change_membership(gone, true))
+        let removal = ChangeMembers::RemoveNodes(BTreeSet::from([node.0]));
+        self.change(self.inner.raft.change_membership(removal, true))
             .await
     }
 
-    /// Leader only: takes the second step of a change of voters whose leader took the first. Until then no other
-    /// change is possible.
-    pub(super) async fn end_change(&self) {
-        let nobody = ChangeMembers::AddVoterIds(BTreeSet::new());
-        let ended = self.change(self.inner.raft.change_membership(nobody, true));
+    /// Leader only: completes an interrupted joint consensus, which blocks all other membership changes.
+    pub(super) async fn complete_joint_change(&self) {
+        let no_change = ChangeMembers::AddVoterIds(BTreeSet::new());
+        let ended = self.change(self.inner.raft.change_membership(no_change, true));
         match ended.await {
             Ok(()) => {
                 tracing::info!(group = %self.inner.id, "completed an interrupted change of voters")
@@ -135,18 +135,18 @@ impl Group {
         }
     }
 
-    /// openraft logs a refused change as an error; asking first keeps the log quiet.
-    fn leading(&self) -> Result<GroupView, ProposeFault> {
+    /// Checks that this node may change the members. openraft checks too, but logs a rejection as an error.
+    fn check_can_change_members(&self) -> Result<GroupView, ProposeFault> {
         let view = self.view();
         if view.stopped {
             return Err(self.stopped("it was shut down"));
         }
-        let joint_of_others = view.changing && {
+        let has_uncommitted_change = view.changing && {
             let metrics = self.inner.raft.metrics();
             let now = metrics.borrow_watched();
             now.membership_config.log_id() != now.committed_membership_config.log_id()
         };
-        if view.leader != Some(self.inner.shared.node) || joint_of_others {
+        if view.leader != Some(self.inner.shared.node) || has_uncommitted_change {
             return Err(ProposeFault::NoLeader);
         }
         Ok(view)
@@ -158,7 +158,7 @@ impl Group {
     ) -> Result<(), ProposeFault> {
         match tokio::time::timeout(CHANGE_TIMEOUT, change).await {
             Ok(Ok(done)) => {
-                // The next change looks at the view first, which follows in a moment.
+                // The next change checks the view first, so wait until the view shows this change.
                 let wait = self.inner.raft.wait(Some(VIEW_TIMEOUT));
                 let shown = wait.metrics(
                     |now| *now.committed_membership_config.log_id() >= Some(done.log_id),
@@ -186,10 +186,9 @@ impl Group {
     /// Leader only: asks `to`, a voter that has caught up, to take over, and waits until it does.
     pub async fn transfer(&self, to: NodeId, deadline: Instant) -> Result<(), ProposeFault> {
         let mut views = self.inner.raft.metrics();
-        // A leader that has asked takes no changes until another one leads, so it
-        // asks only somebody who has everything.
+        // A leader accepts no writes during a transfer, so wait until the target has the whole log.
         loop {
-            let view = self.leading_or_changing()?;
+            let view = self.check_is_leader()?;
             if to == self.inner.shared.node {
                 return Ok(());
             }
@@ -204,8 +203,8 @@ impl Group {
                 return Err(ProposeFault::NoLeader);
             }
         }
-        let given_away = &self.inner.given_away;
-        given_away.store(self.term(), std::sync::atomic::Ordering::Release);
+        let transfer_term = &self.inner.transfer_term;
+        transfer_term.store(self.term(), std::sync::atomic::Ordering::Release);
         self.inner
             .raft
             .trigger()
@@ -225,7 +224,7 @@ impl Group {
             .map_err(|_| ProposeFault::Unknown(format!("{to} did not become leader in time")))
     }
 
-    fn leading_or_changing(&self) -> Result<GroupView, ProposeFault> {
+    fn check_is_leader(&self) -> Result<GroupView, ProposeFault> {
         let view = self.view();
         if view.stopped {
             return Err(self.stopped("it was shut down"));
@@ -236,8 +235,8 @@ impl Group {
         Ok(view)
     }
 
-    /// A leader that has no room for entries lets another one lead, if one can.
-    pub(super) fn step_aside(&self) {
+    /// Transfers leadership to a voter that has caught up, if there is one. Called when the disk is full.
+    pub(super) fn step_down(&self) {
         let metrics = self.inner.raft.metrics();
         let leads = metrics.borrow_watched().state == ServerState::Leader;
         let view = self.view();
@@ -249,7 +248,7 @@ impl Group {
         if !leads
             || self
                 .inner
-                .stepping
+                .stepping_down
                 .swap(true, std::sync::atomic::Ordering::AcqRel)
         {
             return;
@@ -257,12 +256,12 @@ impl Group {
         let group = self.clone();
         tokio::spawn(async move {
             tracing::warn!(group = %group.inner.id, %to, "the disk is full; transferring leadership to another node");
-            let deadline = Instant::now() + STEP_ASIDE_TIMEOUT;
+            let deadline = Instant::now() + STEP_DOWN_TIMEOUT;
             if let Err(error) = group.transfer(to, deadline).await {
                 tracing::debug!(group = %group.inner.id, %error, "no other node took over leadership");
             }
-            let stepping = &group.inner.stepping;
-            stepping.store(false, std::sync::atomic::Ordering::Release);
+            let stepping_down = &group.inner.stepping_down;
+            stepping_down.store(false, std::sync::atomic::Ordering::Release);
         });
     }
 }

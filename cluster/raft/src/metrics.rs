@@ -148,7 +148,7 @@ impl Metrics {
         })
     }
 
-    /// Forgets what a group said of itself: it has left this node, and is not behind the others.
+    /// Removes the gauges of a group that has left this node, so that it does not appear to lag.
     pub fn end(&self, group: &str) {
         for gauge in [
             &self.applied_index,
@@ -157,12 +157,12 @@ impl Metrics {
             &self.term,
             &self.leading,
         ] {
-            // It may never have said anything.
+            // The series may never have been set.
             let _ = gauge.remove_label_values(&[group]);
         }
     }
 
-    /// Makes the series of a group that starts on this node.
+    /// Creates the series of a group that starts on this node.
     pub fn begin(&self, group: &str) {
         for counters in &self.by_group {
             counters.begin(group);

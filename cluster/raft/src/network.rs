@@ -24,29 +24,29 @@ use super::disk_machine_driver::DiskMachineDriver;
 use super::link::Links;
 use super::machine::Published;
 use super::metrics::Metrics;
-use super::send::Transmission;
+use super::send::SnapshotTransfer;
 use super::snapshot::SnapshotFile;
 use super::types::{EntryRecord, Position, RaftSnapshot, RaftVote, Types, VoteRecord};
 use super::wire::{self, APPEND_MAX_BYTES, Append, Appended, Ballot, RaftRequest, RaftResponse};
 use orama_mesh::{CallError, Lane, Service};
 
-/// How long a replica may take to receive entries and sync them. openraft's own figure is the
-/// heartbeat's interval, in which a busy disk does not sync a megabyte.
+/// How long a replica may take to receive and sync entries. openraft's default is the heartbeat interval, which is too
+/// short for a busy disk to sync a megabyte.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
 /// First and longest pause before an unreachable replica is tried again.
 const RETRY_DELAY_FIRST: Duration = Duration::from_millis(50);
 const RETRY_DELAY_MAX: Duration = Duration::from_millis(200);
 
-/// Makes the connections of one group.
+/// Creates the connections of one group.
 #[derive(Clone)]
 pub(super) struct Network {
     pub(super) group: GroupId,
     pub(super) node: NodeId,
     pub(super) links: Links,
     pub(super) metrics: Metrics,
-    /// Makes the bodies of a disk machine's snapshots.
-    pub(super) keeping: Option<Arc<DiskMachineDriver>>,
-    pub(super) promises: Arc<AckTracker>,
+    /// Packs a disk machine's snapshots for sending.
+    pub(super) driver: Option<Arc<DiskMachineDriver>>,
+    pub(super) acks: Arc<AckTracker>,
     pub(super) published: Arc<Published>,
 }
 
@@ -79,17 +79,19 @@ impl Peer {
     ) -> Result<RaftResponse, RPCError<Types>> {
         let target = self.target;
         let Some(links) = &self.network.links else {
-            let what = format!("this node has no link to node {target}");
-            return Err(Unreachable::from_string(what).into());
+            let reason = format!("this node has no link to node {target}");
+            return Err(Unreachable::from_string(reason).into());
         };
         let body = wire::request(self.network.group, message)
             .map_err(|e| RPCError::from(NetworkError::from_string(e)))?;
         let deadline = Instant::now() + ttl;
-        let answer = links.call(target, lane, Service::Raft, body, deadline);
-        match answer.await {
-            Ok(body) => wire::read_response(&body).map_err(|what| {
-                NetworkError::from_string(format!("node {target} sent an invalid response: {what}"))
-                    .into()
+        let response = links.call(target, lane, Service::Raft, body, deadline);
+        match response.await {
+            Ok(body) => wire::read_response(&body).map_err(|reason| {
+                NetworkError::from_string(format!(
+                    "node {target} sent an invalid response: {reason}"
+                ))
+                .into()
             }),
             Err(CallError::Deadline(_)) => Err(Timeout {
                 action,
@@ -101,7 +103,7 @@ impl Peer {
             Err(error @ (CallError::Busy(_) | CallError::Lost(_))) => {
                 Err(NetworkError::from_string(error).into())
             }
-            // Nobody there, or the group does not run there (yet): no hurry.
+            // The peer is down or does not run the group, so openraft should back off.
             Err(
                 error @ (CallError::NotSent(_)
                 | CallError::Declined { .. }
@@ -110,32 +112,32 @@ impl Peer {
         }
     }
 
-    /// Looks whether a replica that lacks an entry had it when it was asked. It is not brought up to date
-    /// then: it may have voted without knowing what it had acknowledged.
-    fn doubt(&self, sent: &Sent) -> Result<(), RPCError<Types>> {
-        let (Some(promise), Some(lacks)) = (sent.promise, sent.prev) else {
+    /// Fails if a replica lacks an entry that it had acknowledged before the request. Such a replica must not be caught
+    /// up, because it may have voted without that entry.
+    fn check_for_lost_entries(&self, sent: &SentAppend) -> Result<(), RPCError<Types>> {
+        let (Some(ack_id), Some(lacks)) = (sent.ack_id, sent.prev) else {
             return Ok(());
         };
-        // It may have been removed since, and let in again with nothing. This node knows of that once it
-        // has applied what was committed before it led.
+        // The replica may have been removed and added again with an empty log. This node can rule that out only after
+        // it has applied the entries of earlier terms.
         let applied = *self.network.published.applied.borrow();
         if sent
             .commit
             .is_some_and(|at| at.term == sent.term && at.index <= applied)
         {
-            let promises = &self.network.promises;
-            promises.break_it(self.network.group, self.target, promise, lacks);
+            let acks = &self.network.acks;
+            acks.mark_lost_entries(self.network.group, self.target, ack_id, lacks);
         }
-        let what = format!(
+        let reason = format!(
             "node {} lacks entry {lacks}, which it had acknowledged",
             self.target
         );
-        Err(Unreachable::from_string(what).into())
+        Err(Unreachable::from_string(reason).into())
     }
 
     fn unexpected(&self) -> RPCError<Types> {
-        let what = format!("node {} sent an unexpected response type", self.target);
-        NetworkError::from_string(what).into()
+        let reason = format!("node {} sent an unexpected response type", self.target);
+        NetworkError::from_string(reason).into()
     }
 
     async fn ballot(
@@ -162,16 +164,16 @@ impl Peer {
     }
 }
 
-/// What an append said of this node's log.
-struct Sent {
+/// The parts of an append request that are needed to interpret its response.
+struct SentAppend {
     term: u64,
     prev: Option<Position>,
-    /// The last entry that came along, or the one before them.
+    /// The last entry in the request, or `prev` if there was none.
     upto: Option<Position>,
     commit: Option<Position>,
-    /// The id of the replica's acknowledgement record, if it already covered `prev`. Answers may overtake each
-    /// other: an old one may say that the replica lacks what it has got since.
-    promise: Option<u64>,
+    /// The id of the replica's acknowledgement record, if it covered `prev` when the request was sent. Responses can be
+    /// reordered, so a conflict does not contradict a later acknowledgement.
+    ack_id: Option<u64>,
 }
 
 fn ballot(rpc: &VoteRequest<Types>) -> Ballot {
@@ -182,8 +184,8 @@ fn ballot(rpc: &VoteRequest<Types>) -> Ballot {
     }
 }
 
-/// The stored forms of as many entries as one append may have, and whether that is all.
-fn fitting(entries: &[super::types::RaftEntry]) -> (Vec<EntryRecord>, bool) {
+/// Converts as many entries as fit in one append request. Also returns whether all of them fit.
+fn take_batch(entries: &[super::types::RaftEntry]) -> (Vec<EntryRecord>, bool) {
     let mut sum = 0;
     let mut out = Vec::with_capacity(entries.len());
     for entry in entries {
@@ -205,27 +207,27 @@ impl RaftNetworkV2<Types> for Peer {
         rpc: AppendEntriesRequest<Types>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
-        let promises = Arc::clone(&self.network.promises);
-        if promises.is_broken(self.target) {
-            let what = format!(
+        let acks = Arc::clone(&self.network.acks);
+        if acks.has_lost_entries(self.target) {
+            let reason = format!(
                 "node {} has lost entries that it had acknowledged",
                 self.target
             );
-            return Err(Unreachable::from_string(what).into());
+            return Err(Unreachable::from_string(reason).into());
         }
-        let (entries, whole) = fitting(&rpc.entries);
+        let (entries, is_complete) = take_batch(&rpc.entries);
         let upto = entries.last().map(|e| e.at);
         let (lane, ttl) = match upto {
             None => (Lane::Heartbeat, option.hard_ttl()),
             Some(_) => (Lane::Consensus, APPEND_TIMEOUT.max(option.hard_ttl())),
         };
         let prev = rpc.prev_log_id.map(Position::from);
-        let sent = Sent {
+        let sent = SentAppend {
             term: rpc.vote.leader_id.term,
             prev,
             upto: upto.or(prev),
             commit: rpc.leader_commit.map(Position::from),
-            promise: prev.and_then(|at| promises.of(self.target, at.index)),
+            ack_id: prev.and_then(|at| acks.covering(self.target, at.index)),
         };
         let message = RaftRequest::Append(Append {
             vote: VoteRecord::from(&rpc.vote),
@@ -233,17 +235,17 @@ impl RaftNetworkV2<Types> for Peer {
             entries,
             commit: sent.commit,
         });
-        let answer = self.call(lane, &message, ttl, RPCTypes::AppendEntries);
-        match answer.await? {
+        let response = self.call(lane, &message, ttl, RPCTypes::AppendEntries);
+        match response.await? {
             RaftResponse::Append(appended) => {
                 match &appended {
-                    Appended::All => promises.note(self.target, sent.upto, sent.commit),
-                    Appended::Upto(at) => promises.note(self.target, *at, sent.commit),
-                    Appended::Conflict => self.doubt(&sent)?,
+                    Appended::All => acks.record(self.target, sent.upto, sent.commit),
+                    Appended::Upto(at) => acks.record(self.target, *at, sent.commit),
+                    Appended::Conflict => self.check_for_lost_entries(&sent)?,
                     Appended::Higher(_) => {}
                 }
                 Ok(match appended {
-                    Appended::All if whole => AppendEntriesResponse::Success,
+                    Appended::All if is_complete => AppendEntriesResponse::Success,
                     Appended::All => AppendEntriesResponse::PartialSuccess(upto.map(Into::into)),
                     Appended::Upto(at) => AppendEntriesResponse::PartialSuccess(at.map(Into::into)),
                     Appended::Conflict => AppendEntriesResponse::Conflict,
@@ -278,7 +280,7 @@ impl RaftNetworkV2<Types> for Peer {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
-        let sending = Transmission::new(self.clone(), vote, snapshot.snapshot);
+        let sending = SnapshotTransfer::new(self.clone(), vote, snapshot.snapshot);
         tokio::select! {
             sent = sending.run() => sent,
             closed = cancel => Err(closed.into()),
@@ -296,8 +298,8 @@ impl RaftNetworkV2<Types> for Peer {
             last: req.last_log_id().map(|at| Position::from(*at)),
         });
         let ttl = option.hard_ttl();
-        let answer = self.call(Lane::Heartbeat, &message, ttl, RPCTypes::TransferLeader);
-        match answer.await? {
+        let response = self.call(Lane::Heartbeat, &message, ttl, RPCTypes::TransferLeader);
+        match response.await? {
             RaftResponse::Transfer(Ok(())) => Ok(Ok(())),
             RaftResponse::Transfer(Err(why)) => Err(NetworkError::from_string(why).into()),
             _ => Err(self.unexpected()),
@@ -319,7 +321,7 @@ mod tests {
     use openraft::EntryPayload;
 
     #[test]
-    fn one_append_is_bounded_and_has_one_entry_at_least() {
+    fn append_batch_is_size_limited_but_never_empty() {
         let entry = |index, size| RaftEntry {
             log_id: Position {
                 term: 1,
@@ -330,9 +332,9 @@ mod tests {
             payload: EntryPayload::Normal(Command(vec![1; size])),
         };
         let many: Vec<_> = (0..9).map(|i| entry(i, 1 << 20)).collect();
-        let (some, whole) = fitting(&many);
-        assert!(!whole && some.len() == 3, "{}", some.len());
-        let (one, whole) = fitting(&[entry(1, 2 * APPEND_MAX_BYTES)]);
-        assert!(whole && one.len() == 1);
+        let (some, is_complete) = take_batch(&many);
+        assert!(!is_complete && some.len() == 3, "{}", some.len());
+        let (one, is_complete) = take_batch(&[entry(1, 2 * APPEND_MAX_BYTES)]);
+        assert!(is_complete && one.len() == 1);
     }
 }

@@ -9,20 +9,21 @@ use std::sync::Arc;
 use openraft::EntryPayload;
 use orama_proto::GroupId;
 
-use super::container::{is_damage, verify};
+use super::container::{is_corruption, verify};
 use super::fault::StorageFault;
 use super::log::LogView;
 use super::machine::Machine;
-use super::recover::{Paths, refuse_lost_log};
+use super::recover::{Paths, reject_lost_log};
 use super::snapshot::SnapshotFile;
 use super::types::Position;
 
-/// How far a copy of a group is.
+/// The end of a replica's log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogEnd {
     /// The last entry of its log.
     pub last: Position,
     /// The newest command that its log still has.
+    // RENAME newest newest_command
     pub newest: Option<Vec<u8>>,
 }
 
@@ -35,14 +36,15 @@ pub struct OfflineStorage {
 impl OfflineStorage {
     /// Opens a directory and verifies its log.
     pub fn open(paths: &Paths) -> Result<Self, StorageFault> {
-        refuse_lost_log(paths)?;
+        reject_lost_log(paths)?;
         Ok(Self {
             log: LogView::open(&paths.log)?,
             snapshots: paths.snapshots.clone(),
         })
     }
 
-    /// The copy of a group; `None` when there is none.
+    /// The end of a group's log, or `None` if this directory has no replica of the group.
+    // RENAME copy log_end
     pub fn copy(&self, group: GroupId) -> Result<Option<LogEnd>, StorageFault> {
         let (_, Some(last)) = self.log.ends(group)? else {
             return Ok(None);
@@ -51,7 +53,7 @@ impl OfflineStorage {
         Ok(Some(LogEnd { last, newest }))
     }
 
-    /// Brings a machine to where the group's newest snapshot and its log lead.
+    /// Loads the group's newest snapshot into `machine`, and replays the log after it.
     pub fn load(&self, group: GroupId, machine: &dyn Machine) -> Result<(), StorageFault> {
         let fault = |what: String| StorageFault::State { group, what };
         let (purged, _) = self.log.ends(group)?;
@@ -85,7 +87,7 @@ impl OfflineStorage {
     }
 }
 
-/// The newest sound snapshot of a group, and what is wrong with the others.
+/// The newest valid snapshot of a group, and the errors of the corrupt snapshots.
 fn newest(dir: &Path, group: GroupId) -> Result<(Option<SnapshotFile>, Vec<String>), StorageFault> {
     let fault = |e| StorageFault::io(dir, e);
     let prefix = format!("{:08x}-", group.0);
@@ -106,7 +108,7 @@ fn newest(dir: &Path, group: GroupId) -> Result<(Option<SnapshotFile>, Vec<Strin
                 unpacked: None,
                 path,
             }),
-            Err(e) if is_damage(&e) => damaged.push(format!("snapshot {name} is damaged: {e}")),
+            Err(e) if is_corruption(&e) => damaged.push(format!("snapshot {name} is damaged: {e}")),
             Err(e) => return Err(StorageFault::io(&path, e)),
         }
     }

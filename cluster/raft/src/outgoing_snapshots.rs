@@ -21,25 +21,25 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 /// How often the log warns that no snapshot can be made for sending.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// An open body. The file stays what it is while this is held, and can be asked for again.
+/// An open packed snapshot. While it is held, its contents do not change and it does not expire.
 pub(super) struct Body {
     pub(super) file: File,
-    _wanted: Arc<()>,
+    _in_use: Arc<()>,
 }
 
-struct Made {
-    of: Arc<Header>,
+struct PackedFile {
+    header: Arc<Header>,
     path: PathBuf,
-    used: Instant,
-    wanted: Arc<()>,
+    last_used: Instant,
+    in_use: Arc<()>,
 }
 
 /// The snapshot that a group sends at present, if there is one.
 pub(super) struct OutgoingSnapshots {
     group: GroupId,
     dir: PathBuf,
-    /// Held while one is written: whoever wants it meanwhile waits for it.
-    made: Mutex<Option<Made>>,
+    /// Locked while a snapshot is packed, so that concurrent requests wait for the same file.
+    packed: Mutex<Option<PackedFile>>,
     warned: Mutex<Option<Instant>>,
 }
 
@@ -48,47 +48,50 @@ impl OutgoingSnapshots {
         Self {
             group,
             dir: dir.to_owned(),
-            made: Mutex::default(),
+            packed: Mutex::default(),
             warned: Mutex::default(),
         }
     }
 
-    /// The body of a snapshot, as it was made before or by `make`, who writes the file. Blocks.
+    /// Opens the packed form of a snapshot. Calls `pack` to write the file unless it is cached. Blocks.
     pub(super) fn open(
         &self,
         snapshot: &SnapshotFile,
-        make: impl FnOnce(&Path) -> io::Result<()>,
+        pack: impl FnOnce(&Path) -> io::Result<()>,
     ) -> io::Result<Body> {
-        let mut made = self.made.lock();
-        if let Some(made) = made.as_mut().filter(|made| made.of == snapshot.header) {
-            made.used = Instant::now();
+        let mut packed = self.packed.lock();
+        if let Some(packed) = packed
+            .as_mut()
+            .filter(|packed| packed.header == snapshot.header)
+        {
+            packed.last_used = Instant::now();
             return Ok(Body {
-                file: File::open(&made.path)?,
-                _wanted: Arc::clone(&made.wanted),
+                file: File::open(&packed.path)?,
+                _in_use: Arc::clone(&packed.in_use),
             });
         }
-        if let Some(old) = made.take() {
+        if let Some(old) = packed.take() {
             remove(&old.path);
         }
         let index = snapshot.header.at.map_or(0, |at| at.index);
         let name = format!("{:08x}-outgoing-{index:020}.tmp", self.group.0);
         let path = self.dir.join(name);
-        // A file of that name may still be read by somebody: never written over.
+        // Unlink instead of overwriting, because a transfer may still be reading a file of this name.
         remove(&path);
-        if let Err(error) = make(&path) {
+        if let Err(error) = pack(&path) {
             remove(&path);
             self.warn(&error);
             return Err(error);
         }
         let body = Body {
             file: File::open(&path)?,
-            _wanted: Arc::default(),
+            _in_use: Arc::default(),
         };
-        *made = Some(Made {
-            of: Arc::clone(&snapshot.header),
+        *packed = Some(PackedFile {
+            header: Arc::clone(&snapshot.header),
             path,
-            used: Instant::now(),
-            wanted: Arc::clone(&body._wanted),
+            last_used: Instant::now(),
+            in_use: Arc::clone(&body._in_use),
         });
         Ok(body)
     }
@@ -101,40 +104,43 @@ impl OutgoingSnapshots {
         }
     }
 
-    /// Whether one is being made or sent. Blocks for neither.
-    pub(super) fn is_wanted(&self) -> bool {
-        let wanted = |made: &Made| Arc::strong_count(&made.wanted) > 1;
-        self.made
+    /// Whether a snapshot is being packed or sent. Does not block.
+    pub(super) fn is_in_use(&self) -> bool {
+        let in_use = |packed: &PackedFile| Arc::strong_count(&packed.in_use) > 1;
+        self.packed
             .try_lock()
-            .is_none_or(|made| made.as_ref().is_some_and(wanted))
+            .is_none_or(|packed| packed.as_ref().is_some_and(in_use))
     }
 
-    /// Deletes a body that is not of the newest snapshot. Waits for one that is being made.
+    /// Deletes the body of an outdated snapshot. Waits if a snapshot is being packed.
     pub(super) fn delete_old(&self, newest: Option<Position>) -> io::Result<()> {
-        match self.made.lock().take_if(|made| made.of.at != newest) {
+        match self
+            .packed
+            .lock()
+            .take_if(|packed| packed.header.at != newest)
+        {
             Some(old) => fs::remove_file(old.path),
             None => Ok(()),
         }
     }
 
-    /// Deletes a body that is not of the newest snapshot, or that nobody wanted for long.
-    /// Blocks, but not for one that is being made.
-    pub(super) fn tidy(&self, newest: Option<Position>) {
-        let Some(mut place) = self.made.try_lock() else {
+    /// Deletes an outdated or idle body. Blocks on I/O, but returns at once if a snapshot is being packed.
+    pub(super) fn delete_unused_body(&self, newest: Option<Position>) {
+        let Some(mut slot) = self.packed.try_lock() else {
             return;
         };
-        let Some(made) = place.as_mut() else { return };
-        if Arc::strong_count(&made.wanted) > 1 {
-            made.used = Instant::now();
+        let Some(packed) = slot.as_mut() else { return };
+        if Arc::strong_count(&packed.in_use) > 1 {
+            packed.last_used = Instant::now();
         }
-        if made.of.at != newest || made.used.elapsed() >= IDLE_TIMEOUT {
-            remove(&made.path);
-            *place = None;
+        if packed.header.at != newest || packed.last_used.elapsed() >= IDLE_TIMEOUT {
+            remove(&packed.path);
+            *slot = None;
         }
     }
 }
 
-/// What cannot be removed is removed at the next start.
+/// Removes a file. After a failure, the next startup removes it.
 fn remove(path: &Path) {
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
@@ -152,7 +158,7 @@ mod tests {
     use std::io::Read;
 
     #[test]
-    fn one_is_made_shared_and_replaced_while_it_is_read() {
+    fn packed_snapshot_is_shared_and_stays_readable_when_replaced() {
         let dir = tempfile::tempdir().unwrap();
         let (store, _) = SnapshotStore::open(dir.path(), GroupId(4)).unwrap();
         let snapshot = |index| {
@@ -179,7 +185,7 @@ mod tests {
             .unwrap();
         let again = outgoing.open(&first, |_| unreachable!("it is there"));
         drop(again.unwrap());
-        outgoing.tidy(first.header.at);
+        outgoing.delete_unused_body(first.header.at);
         assert_eq!(count(), 1);
         let mut two = outgoing
             .open(&second, |path| fs::write(path, "two"))
@@ -190,10 +196,10 @@ mod tests {
             assert_eq!(text, expected);
         }
         assert_eq!(count(), 1);
-        // A newer snapshot was built: nobody begins with this one any more.
-        outgoing.tidy(None);
+        // A newer snapshot makes this body outdated.
+        outgoing.delete_unused_body(None);
         assert_eq!(count(), 0);
-        // What a dead process leaves is removed at the next start.
+        // Startup removes a body that a crashed process left.
         drop(
             outgoing
                 .open(&first, |path| fs::write(path, "one"))
@@ -204,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_nobody_wants_for_long_goes_and_one_that_is_read_stays() {
+    fn packed_snapshot_expires_only_when_idle() {
         let dir = tempfile::tempdir().unwrap();
         let (store, _) = SnapshotStore::open(dir.path(), GroupId(4)).unwrap();
         let none: [(Vec<u8>, Vec<u8>); 0] = [];
@@ -215,26 +221,32 @@ mod tests {
         });
         let snapshot = store.write(at, MembershipRecord::default(), &none).unwrap();
         let outgoing = OutgoingSnapshots::new(dir.path(), GroupId(4));
-        let path = || outgoing.made.lock().as_ref().map(|made| made.path.clone());
+        let path = || {
+            outgoing
+                .packed
+                .lock()
+                .as_ref()
+                .map(|packed| packed.path.clone())
+        };
         let age = |by: Duration| {
-            if let Some(made) = outgoing.made.lock().as_mut() {
-                made.used = made.used.checked_sub(by).unwrap();
+            if let Some(packed) = outgoing.packed.lock().as_mut() {
+                packed.last_used = packed.last_used.checked_sub(by).unwrap();
             }
         };
         let body = outgoing
             .open(&snapshot, |path| fs::write(path, "one"))
             .unwrap();
-        let made = path().unwrap();
+        let packed = path().unwrap();
         age(IDLE_TIMEOUT);
-        outgoing.tidy(at);
-        assert!(made.exists(), "somebody reads it");
+        outgoing.delete_unused_body(at);
+        assert!(packed.exists(), "the file has a reader");
         drop(body);
-        // The time begins when the last one was seen to read it.
+        // The idle time counts from the last check that found a reader.
         age(IDLE_TIMEOUT - Duration::from_secs(60));
-        outgoing.tidy(at);
-        assert!(made.exists());
+        outgoing.delete_unused_body(at);
+        assert!(packed.exists());
         age(Duration::from_secs(60));
-        outgoing.tidy(at);
-        assert!(!made.exists() && path().is_none());
+        outgoing.delete_unused_body(at);
+        assert!(!packed.exists() && path().is_none());
     }
 }

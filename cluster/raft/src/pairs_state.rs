@@ -1,10 +1,8 @@
-//! A group's state in sled: a view of snapshot and log, never the only copy.
+//! A group's key-value state in sled. It is derived from the snapshot and the log, and is never the only copy.
 //!
-//! One tree per group. The applied record (position, membership, hash) lies in
-//! the same tree and moves in the same batch as the data, and sled's batches do
-//! not tear, so tree and record always belong together. sled's flush is no
-//! barrier against a power cut, so at open the hash is recomputed over the
-//! whole tree: a view that lost or garbled anything is noticed and rebuilt.
+//! Each group has one tree. Its applied record (position, membership, hash) is written in the same atomic batch as the
+//! data, so the two always match. sled's flush does not survive power loss, so opening recomputes the hash of the whole
+//! tree, and a state with missing or corrupt data is rebuilt.
 
 #[cfg(test)]
 mod golden_tests;
@@ -32,12 +30,12 @@ const APPLIED_VERSION: u8 = 1;
 /// Key of the node's id, in the tree that belongs to no group.
 const OWNER: &[u8] = b"owner";
 const OWNER_VERSION: u8 = 1;
-/// A page over a quarter of this goes to a file of its own that sled never
-/// syncs; sixteen values of the largest size we store stay below.
+/// sled stores a page larger than a quarter of this in a separate file that it never syncs. A page with sixteen of our
+/// largest values stays below that size.
 const SEGMENT_BYTES: usize = 16 << 20;
 const CACHE_BYTES: u64 = 32 << 20;
 
-/// A key with its new value, or without one when it goes.
+/// A key and its new value. `None` deletes the key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Change {
     pub key: Vec<u8>,
@@ -47,9 +45,8 @@ pub struct Change {
 /// A stored pair; cheap to clone.
 pub type Pair = (sled::IVec, sled::IVec);
 
-/// What one pair adds to the state hash. The hash of a state is the sum of
-/// these, mod 2^128: it depends on the set of pairs alone, and a change updates
-/// it without looking at the rest.
+/// One pair's contribution to the state hash, which is the sum over all pairs mod 2^128. The sum is independent of
+/// order, and can be updated incrementally.
 pub fn pair_hash(key: &[u8], value: &[u8]) -> u128 {
     let mut hash = Xxh3::new();
     hash.update(&(key.len() as u64).to_be_bytes());
@@ -77,11 +74,11 @@ pub struct StateDb {
     db: Arc<RwLock<sled::Db>>,
 }
 
-/// Why the view cannot be used; not an error: it is rebuilt.
+/// Why the stored state must be rebuilt.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Unusable(pub String);
 
-/// The state of one group. A clone is the same state: only one of them is applied to.
+/// The state of one group. Clones share the tree, and only one clone may apply entries.
 #[derive(Clone)]
 pub struct PairsState {
     db: StateDb,
@@ -91,11 +88,11 @@ pub struct PairsState {
     pub hash: u128,
 }
 
-fn guarded<T>(what: &str, work: impl FnOnce() -> sled::Result<T>) -> sled::Result<T> {
-    // sled asserts on some kinds of damage; a panic here is a damage report.
+fn catch_panic<T>(context: &str, work: impl FnOnce() -> sled::Result<T>) -> sled::Result<T> {
+    // sled panics on some kinds of corruption.
     catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|_| {
         Err(sled::Error::Unsupported(format!(
-            "its structure is inconsistent ({what})"
+            "its structure is inconsistent ({context})"
         )))
     })
 }
@@ -119,7 +116,7 @@ fn to_io(error: sled::Error) -> io::Error {
 impl StateDb {
     /// Opens or creates the database. Blocks.
     pub fn open(path: &Path) -> Result<Result<Self, Unusable>, StorageFault> {
-        match guarded("while opening", || config(path).open()) {
+        match catch_panic("while opening", || config(path).open()) {
             Ok(db) => Ok(Ok(Self {
                 db: Arc::new(RwLock::new(db)),
             })),
@@ -195,7 +192,7 @@ fn tree_name(group: GroupId) -> String {
 }
 
 impl StateDb {
-    /// The state of every group there is, each verified. Blocks.
+    /// Loads and verifies the state of every group. Blocks.
     pub fn all(&self) -> Result<HashMap<GroupId, PairsState>, Unusable> {
         let names = catch_unwind(AssertUnwindSafe(|| self.db.read().tree_names()))
             .map_err(|_| Unusable("its structure is inconsistent".into()))?;
@@ -209,20 +206,19 @@ impl StateDb {
 }
 
 impl StateDb {
-    /// Forgets everything of a group. Blocks.
+    /// Deletes a group's state. Blocks.
     pub fn erase(&self, group: GroupId) -> io::Result<()> {
         let work = || self.db.read().drop_tree(tree_name(group)).map(|_| ());
-        guarded("while erasing", work).map_err(to_io)
+        catch_panic("while erasing", work).map_err(to_io)
     }
 
-    /// The node that the directory belongs to. A new directory belongs to the given node from now
-    /// on.
+    /// Returns the node that owns the directory. If there is none, records `node` as the owner and returns `None`.
     pub fn owner(&self, node: NodeId) -> io::Result<Option<NodeId>> {
         let db = self.db.read();
         let found = db.get(OWNER).map_err(to_io)?;
         match found.map(|cell| cell::open::<u64>(OWNER, OWNER_VERSION, &cell)) {
             Some(Ok(owner)) => Ok(Some(NodeId(owner))),
-            // A guard against a mix-up, nothing more: an unreadable one is replaced.
+            // The record only guards against mixed-up directories, so an unreadable record is replaced.
             Some(Err(_)) | None => {
                 let cell = cell::seal(OWNER, OWNER_VERSION, &node.0).map_err(io::Error::other)?;
                 db.insert(OWNER, cell).map_err(to_io)?;
@@ -246,7 +242,7 @@ impl PairsState {
         cell::seal(APPLIED, APPLIED_VERSION, &record).map_err(io::Error::other)
     }
 
-    /// Makes changes and the applied record visible as one.
+    /// Writes the changes and the applied record atomically.
     pub fn apply(
         &mut self,
         changes: Vec<Change>,
@@ -314,8 +310,8 @@ impl PairsState {
         Ok(())
     }
 
-    /// Every pair, in order. The copy shares memory with sled's cache; it is
-    /// taken between two applies, so it is one moment's state.
+    /// Returns all pairs in order, sharing memory with sled's cache. It is called between batches, so the result is
+    /// consistent.
     pub fn pairs(&self) -> io::Result<Vec<Pair>> {
         let db = self.db.db.read();
         let tree = db.open_tree(&self.tree_name).map_err(to_io)?;
@@ -332,7 +328,7 @@ impl PairsState {
 }
 
 impl StateDb {
-    /// Writes what sled still holds back. Blocks.
+    /// Flushes sled's buffers. Blocks.
     pub fn flush(&self) -> io::Result<()> {
         self.db.read().flush().map(|_| ()).map_err(to_io)
     }
@@ -342,7 +338,7 @@ impl StateDb {
     pub fn rewrite(&self, path: &Path) -> io::Result<()> {
         let old = path.with_extension("old");
         let mut db = self.db.write();
-        // All is read first: sled finds large pages by their path.
+        // Read everything before the rename, because sled opens large pages by path.
         let mut trees = Vec::new();
         for name in db.tree_names() {
             if name.starts_with(TREE_PREFIX.as_bytes()) {
@@ -369,7 +365,7 @@ impl StateDb {
             new.flush()?;
             Ok(new)
         };
-        match guarded("while rewriting", fill) {
+        match catch_panic("while rewriting", fill) {
             Ok(new) => *db = new,
             Err(error) => {
                 disk::remove_dir(path)?;

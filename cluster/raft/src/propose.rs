@@ -22,22 +22,22 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a leader may take to commit an entry. One that lost its peers would wait for ever:
 /// openraft ends a pending write only when its entry is applied or replaced.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a proposal waits for another leader when the present one has no room.
+/// How long a proposal waits for a new leader when the current leader's disk is full.
 const FULL_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a leader may take to answer another node's proposal: a little more than to commit it.
+/// The timeout of a forwarded proposal, slightly longer than the leader's commit timeout.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(11);
-/// How long this replica waits, after the leader's answer, until it has applied the entry too.
+/// How long this replica waits to apply the entry itself after the leader has responded.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(5);
-/// Commands under way on a node have at most this many bytes; further ones wait.
-pub(super) const ROOM_BYTES: usize = 64 << 20;
-/// How long a leader's answer is still awaited when it has a successor.
+/// The size limit of all commands in flight on a node. Further commands wait.
+pub(super) const IN_FLIGHT_BYTES_MAX: usize = 64 << 20;
+/// How long a leader's response is still awaited after a new leader is elected.
 const SUPERSEDED_TIMEOUT: Duration = Duration::from_millis(500);
 const RETRY_DELAY_FIRST: Duration = Duration::from_millis(1);
 const RETRY_DELAY_MAX: Duration = Duration::from_millis(50);
 
-/// How long an answer is awaited: as usual, unless the caller has more time than any usual command takes. Then the
-/// command is one that takes long to apply.
-fn patience(until: Instant, usual: Duration) -> Duration {
+/// Returns `usual`, or the remaining time if the caller's deadline is unusually late. A late deadline marks a command
+/// that is slow to apply.
+fn timeout_for(until: Instant, usual: Duration) -> Duration {
     let left = until.saturating_duration_since(Instant::now());
     match left > LEADER_TIMEOUT + RESPONSE_TIMEOUT {
         true => left,
@@ -48,21 +48,20 @@ fn patience(until: Instant, usual: Duration) -> Duration {
 /// The result of one attempt.
 enum Attempt {
     Done(Result<Committed, ProposeFault>),
-    /// Nothing was appended; the leader may be this one.
-    Elsewhere(Option<NodeId>),
+    /// Nothing was appended. Contains the presumed leader, if one is known.
+    NotLeader(Option<NodeId>),
 }
 
 impl Group {
-    /// Replicates a command, wherever its leader is: past fdatasync on a majority and
-    /// applied here when this returns. (Only a replica that lags 5 s behind its leader
-    /// answers before it has applied the entry itself.)
+    /// Replicates a command, forwarding it to the leader if necessary. On success it is durable on a quorum, and also
+    /// applied on this replica unless the replica lags by more than 5 s.
     pub async fn propose(&self, command: Vec<u8>) -> Result<Committed, ProposeFault> {
         self.propose_until(command, Instant::now() + LEADER_TIMEOUT + RESPONSE_TIMEOUT)
             .await
     }
 
-    /// The same for a caller who waits until the deadline: a command that has to wait for its turn
-    /// is refused early enough for the answer to arrive.
+    /// Like [`Self::propose`], with a deadline. A throttled command is rejected early enough for the response to arrive
+    /// in time.
     pub async fn propose_until(
         &self,
         command: Vec<u8>,
@@ -99,18 +98,18 @@ impl Group {
             if self.rejects_calls().await {
                 return Err(ProposeFault::NoLeader);
             }
-            let tried = match self.propose_here(&command, until).await {
-                Attempt::Elsewhere(Some(leader)) if leader != self.inner.shared.node => {
-                    self.propose_there(leader, &command, until).await
+            let attempt = match self.propose_locally(&command, until).await {
+                Attempt::NotLeader(Some(leader)) if leader != self.inner.shared.node => {
+                    self.forward_proposal(leader, &command, until).await
                 }
-                tried => tried,
+                attempt => attempt,
             };
-            match tried {
-                // Nothing was appended, and a leader without room asks another one to lead.
+            match attempt {
+                // Nothing was appended, and a leader with a full disk transfers leadership, so retry.
                 Attempt::Done(Err(ProposeFault::Full))
                     if !self.is_alone() && Instant::now() + pause < full_until => {}
                 Attempt::Done(result) => return result,
-                Attempt::Elsewhere(_) => {}
+                Attempt::NotLeader(_) => {}
             }
             if Instant::now() + pause >= deadline {
                 return Err(ProposeFault::NoLeader);
@@ -120,47 +119,47 @@ impl Group {
         }
     }
 
-    /// One try with this node as the leader.
-    async fn propose_here(&self, command: &[u8], until: Instant) -> Attempt {
+    /// Makes one attempt with this node as the leader.
+    async fn propose_locally(&self, command: &[u8], until: Instant) -> Attempt {
         if self.is_stopped() {
             return Attempt::Done(Err(self.stopped("it was shut down")));
         }
-        // Asked of the leader only: what counts is the disk of whoever appends.
-        let view = self.leader();
-        if view != Some(self.inner.shared.node) && view.is_some() {
-            return Attempt::Elsewhere(view);
+        // Check leadership first, because only the leader's disk space matters.
+        let known_leader = self.leader();
+        if known_leader != Some(self.inner.shared.node) && known_leader.is_some() {
+            return Attempt::NotLeader(known_leader);
         }
-        if view.is_some() && !disk::has_room(&self.inner.disk, command.len() as u64) {
-            self.step_aside();
+        if known_leader.is_some() && !disk::has_room(&self.inner.disk, command.len() as u64) {
+            self.step_down();
             return Attempt::Done(Err(ProposeFault::Full));
         }
-        let pass = match view {
+        let permit = match known_leader {
             None => None,
-            Some(_) => match self.admitted(command, until).await {
-                Ok(pass) => pass,
+            Some(_) => match self.wait_for_admission(command, until).await {
+                Ok(permit) => permit,
                 Err(NotAdmitted::Fault(fault)) => return Attempt::Done(Err(fault)),
-                Err(NotAdmitted::Again) => return Attempt::Elsewhere(None),
+                Err(NotAdmitted::Retry) => return Attempt::NotLeader(None),
             },
         };
-        // Not while it waited for its turn: all groups of the node share the log's room.
+        // Acquire this after admission, so that a throttled command does not hold the budget that all groups share.
         let bytes = u32::try_from(command.len().max(1)).unwrap_or(u32::MAX);
-        let room = self.inner.shared.room.acquire_many(bytes);
-        let _room = match tokio::time::timeout(LEADER_TIMEOUT, room).await {
-            Ok(Ok(room)) => room,
-            // The log takes nothing at present; nothing was handed to it.
+        let proposal_budget = self.inner.shared.proposal_budget.acquire_many(bytes);
+        let _budget = match tokio::time::timeout(LEADER_TIMEOUT, proposal_budget).await {
+            Ok(Ok(proposal_budget)) => proposal_budget,
+            // The log is stalled, and nothing was appended.
             Ok(Err(_)) | Err(_) => return Attempt::Done(Err(ProposeFault::NoLeader)),
         };
         let mut command = command.to_vec();
-        // Right before it is appended, and always: who leads may have changed just now.
-        if let Some(keeping) = &self.inner.keeping
-            && let Err(why) = keeping.keeper.stamp(&mut command)
+        // Stamp even if no leader was known above, because this node may have just been elected.
+        if let Some(driver) = &self.inner.driver
+            && let Err(why) = driver.disk_machine.stamp(&mut command)
         {
             return Attempt::Done(Err(ProposeFault::Refused(why)));
         }
-        let within = patience(until, COMMIT_TIMEOUT);
+        let within = timeout_for(until, COMMIT_TIMEOUT);
         let raft = self.inner.raft.clone();
         let write = async move { raft.client_write(Command(command)).await };
-        let error = match InFlight::new(write, pass).answer(within).await {
+        let error = match InFlight::new(write, permit).response(within).await {
             Some(Ok(done)) => {
                 return Attempt::Done(Ok(Committed {
                     index: done.log_id.index,
@@ -175,59 +174,58 @@ impl Group {
         };
         match error {
             RaftError::APIError(ClientWriteError::ForwardToLeader(to)) => {
-                Attempt::Elsewhere(to.leader_id.map(NodeId))
+                Attempt::NotLeader(to.leader_id.map(NodeId))
             }
-            // Appended, and another leader's entries took its place here; it may
-            // have been committed before that.
+            // The entry was appended and then replaced by a new leader, but may have been committed first.
             RaftError::APIError(ClientWriteError::LogEntryDiscarded(_)) => Attempt::Done(Err(
                 ProposeFault::Unknown("the leader changed before it was committed".into()),
             )),
             RaftError::APIError(other) => {
                 Attempt::Done(Err(ProposeFault::Stopped(other.to_string())))
             }
-            // It may be in the log, alone too, and is applied at the next start then. What was
-            // refused before anything was appended is told above.
+            // The entry may be in the log, even on a single node, and would be applied at the next startup. Failures
+            // before the append are handled above.
             RaftError::Fatal(fatal) => Attempt::Done(Err(ProposeFault::Unknown(
                 self.stopped(&fatal.to_string()).to_string(),
             ))),
         }
     }
 
-    /// One try with another node as the leader.
-    async fn propose_there(&self, leader: NodeId, command: &[u8], until: Instant) -> Attempt {
+    /// Makes one attempt by forwarding the command to the leader.
+    async fn forward_proposal(&self, leader: NodeId, command: &[u8], until: Instant) -> Attempt {
         let message = GroupRequest::Propose(ByteBuf::from(command));
-        let deadline = until.min(Instant::now() + patience(until, RESPONSE_TIMEOUT));
-        let asked = self.ask_leader(leader, &message, deadline);
-        tokio::pin!(asked);
-        let answer = tokio::select! {
-            answer = &mut asked => answer,
-            // It may be gone without a word. What it answered is on its way, if anything is.
-            () = self.superseded(leader) => tokio::time::timeout(SUPERSEDED_TIMEOUT, asked)
+        let deadline = until.min(Instant::now() + timeout_for(until, RESPONSE_TIMEOUT));
+        let call = self.call_leader(leader, &message, deadline);
+        tokio::pin!(call);
+        let response = tokio::select! {
+            response = &mut call => response,
+            // The old leader may be dead. If it has responded, the response is already in flight.
+            () = self.superseded(leader) => tokio::time::timeout(SUPERSEDED_TIMEOUT, call)
                 .await
                 .unwrap_or(Err(CallError::Lost(leader))),
         };
-        let tried = match answer {
+        let attempt = match response {
             Ok(GroupResponse::Committed { index, reply }) => {
-                // A replica without room for its log comes no further: waiting for it is in vain.
+                // A replica with a full disk cannot append the entry, so waiting is pointless.
                 let within = match disk::has_room(&self.inner.disk, command.len() as u64) {
                     true => APPLY_TIMEOUT,
                     false => Duration::ZERO,
                 };
-                let keeping = self.inner.keeping.as_ref();
-                let queue = keeping.map(|keeping| keeping.keeper.route(command).key());
+                let driver = self.inner.driver.as_ref();
+                let queue = driver.map(|driver| driver.disk_machine.route(command).key());
                 if !self.wait_for(queue, index, Instant::now() + within).await {
                     tracing::debug!(group = %self.inner.id, index, "committed, but not yet applied on this node");
                 }
                 let reply = reply.into_vec();
                 Attempt::Done(Ok(Committed { index, reply }))
             }
-            // A leader that stopped took nothing; the others elect another one.
-            Ok(GroupResponse::NotLeader | GroupResponse::Stopped(_)) => Attempt::Elsewhere(None),
+            // A stopped leader has appended nothing, and the other voters will elect a new leader.
+            Ok(GroupResponse::NotLeader | GroupResponse::Stopped(_)) => Attempt::NotLeader(None),
             Ok(GroupResponse::Full) => Attempt::Done(Err(ProposeFault::Full)),
             Ok(GroupResponse::Refused(why)) => Attempt::Done(Err(ProposeFault::Refused(why))),
             Ok(GroupResponse::Busy(millis)) => {
-                let again = Duration::from_millis(millis);
-                Attempt::Done(Err(ProposeFault::Busy(again)))
+                let retry_after = Duration::from_millis(millis);
+                Attempt::Done(Err(ProposeFault::Busy(retry_after)))
             }
             Ok(GroupResponse::TooLarge(bytes)) => Attempt::Done(Err(ProposeFault::TooLarge(
                 usize::try_from(bytes).unwrap_or(usize::MAX),
@@ -241,22 +239,22 @@ impl Group {
             }
             Err(error) => {
                 tracing::debug!(group = %self.inner.id, %leader, %error, "the request was not sent to the leader");
-                Attempt::Elsewhere(None)
+                Attempt::NotLeader(None)
             }
         };
-        let label = match &tried {
+        let label = match &attempt {
             Attempt::Done(Ok(_)) => "ok",
             Attempt::Done(Err(fault)) => fault.label(),
-            Attempt::Elsewhere(_) => "not_leader",
+            Attempt::NotLeader(_) => "not_leader",
         };
         let labels = [self.inner.id.to_string(), label.to_owned()];
         let forwarded = &self.inner.shared.metrics.forwarded;
         forwarded.with_label_values(&labels).inc();
-        tried
+        attempt
     }
 
-    /// Asks the group's leader. An answer that cannot be read counts as none.
-    pub(super) async fn ask_leader(
+    /// Sends a request to the group's leader. An undecodable response counts as lost.
+    pub(super) async fn call_leader(
         &self,
         leader: NodeId,
         message: &GroupRequest,
@@ -266,14 +264,14 @@ impl Group {
             return Err(CallError::NotSent(leader));
         };
         let body = wire::request(self.inner.id, message).map_err(|_| CallError::NotSent(leader))?;
-        let answer = links.call(leader, Lane::Calls, Service::Group, body, deadline);
-        wire::read_response(&answer.await?).map_err(|what| {
+        let response = links.call(leader, Lane::Calls, Service::Group, body, deadline);
+        wire::read_response(&response.await?).map_err(|what| {
             tracing::debug!(group = %self.inner.id, %leader, what, "cannot decode a response");
             CallError::Lost(leader)
         })
     }
 
-    /// A proposal of another node. Not to be dropped halfway.
+    /// Handles a forwarded proposal. The future must not be cancelled.
     pub(super) async fn serve_proposal(&self, command: Vec<u8>, until: Instant) -> GroupResponse {
         if command.len() > ENTRY_MAX_BYTES {
             return GroupResponse::TooLarge(command.len() as u64);
@@ -281,8 +279,8 @@ impl Group {
         if self.is_stopped() {
             return GroupResponse::Stopped("it was shut down".into());
         }
-        match self.propose_here(&command, until).await {
-            Attempt::Elsewhere(_) => GroupResponse::NotLeader,
+        match self.propose_locally(&command, until).await {
+            Attempt::NotLeader(_) => GroupResponse::NotLeader,
             Attempt::Done(Ok(Committed { index, reply })) => GroupResponse::Committed {
                 index,
                 reply: ByteBuf::from(reply),
@@ -290,11 +288,10 @@ impl Group {
             Attempt::Done(Err(fault)) => match fault {
                 ProposeFault::NoLeader => GroupResponse::NotLeader,
                 ProposeFault::Full => GroupResponse::Full,
-                ProposeFault::Busy(again) => {
-                    GroupResponse::Busy(u64::try_from(again.as_millis()).unwrap_or(u64::MAX))
+                ProposeFault::Busy(retry_after) => {
+                    GroupResponse::Busy(u64::try_from(retry_after.as_millis()).unwrap_or(u64::MAX))
                 }
-                // It may have reached the log before, which is all there is when the leader
-                // is the only voter.
+                // The entry may already be in the log, which commits it if the leader is the only voter.
                 ProposeFault::Stopped(why) => GroupResponse::Unknown(why),
                 ProposeFault::Unknown(why) => GroupResponse::Unknown(why),
                 ProposeFault::TooLarge(bytes) => GroupResponse::TooLarge(bytes as u64),

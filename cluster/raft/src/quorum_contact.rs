@@ -25,7 +25,7 @@ impl QuorumContact {
         }
     }
 
-    fn note(&self) {
+    fn record(&self) {
         *self.last.lock() = Instant::now();
         self.is_overdue.store(false, Ordering::Relaxed);
     }
@@ -37,7 +37,7 @@ impl Group {
         self.inner.quorum.is_overdue.load(Ordering::Relaxed) && !self.reaches_quorum()
     }
 
-    /// [`Self::is_cut_off`], for a call that is to fail then.
+    /// Like [`Self::is_cut_off`], but pauses briefly before returning true, to slow down retries.
     pub async fn rejects_calls(&self) -> bool {
         let is_cut_off = self.is_cut_off();
         if is_cut_off {
@@ -46,7 +46,7 @@ impl Group {
         is_cut_off
     }
 
-    /// Whether this replica is in contact with a working leader. [`Self::leader`] also names one that is long gone.
+    /// Whether this replica is in contact with a working leader. [`Self::leader`] may still name a dead leader.
     pub fn has_leader(&self) -> bool {
         let is_recent = |ago| ago < self.inner.timing.failover();
         self.since_leader_contact().is_some_and(is_recent) && !self.is_cut_off()
@@ -69,14 +69,14 @@ impl Group {
     pub(super) fn check_quorum_contact(self) {
         let contact = &self.inner.quorum;
         if self.reaches_quorum() {
-            return contact.note();
+            return contact.record();
         }
         let is_overdue = contact.last.lock().elapsed() >= self.inner.timing.failover();
         contact.is_overdue.store(is_overdue, Ordering::Relaxed);
         // The leader may reach a quorum for this node. Its heartbeats prove nothing: a deposed leader sends some too.
         tokio::spawn(async move {
             if self.is_confirmed_by_quorum().await {
-                self.inner.quorum.note();
+                self.inner.quorum.record();
             }
         });
     }

@@ -30,35 +30,35 @@ use super::pairs_state::PairsState;
 use super::recover::{Paths, Storage, recover};
 use super::types::{MembershipRecord, Position};
 
-/// So many bytes of entries are read at once, one entry at least.
+/// The size limit of one read. A read returns at least one entry.
 const READ_BYTES: usize = 4 << 20;
 
 /// The open storage of the node, and the groups that have been reset so far.
 pub struct QuorumRecovery {
     storage: Arc<Storage>,
-    /// The node that goes on.
-    heir: NodeId,
+    /// The node that becomes the only member.
+    survivor: NodeId,
     metrics: Metrics,
-    begun: Vec<(GroupId, Position)>,
+    reset_groups: Vec<(GroupId, Position)>,
 }
 
 impl QuorumRecovery {
-    /// Opens the storage of a node that does not run. `heir` is the node that goes on, which is this one or
-    /// gets groups of it.
+    /// Opens the storage of a stopped node. `survivor` becomes the only member. It is either this node, or a node that
+    /// imports this node's groups.
     pub async fn open(
         paths: &Paths,
         node: NodeId,
-        heir: NodeId,
+        survivor: NodeId,
         metrics: Metrics,
     ) -> Result<Self, StorageFault> {
-        let (paths, counted) = (paths.clone(), metrics.clone());
-        let open = move || Storage::open(&paths, node, &counted);
+        let (paths, storage_metrics) = (paths.clone(), metrics.clone());
+        let open = move || Storage::open(&paths, node, &storage_metrics);
         let storage = blocking(GroupId::META, open).await?.without_peers();
         Ok(Self {
             storage: Arc::new(storage),
-            heir,
+            survivor,
             metrics,
-            begun: Vec::new(),
+            reset_groups: Vec::new(),
         })
     }
 
@@ -67,38 +67,40 @@ impl QuorumRecovery {
     pub async fn reset_disk_group(
         &mut self,
         group: GroupId,
-        keeper: Arc<dyn DiskMachine>,
+        disk_machine: Arc<dyn DiskMachine>,
         last: Vec<u8>,
     ) -> Result<(), StorageFault> {
-        let machine = self.caught_up(group, Backend::Files(keeper)).await?;
-        let Some(keeping) = machine.store.keeping() else {
+        let machine = self
+            .open_and_replay(group, Backend::Files(disk_machine))
+            .await?;
+        let Some(driver) = machine.store.driver() else {
             return Err(fault(group)(io::Error::other(
                 "its state is not stored in files",
             )));
         };
-        let looked = Arc::clone(&keeping);
-        let reach = machine::blocking(move || looked.keeper.reach()).await;
+        let shared_driver = Arc::clone(&driver);
+        let reach = machine::blocking(move || shared_driver.disk_machine.reach()).await;
         let at = self
-            .beginning(&machine, reach.map_err(fault(group))?)
+            .restart_position(&machine, reach.map_err(fault(group))?)
             .await?;
-        let membership = MembershipRecord::sole_voter(self.heir, at);
-        machine::blocking(move || begin_files(&keeping, at, membership, last))
+        let membership = MembershipRecord::sole_voter(self.survivor, at);
+        machine::blocking(move || reset_files(&driver, at, membership, last))
             .await
             .map_err(fault(group))?;
-        self.begun.push((group, at));
+        self.reset_groups.push((group, at));
         Ok(())
     }
 
-    /// Resets a group whose state is pairs, with the pairs as `change` leaves them.
+    /// Resets a key-value group, after transforming its pairs with `change`.
     pub async fn reset_pairs_group(
         &mut self,
         group: GroupId,
         machine: Arc<dyn Machine>,
         change: impl FnOnce(Manifest) -> Result<Manifest, String> + Send + 'static,
     ) -> Result<(), StorageFault> {
-        let machine = self.caught_up(group, Backend::Pairs(machine)).await?;
-        let at = self.beginning(&machine, 0).await?;
-        let membership = MembershipRecord::sole_voter(self.heir, at);
+        let machine = self.open_and_replay(group, Backend::Pairs(machine)).await?;
+        let at = self.restart_position(&machine, 0).await?;
+        let membership = MembershipRecord::sole_voter(self.survivor, at);
         let GroupMachine {
             store, snapshots, ..
         } = machine;
@@ -107,37 +109,37 @@ impl QuorumRecovery {
                 "its state is not stored as key-value pairs",
             )));
         };
-        let begin = move || {
+        let reset = move || {
             let pairs = state.pairs()?;
             let pairs = pairs.iter().map(|(k, v)| (k.to_vec(), v.to_vec()));
             let pairs = change(pairs.collect()).map_err(io::Error::other)?;
-            // The snapshot first: a state that is half replaced is made again from it.
+            // Write the snapshot first, so that a partially replaced state can be rebuilt from it.
             snapshots.write(Some(at), membership.clone(), &pairs)?;
             replace(state, &pairs, at, membership)
         };
-        machine::blocking(begin).await.map_err(fault(group))?;
-        self.begun.push((group, at));
+        machine::blocking(reset).await.map_err(fault(group))?;
+        self.reset_groups.push((group, at));
         Ok(())
     }
 
-    /// Closes the directory and answers its groups that have a new beginning, for [`QuorumRecovery::import_groups`] of the
-    /// heir. Its log stays as it is, so the same can be done again.
+    /// Closes the directory and returns the reset groups, for the survivor's [`QuorumRecovery::import_groups`]. The log
+    /// is unchanged, so the export can be repeated.
     pub async fn export_groups(self) -> Result<ExportedGroups, StorageFault> {
         let paths = self.storage.paths.clone();
         let closed = self.storage.log.close().await;
         closed.map_err(|e| StorageFault::io(&paths.log, e))?;
         Ok(ExportedGroups {
             paths,
-            groups: self.begun,
+            groups: self.reset_groups,
         })
     }
 
-    /// Takes over the groups of another directory, in place of what is here of them.
+    /// Imports the groups of another directory, replacing the local replicas.
     pub async fn import_groups(&mut self, exported: ExportedGroups) -> Result<(), StorageFault> {
         for (group, at) in exported.groups {
             let (from, to) = (exported.paths.clone(), self.storage.paths.clone());
             blocking(group, move || copy_group(group, &from, &to)).await?;
-            self.begun.push((group, at));
+            self.reset_groups.push((group, at));
         }
         Ok(())
     }
@@ -147,16 +149,16 @@ impl QuorumRecovery {
         let path = self.storage.paths.log.clone();
         let closed = self.storage.log.close().await;
         closed.map_err(|e| StorageFault::io(&path, e))?;
-        let begun = self.begun;
+        let reset_groups = self.reset_groups;
         blocking(GroupId::META, move || {
-            log::restart_logs_after(&path, &begun)
+            log::restart_logs_after(&path, &reset_groups)
         })
         .await
     }
 
-    /// Opens a group and applies all that its log has. Some of it may never have been acknowledged:
-    /// nobody is left who could say so.
-    async fn caught_up(
+    /// Opens a group and applies its whole log. This may include uncommitted entries, which cannot be identified
+    /// without a quorum.
+    async fn open_and_replay(
         &self,
         group: GroupId,
         backend: Backend,
@@ -170,7 +172,7 @@ impl QuorumRecovery {
             snapshot_dir: self.storage.paths.snapshots.clone(),
             log: recovered.log,
             published: Arc::<Published>::default(),
-            promises: Arc::default(),
+            acks: Arc::default(),
             halt: HaltReason::default(),
             metrics: self.metrics.clone(),
         };
@@ -190,8 +192,8 @@ impl QuorumRecovery {
         Ok(machine)
     }
 
-    /// A place behind everything that this node knows of the group, in a term of its own.
-    async fn beginning(
+    /// A position in a new term, after every entry that this node knows of.
+    async fn restart_position(
         &self,
         machine: &GroupMachine,
         reach: u64,
@@ -205,7 +207,7 @@ impl QuorumRecovery {
         let index = known.map(|at| at.index).max();
         Ok(Position {
             term: term.max(vote.map(|vote| vote.leader_id.term)).unwrap_or(0) + 1,
-            leader: self.heir.0,
+            leader: self.survivor.0,
             index: index.unwrap_or(0).max(reach) + 1,
         })
     }
@@ -218,26 +220,26 @@ fn fault(group: GroupId) -> impl Fn(io::Error) -> StorageFault {
     }
 }
 
-fn begin_files(
-    keeping: &DiskMachineDriver,
+fn reset_files(
+    driver: &DiskMachineDriver,
     at: Position,
     membership: MembershipRecord,
     last: Vec<u8>,
 ) -> io::Result<()> {
-    if let Err(bytes) = keeping.has_room() {
+    if let Err(bytes) = driver.has_room() {
         return Err(io::Error::other(format!(
             "a copy of its databases needs {bytes} bytes: free up disk space and run the command again"
         )));
     }
-    keeping.apply(vec![CommittedEntry {
+    driver.apply(vec![CommittedEntry {
         at,
         membership: Some(membership.clone()),
         command: Some(last),
         asked: false,
     }])?;
     let at = Some(at);
-    keeping.build(&Resumed { at, membership })?;
-    keeping.close();
+    driver.build(&Resumed { at, membership })?;
+    driver.close();
     Ok(())
 }
 

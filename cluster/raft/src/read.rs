@@ -1,21 +1,16 @@
-//! Linearizable reads: what was committed when somebody asked is applied here
-//! before they look.
+//! Linearizable reads: a read waits until this replica has applied everything committed before the read began.
 //!
-//! The leader's read index is used, never its lease. A lease is judged by the
-//! leader's clock, and the clock of a virtual machine that was paused stands still
-//! while another leader is elected: it would answer what is stale. (A process that
-//! is merely stopped notices, because its clock goes on.) A read index costs a round
-//! of heartbeats, shared by all who wait at a moment; a group of one needs none.
+//! These reads use the leader's read index, never its lease. A lease depends on the leader's clock, which stands still
+//! in a paused virtual machine, so a deposed leader could serve stale data. (A stopped process is safe, because its
+//! clock keeps running.) A read index costs one round of heartbeats, shared by concurrent reads.
 //!
-//! Nor does a request of another voter in a group of up to three, because that voter and the leader
-//! are a majority. The request carries the voter's present vote. Had the voter elected a newer
-//! leader by then, its vote would be a different one; had the leader done so, it would not lead any
-//! more when it answers. So no other node can have been elected, and have committed anything,
-//! before the request. No clock is involved.
+//! Three cases need no round:
 //!
-//! Weak reads rely on the leader's lease instead and need no round.
-//!
-//! A node that is the only member of its group does not even ask openraft's task: see `Group::applied_alone`.
+//! - In a group of up to three voters, the requesting voter and the leader form a quorum. The request carries the
+//!   voter's current vote. If either node had voted for a newer leader, their votes would differ or the leader would
+//!   have stepped down. So no other leader has committed anything before the request. No clock is involved.
+//! - Weak reads rely on the leader's lease.
+//! - The only member of a group does not even call openraft's task: see `Group::applied_alone`.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -38,66 +33,66 @@ use orama_mesh::CallError;
 const RETRY_DELAY_FIRST: Duration = Duration::from_millis(5);
 const RETRY_DELAY_MAX: Duration = Duration::from_millis(50);
 
-/// How a read index is confirmed: by a majority, or by the leader's lease.
+/// How a read index is confirmed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ReadConfirmation {
-    /// A majority confirms after the request that the leader still leads.
-    Majority,
-    /// The leader answers alone, as long as its lease holds.
-    Leader,
+    /// After the request, a quorum confirms that the leader is still current.
+    Quorum,
+    /// The leader responds without contacting its peers while its lease is valid.
+    Lease,
 }
 
 /// The result that all readers of a round share.
 #[derive(Debug, Clone, Copy)]
 enum Round {
-    Asking,
+    Pending,
     Index(u64),
     Failed,
 }
 
-/// Readers that wait for a read index. At most one request is under way. Readers that arrive
-/// meanwhile wait for the next one, because the present answer may be older than their call.
+/// Batches requests for a read index, with at most one request in flight. Readers that arrive meanwhile wait for the
+/// next request, because the current result may predate their read.
 #[derive(Default)]
 pub(super) struct Readers {
-    next: Mutex<Next>,
+    next: Mutex<NextRound>,
 }
 
 #[derive(Default)]
-struct Next {
+struct NextRound {
     waiting: Option<Arc<watch::Sender<Round>>>,
-    asking: bool,
+    is_running: bool,
 }
 
 impl Readers {
-    /// Joins the next round; the flag says that somebody must begin asking.
+    /// Joins the next round. The flag is true if the caller must start the task that runs the rounds.
     fn join(&self) -> (watch::Receiver<Round>, bool) {
         let mut next = self.next.lock();
         let round = next
             .waiting
-            .get_or_insert_with(|| Arc::new(watch::Sender::new(Round::Asking)));
+            .get_or_insert_with(|| Arc::new(watch::Sender::new(Round::Pending)));
         let receiver = round.subscribe();
-        let begin = !next.asking;
-        next.asking = true;
+        let begin = !next.is_running;
+        next.is_running = true;
         (receiver, begin)
     }
 
-    /// Closes the round that gathered; nobody joins it any more.
+    /// Takes the next round, if it has readers. Later readers join a new round.
     fn begin(&self) -> Option<Arc<watch::Sender<Round>>> {
         let mut next = self.next.lock();
         let round = next.waiting.take();
-        next.asking = round.is_some();
+        next.is_running = round.is_some();
         round
     }
 }
 
 impl Group {
-    /// Waits until this replica has applied everything that was committed before the
-    /// call: the leader's read index, one request for all who wait at a moment.
+    /// Waits until this replica has applied everything that was committed before the call. Concurrent calls share one
+    /// request for the leader's read index.
     pub async fn confirm(&self, deadline: Instant) -> Result<(), ReadFault> {
         self.confirm_for(None, deadline).await
     }
 
-    /// The same for the entries of one queue of a disk machine. It does not wait for other queues.
+    /// Like [`Self::confirm`], but waits only for the entries of one queue of a disk machine.
     pub async fn confirm_in(&self, queue: QueueKey, deadline: Instant) -> Result<(), ReadFault> {
         self.confirm_for(Some(queue), deadline).await
     }
@@ -108,7 +103,7 @@ impl Group {
         deadline: Instant,
     ) -> Result<(), ReadFault> {
         let result = self
-            .index(ReadConfirmation::Majority, queue, deadline)
+            .index(ReadConfirmation::Quorum, queue, deadline)
             .await
             .map(drop);
         let label = match &result {
@@ -125,23 +120,23 @@ impl Group {
         result
     }
 
-    /// The same by the leader's lease, without asking a majority: waits until everything is applied
-    /// here that the leader knew to be committed. Answers that index.
+    /// Waits until this replica has applied the leader's commit index, and returns that index. Unlike
+    /// [`Self::confirm`], it relies on the leader's lease instead of a quorum.
     pub async fn weak_index(&self, deadline: Instant) -> Result<u64, ReadFault> {
-        self.index(ReadConfirmation::Leader, None, deadline).await
+        self.index(ReadConfirmation::Lease, None, deadline).await
     }
 
-    /// The same for the entries of one queue.
+    /// Like [`Self::weak_index`], but waits only for the entries of one queue.
     pub async fn weak_index_in(
         &self,
         queue: QueueKey,
         deadline: Instant,
     ) -> Result<u64, ReadFault> {
-        self.index(ReadConfirmation::Leader, Some(queue), deadline)
+        self.index(ReadConfirmation::Lease, Some(queue), deadline)
             .await
     }
 
-    /// Waits until one queue's entries up to an index are applied here; false when they were not in time.
+    /// Waits until this node has applied one queue's entries up to `index`. Returns false at the deadline.
     pub async fn wait_applied_in(&self, queue: QueueKey, index: u64, deadline: Instant) -> bool {
         self.wait_for(Some(queue), index, deadline).await
     }
@@ -166,8 +161,8 @@ impl Group {
 
     fn readers(&self, confirmation: ReadConfirmation) -> &Readers {
         match confirmation {
-            ReadConfirmation::Majority => &self.inner.readers,
-            ReadConfirmation::Leader => &self.inner.weak,
+            ReadConfirmation::Quorum => &self.inner.readers,
+            ReadConfirmation::Lease => &self.inner.weak,
         }
     }
 
@@ -193,16 +188,16 @@ impl Group {
             }
             let (mut round, begin) = self.readers(confirmation).join();
             if begin {
-                self.ask_rounds(confirmation);
+                self.spawn_rounds(confirmation);
             }
-            let answered = round.wait_for(|round| !matches!(round, Round::Asking));
-            let answer = match tokio::time::timeout_at(deadline.into(), answered).await {
-                Ok(Ok(answer)) => *answer,
-                // The one who asks was stopped with its runtime.
+            let finished = round.wait_for(|round| !matches!(round, Round::Pending));
+            let response = match tokio::time::timeout_at(deadline.into(), finished).await {
+                Ok(Ok(response)) => *response,
+                // The task that runs the rounds was dropped with its runtime.
                 Ok(Err(_)) => Round::Failed,
                 Err(_) => return Err(ReadFault::NoLeader),
             };
-            if let Round::Index(index) = answer {
+            if let Round::Index(index) = response {
                 // The shortcut of `applied_alone`, for a group that has shrunk to this node.
                 let index = index.min(self.acknowledged_alone(queue).unwrap_or(index));
                 let reached = self.wait_for(queue, index, deadline).await;
@@ -216,16 +211,16 @@ impl Group {
         }
     }
 
-    /// Asks for round after round until nobody waits.
-    fn ask_rounds(&self, confirmation: ReadConfirmation) {
+    /// Spawns a task that runs rounds until no reader is waiting.
+    fn spawn_rounds(&self, confirmation: ReadConfirmation) {
         let group = self.clone();
         tokio::spawn(async move {
             while let Some(round) = group.readers(confirmation).begin() {
                 let deadline = Instant::now() + group.inner.timing.read_index();
-                let asked = group.ask_index(confirmation, deadline);
-                let asked = tokio::time::timeout_at(deadline.into(), asked);
+                let result = group.request_index(confirmation, deadline);
+                let result = tokio::time::timeout_at(deadline.into(), result);
                 group.inner.read_rounds.inc();
-                round.send_replace(match asked.await {
+                round.send_replace(match result.await {
                     Ok(Some(index)) => Round::Index(index),
                     Ok(None) | Err(_) => Round::Failed,
                 });
@@ -236,39 +231,43 @@ impl Group {
     /// Whether one request for a read index succeeds.
     pub(super) async fn is_confirmed_by_quorum(&self) -> bool {
         let deadline = Instant::now() + self.inner.timing.read_index();
-        let asked = self.ask_index(ReadConfirmation::Majority, deadline);
-        let asked = tokio::time::timeout_at(deadline.into(), asked).await;
-        matches!(asked, Ok(Some(_)))
+        let result = self.request_index(ReadConfirmation::Quorum, deadline);
+        let result = tokio::time::timeout_at(deadline.into(), result).await;
+        matches!(result, Ok(Some(_)))
     }
 
-    async fn ask_index(&self, confirmation: ReadConfirmation, deadline: Instant) -> Option<u64> {
+    async fn request_index(
+        &self,
+        confirmation: ReadConfirmation,
+        deadline: Instant,
+    ) -> Option<u64> {
         let leader = match self.leader() {
             Some(leader) if leader != self.inner.shared.node => leader,
-            _ => match self.index_here(confirmation).await {
+            _ => match self.local_read_index(confirmation).await {
                 Ok(index) => return Some(index),
                 Err(leader) => leader.filter(|to| *to != self.inner.shared.node)?,
             },
         };
         let (vote, plain) = match confirmation {
-            ReadConfirmation::Majority => (self.vouch(leader).await, GroupRequest::ReadIndex),
-            ReadConfirmation::Leader => (None, GroupRequest::WeakIndex),
+            ReadConfirmation::Quorum => (self.vouch(leader).await, GroupRequest::ReadIndex),
+            ReadConfirmation::Lease => (None, GroupRequest::WeakIndex),
         };
-        let ask = async {
+        let call = async {
             if let Some(vote) = vote {
-                let question = GroupRequest::VouchedIndex(vote);
-                match self.ask_leader(leader, &question, deadline).await {
-                    // An older node, which does not know this question.
+                let request = GroupRequest::VouchedIndex(vote);
+                match self.call_leader(leader, &request, deadline).await {
+                    // The leader runs an older release without this request.
                     Err(CallError::Declined { .. }) => {}
-                    asked => return asked,
+                    result => return result,
                 }
             }
-            self.ask_leader(leader, &plain, deadline).await
+            self.call_leader(leader, &plain, deadline).await
         };
-        let asked = tokio::select! {
-            asked = ask => asked,
+        let result = tokio::select! {
+            result = call => result,
             () = self.superseded(leader) => return None,
         };
-        match asked {
+        match result {
             Ok(GroupResponse::ReadIndex(index)) => Some(index),
             Ok(_) => None,
             Err(error) => {
@@ -278,14 +277,16 @@ impl Group {
         }
     }
 
-    /// The read index if this node leads, confirmed in the demanded way after the call; else the
-    /// node that may be the leader.
-    async fn index_here(&self, confirmation: ReadConfirmation) -> Result<u64, Option<NodeId>> {
+    /// Obtains a confirmed read index as the leader. The error contains the presumed leader, if one is known.
+    async fn local_read_index(
+        &self,
+        confirmation: ReadConfirmation,
+    ) -> Result<u64, Option<NodeId>> {
         let raft = &self.inner.raft;
         let policy = match confirmation {
-            ReadConfirmation::Majority => ReadPolicy::ReadIndex.into(),
+            ReadConfirmation::Quorum => ReadPolicy::ReadIndex.into(),
             // openraft's own lease grows with the timing, which other voters may not share.
-            ReadConfirmation::Leader => LinearizerOption::new(Some(LEASE), true),
+            ReadConfirmation::Lease => LinearizerOption::new(Some(LEASE), true),
         };
         match raft.get_read_linearizer(policy).await {
             Ok(linearizer) => Ok(linearizer.read_log_id().index()),
@@ -306,10 +307,10 @@ impl Group {
 
     /// If this node leads alone: an index that covers the acknowledged entries of one queue, or of all queues.
     ///
-    /// Entries from before its term, or from before it was alone, may have been acknowledged and still be queued here.
-    /// A later entry is acknowledged only once it is applied here, so reads need not wait for it: an index may take
-    /// seconds to build. (Where there are others, one of them may be ahead of the leader, and whoever read there must
-    /// not see less here.)
+    /// Entries from an earlier term or membership may be acknowledged but still queued here. Later entries are
+    /// acknowledged only after they are applied here, so reads need not wait for them (`CREATE INDEX` may take
+    /// seconds). This would be wrong with other members: a follower may be ahead, and a later read here must not see
+    /// less.
     fn acknowledged_alone(&self, queue: Option<QueueKey>) -> Option<u64> {
         if !leads_alone(&self.inner.raft.metrics().borrow_watched()) {
             return None;
@@ -322,7 +323,7 @@ impl Group {
         Some(index.max(self.applied_index()))
     }
 
-    /// This node's vote at present, if it is this leader's and the two of them are a majority.
+    /// This node's current vote, if it is for `leader` and the two nodes form a quorum.
     pub(super) async fn vouch(&self, leader: NodeId) -> Option<VoteRecord> {
         let me = self.inner.shared.node;
         let state = self.inner.raft.with_raft_state(move |state| {
@@ -334,7 +335,7 @@ impl Group {
         state.await.ok().flatten()
     }
 
-    /// The read index for a voter that has just had this vote.
+    /// Handles a read index request that carries the voter's current vote.
     pub(super) async fn serve_vouched_index(
         &self,
         from: NodeId,
@@ -348,7 +349,7 @@ impl Group {
             if !leads || VoteRecord::from(vote) != theirs || !form_quorum(members, [me, from]) {
                 return None;
             }
-            // A new leader knows what is committed once an entry of its own is.
+            // A new leader's commit index is current only after it has committed an entry of its own term.
             let committed = state.local_committed()?;
             let known = committed.leader_id.term == vote.leader_id.term;
             known.then_some(committed.index)
@@ -359,16 +360,16 @@ impl Group {
         }
     }
 
-    /// The read index for another node.
+    /// Handles another node's read index request.
     pub(super) async fn serve_index(&self) -> GroupResponse {
-        self.index_here(ReadConfirmation::Majority)
+        self.local_read_index(ReadConfirmation::Quorum)
             .await
             .map_or(GroupResponse::NotLeader, GroupResponse::ReadIndex)
     }
 
-    /// The same by the lease, without a round.
+    /// Handles another node's request for a read index confirmed by the lease.
     pub(super) async fn serve_weak_index(&self) -> GroupResponse {
-        self.index_here(ReadConfirmation::Leader)
+        self.local_read_index(ReadConfirmation::Lease)
             .await
             .map_or(GroupResponse::NotLeader, GroupResponse::ReadIndex)
     }
@@ -387,7 +388,7 @@ pub(super) fn leads_alone(now: &RaftMetrics<Types>) -> bool {
             .is_some_and(|at| at.leader_id.term == now.current_term)
 }
 
-/// Whether these two are enough to elect a leader or commit an entry, and no other two are without one of them.
+/// Whether these two nodes form a quorum, so that every other quorum includes one of them.
 fn form_quorum(members: &RaftMembers, two: [NodeId; 2]) -> bool {
     let [voters] = members.get_joint_config().as_slice() else {
         return false;
@@ -400,22 +401,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nobody_joins_a_round_that_is_being_asked_for() {
+    fn late_reader_waits_for_the_next_round() {
         let readers = Readers::default();
         let (first, begin) = readers.join();
         assert!(begin);
         let (second, begin) = readers.join();
-        assert!(!begin, "one asks for both");
+        assert!(!begin, "both readers share one request");
         let round = readers.begin().unwrap();
         let (late, begin) = readers.join();
-        assert!(!begin, "the one who asks goes on with the next round");
+        assert!(!begin, "the running task takes the next round");
         round.send_replace(Round::Index(7));
         for early in [&first, &second] {
             assert!(matches!(*early.borrow(), Round::Index(7)));
         }
-        assert!(matches!(*late.borrow(), Round::Asking));
+        assert!(matches!(*late.borrow(), Round::Pending));
         assert!(readers.begin().is_some());
         assert!(readers.begin().is_none());
-        assert!(readers.join().1, "the next one begins again");
+        assert!(readers.join().1, "the next reader starts a new task");
     }
 }

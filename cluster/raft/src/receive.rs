@@ -20,9 +20,9 @@ use super::snapshot::SnapshotFile;
 use super::wire::{Chunk, SnapshotId};
 use orama_sql::disk;
 
-/// Why a chunk or an offer is not taken; for the sender's log.
+/// Why an offer or a chunk was rejected. The sender logs it.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Refused {
+pub(super) enum ReceiveError {
     #[error("not enough disk space for a snapshot of {0} bytes")]
     DiskFull(u64),
     #[error("another snapshot is being installed")]
@@ -47,13 +47,13 @@ struct Slot {
     installing: bool,
 }
 
-/// The place for one group's incoming snapshot. Cheap to clone.
+/// Receives one group's snapshots, one at a time. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct Incoming {
     group: GroupId,
     dir: PathBuf,
     path: PathBuf,
-    /// So many times its length is needed on disk until it is installed.
+    /// The disk space needed for the installation, as a multiple of the snapshot's length.
     copies: u64,
     slot: Arc<Mutex<Slot>>,
 }
@@ -63,18 +63,18 @@ impl Incoming {
         Self {
             group,
             dir: dir.to_owned(),
-            // The suffix lets the next start remove what a crash leaves.
+            // Startup removes files with this suffix after a crash.
             path: dir.join(format!("{:08x}-incoming.tmp", group.0)),
             copies,
             slot: Arc::default(),
         }
     }
 
-    /// Begins or resumes a transfer. Answers the first byte that is still missing.
-    pub(super) fn offer(&self, id: SnapshotId) -> Result<u64, Refused> {
+    /// Starts or resumes a transfer. Returns the offset of the first missing byte.
+    pub(super) fn offer(&self, id: SnapshotId) -> Result<u64, ReceiveError> {
         let mut slot = self.slot.lock();
         if slot.installing {
-            return Err(Refused::Installing);
+            return Err(ReceiveError::Installing);
         }
         if let Some(partial) = slot.partial.as_ref().filter(|p| p.id == id) {
             return Ok(partial.written);
@@ -85,7 +85,7 @@ impl Incoming {
             _ => {}
         }
         if !disk::has_room(&self.dir, id.length.saturating_mul(self.copies)) {
-            return Err(Refused::DiskFull(id.length));
+            return Err(ReceiveError::DiskFull(id.length));
         }
         let file = File::options()
             .write(true)
@@ -99,15 +99,14 @@ impl Incoming {
         Ok(0)
     }
 
-    /// Takes the next chunk. Answers which byte is wanted next: one that is
-    /// damaged or out of turn is asked for again.
-    pub(super) fn chunk(&self, chunk: &Chunk) -> Result<u64, Refused> {
+    /// Writes a chunk and returns the next offset to send. A corrupt or out-of-order chunk does not advance the offset.
+    pub(super) fn chunk(&self, chunk: &Chunk) -> Result<u64, ReceiveError> {
         let mut slot = self.slot.lock();
         let partial = slot
             .partial
             .as_mut()
             .filter(|p| p.id == chunk.id)
-            .ok_or(Refused::Unknown)?;
+            .ok_or(ReceiveError::Unknown)?;
         let bytes = chunk.bytes.as_slice();
         let end = chunk.offset.saturating_add(bytes.len() as u64);
         let fits = chunk.offset == partial.written && end <= partial.id.length;
@@ -118,24 +117,24 @@ impl Incoming {
         Ok(partial.written)
     }
 
-    /// Verifies the whole. Nothing else is taken until [`Self::done`].
-    pub(super) fn finish(&self, id: SnapshotId) -> Result<SnapshotFile, Refused> {
+    /// Verifies the complete file. Other transfers are rejected until [`Self::done`].
+    pub(super) fn finish(&self, id: SnapshotId) -> Result<SnapshotFile, ReceiveError> {
         let mut slot = self.slot.lock();
         if slot.installing {
-            return Err(Refused::Installing);
+            return Err(ReceiveError::Installing);
         }
-        let whole = |p: &Partial| p.id == id && p.written == id.length;
-        if !slot.partial.as_ref().is_some_and(whole) {
-            return Err(Refused::Unknown);
+        let is_complete = |p: &Partial| p.id == id && p.written == id.length;
+        if !slot.partial.as_ref().is_some_and(is_complete) {
+            return Err(ReceiveError::Unknown);
         }
-        let partial = slot.partial.take().ok_or(Refused::Unknown)?;
+        let partial = slot.partial.take().ok_or(ReceiveError::Unknown)?;
         slot.installing = true;
         drop(slot);
-        let verified = || -> Result<SnapshotFile, Refused> {
+        let verified = || -> Result<SnapshotFile, ReceiveError> {
             partial.file.sync_all()?;
-            let header = verify(&self.path).map_err(|e| Refused::Damaged(e.to_string()))?;
+            let header = verify(&self.path).map_err(|e| ReceiveError::Damaged(e.to_string()))?;
             if header.group != self.group.0 || header.at != id.at {
-                return Err(Refused::Damaged("it is a different snapshot".into()));
+                return Err(ReceiveError::Damaged("it is a different snapshot".into()));
             }
             Ok(SnapshotFile {
                 path: self.path.clone(),
@@ -143,9 +142,12 @@ impl Incoming {
                 unpacked: None,
             })
         };
-        // A panic must not keep the place for ever.
-        let file = catch_unwind(AssertUnwindSafe(verified))
-            .unwrap_or_else(|_| Err(Refused::Damaged("its structure is inconsistent".into())));
+        // A panic must not leave the slot occupied.
+        let file = catch_unwind(AssertUnwindSafe(verified)).unwrap_or_else(|_| {
+            Err(ReceiveError::Damaged(
+                "its structure is inconsistent".into(),
+            ))
+        });
         if file.is_err() {
             self.done();
         }
@@ -164,7 +166,7 @@ impl Incoming {
 
     /// Ends the transfer after the verified snapshot was installed or declined.
     pub(super) fn done(&self) {
-        // It is gone when it was installed; else it is in the way.
+        // The installation may already have moved the file.
         let _ = fs::remove_file(&self.path);
         self.slot.lock().installing = false;
     }
@@ -188,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn chunks_are_taken_in_turn_and_the_whole_is_verified() {
+    fn chunks_must_arrive_in_order_and_the_file_is_verified() {
         let source = tempfile::tempdir().unwrap();
         let (store, _) = SnapshotStore::open(source.path(), GroupId(2)).unwrap();
         let at = Some(Position {
@@ -211,26 +213,26 @@ mod tests {
         let incoming = Incoming::new(dir.path(), GroupId(2), 2);
         assert_eq!(incoming.offer(id).unwrap(), 0);
         assert_eq!(incoming.chunk(&chunk(id, &all, 0, 100)).unwrap(), 100);
-        // Out of turn, twice, damaged: asked for again.
+        // Out-of-order, duplicate and corrupt chunks do not advance the offset.
         assert_eq!(incoming.chunk(&chunk(id, &all, 300, 100)).unwrap(), 100);
         assert_eq!(incoming.chunk(&chunk(id, &all, 0, 100)).unwrap(), 100);
         let mut bad = chunk(id, &all, 100, 100);
         bad.bytes[5] ^= 1;
         assert_eq!(incoming.chunk(&bad).unwrap(), 100);
-        // The link broke: the same offer goes on, another begins anew.
+        // Repeating the offer after a broken link resumes the transfer.
         assert_eq!(incoming.offer(id).unwrap(), 100);
-        assert!(matches!(incoming.finish(id), Err(Refused::Unknown)));
+        assert!(matches!(incoming.finish(id), Err(ReceiveError::Unknown)));
         assert_eq!(
             incoming.chunk(&chunk(id, &all, 100, all.len())).unwrap(),
             id.length
         );
         let received = incoming.finish(id).unwrap();
         assert_eq!(received.pairs().unwrap(), pairs);
-        assert!(matches!(incoming.offer(id), Err(Refused::Installing)));
+        assert!(matches!(incoming.offer(id), Err(ReceiveError::Installing)));
         incoming.done();
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
 
-        // What does not verify as a whole is not installed, whatever its chunks say.
+        // An invalid file is rejected even if all its chunks were valid.
         let other = SnapshotId {
             at: None,
             length: 64,
@@ -238,13 +240,19 @@ mod tests {
         };
         assert_eq!(incoming.offer(other).unwrap(), 0);
         incoming.chunk(&chunk(other, &[7; 64], 0, 64)).unwrap();
-        assert!(matches!(incoming.finish(other), Err(Refused::Damaged(_))));
+        assert!(matches!(
+            incoming.finish(other),
+            Err(ReceiveError::Damaged(_))
+        ));
         let huge = SnapshotId {
             at: None,
             length: u64::MAX,
             sum: [0; 16],
         };
-        assert!(matches!(incoming.offer(huge), Err(Refused::DiskFull(_))));
+        assert!(matches!(
+            incoming.offer(huge),
+            Err(ReceiveError::DiskFull(_))
+        ));
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
     }
 }

@@ -19,7 +19,7 @@ use super::log::{self, GroupLog, PurgeLimit, RaftLog};
 use super::machine::{Machine, Store};
 use super::metrics::Metrics;
 use super::pairs_state::{PairsState, StateDb, Unusable};
-use super::resume::Found;
+use super::resume::LocalSnapshots;
 use super::snapshot::{SnapshotFile, SnapshotStore};
 use super::types::{MembershipRecord, Position};
 use orama_sql::disk::sync_dir;
@@ -33,7 +33,7 @@ pub struct Paths {
     pub state: PathBuf,
     /// The snapshots' directory.
     pub snapshots: PathBuf,
-    /// The directory of the groups whose state is files of its own.
+    /// The directory for the files of disk machines.
     pub databases: PathBuf,
 }
 
@@ -44,47 +44,47 @@ impl Paths {
     }
 }
 
-/// A group's storage, checked, and its machine loaded.
+/// A group's verified storage, with its state machine loaded.
 pub struct Recovered {
     pub log: GroupLog,
     pub store: Store,
     pub snapshots: Arc<SnapshotStore>,
-    /// Whether the state was made anew.
+    /// Whether the state was rebuilt.
     pub rebuilt: bool,
 }
 
-/// Log and state of all groups, open.
+/// The open log and state database of all groups.
 pub struct Storage {
     pub paths: Paths,
     pub node: NodeId,
     pub log: RaftLog,
     pub db: StateDb,
-    /// What the state holds, until the groups start.
+    /// The verified state of each group that has not started yet.
     found: Mutex<HashMap<GroupId, PairsState>>,
-    /// Why the state had to be made anew, if it had.
-    anew: Option<String>,
-    /// The node that the state says it belongs to.
+    /// Why the state database was recreated, if it was.
+    recreated_because: Option<String>,
+    /// The owner recorded in the state database.
     owner: Option<NodeId>,
-    /// No other node has anything of these groups any more: see [`super::quorum_recovery`].
-    last_of_all: bool,
+    /// Whether these are the last surviving replicas: see [`super::quorum_recovery`].
+    is_last_replica: bool,
 }
 
 impl Storage {
-    /// Opens the log and the state. A state that is damaged anywhere is set
-    /// aside as a whole: nothing is known about the rest of its file. Blocks.
+    /// Opens the log and the state. Any corruption sets the whole state database aside, because the rest of its file
+    /// cannot be trusted. Blocks.
     pub fn open(paths: &Paths, node: NodeId, metrics: &Metrics) -> Result<Self, StorageFault> {
-        refuse_lost_log(paths)?;
+        reject_lost_log(paths)?;
         let log = RaftLog::open(&paths.log, metrics)?;
-        mark_begun(paths)?;
+        create_log_marker(paths)?;
         let missing = !paths.state.exists();
         let opened = StateDb::open(&paths.state)?.and_then(|db| {
             let found = db.all()?;
             Ok((db, found))
         });
-        let (db, found, anew) = match opened {
+        let (db, found, recreated_because) = match opened {
             Ok((db, found)) => {
-                let anew = missing.then(|| "its directory is missing".to_owned());
-                (db, found, anew)
+                let recreated_because = missing.then(|| "its directory is missing".to_owned());
+                (db, found, recreated_because)
             }
             Err(Unusable(why)) => {
                 tracing::warn!(why, "the state is damaged and set aside");
@@ -104,16 +104,16 @@ impl Storage {
             log,
             db,
             found: Mutex::new(found),
-            anew,
+            recreated_because,
             owner,
-            last_of_all: false,
+            is_last_replica: false,
         })
     }
 
-    /// Nobody will send again what the log lacks. So a state that is ahead of the log is kept,
-    /// where a start would otherwise refuse it or make it anew.
+    /// Accepts a state that is ahead of the log, because no peer is left to resend the entries. A normal startup would
+    /// reject or rebuild such a state.
     pub fn without_peers(mut self) -> Self {
-        self.last_of_all = true;
+        self.is_last_replica = true;
         self
     }
 }
@@ -124,15 +124,15 @@ pub(super) struct Recovery<'a> {
     pub(super) log: GroupLog,
 }
 
-/// Refuses to begin a new log beside what an older one left. The log's first segment
-/// is made before anything else, so whatever else is there proves that there was one.
-pub(super) fn refuse_lost_log(paths: &Paths) -> Result<(), StorageFault> {
-    log::refuse_old_layout(&paths.log)?;
+/// Fails if the log is missing although other files exist. The log's first segment is created first, so any other file
+/// proves that there was a log.
+pub(super) fn reject_lost_log(paths: &Paths) -> Result<(), StorageFault> {
+    log::reject_old_layout(&paths.log)?;
     let segments = log::segments(&paths.log).map_err(|e| StorageFault::io(&paths.log, e))?;
     if !segments.is_empty() {
         return Ok(());
     }
-    let mark = begun(paths);
+    let mark = log_marker_path(paths);
     if mark.try_exists().map_err(|e| StorageFault::io(&mark, e))? {
         return Err(StorageFault::LogMissing {
             path: paths.log.clone(),
@@ -155,15 +155,14 @@ pub(super) fn refuse_lost_log(paths: &Paths) -> Result<(), StorageFault> {
     Ok(())
 }
 
-/// The file that says, outside the directories of log, state and snapshots, that this
-/// node has a log. A node that lost all three and kept its key would otherwise come back
-/// as itself and vote without knowing what it has acknowledged.
-fn begun(paths: &Paths) -> PathBuf {
+/// The marker file that records that this node has a log, outside the log, state and snapshot directories. Without it,
+/// a node that lost all three but kept its key would vote without the entries that it has acknowledged.
+fn log_marker_path(paths: &Paths) -> PathBuf {
     paths.state.with_file_name("log-begun")
 }
 
-fn mark_begun(paths: &Paths) -> Result<(), StorageFault> {
-    let mark = begun(paths);
+fn create_log_marker(paths: &Paths) -> Result<(), StorageFault> {
+    let mark = log_marker_path(paths);
     let fault = |e| StorageFault::io(&mark, e);
     if mark.try_exists().map_err(fault)? {
         return Ok(());
@@ -174,16 +173,16 @@ fn mark_begun(paths: &Paths) -> Result<(), StorageFault> {
     mark.parent().map_or(Ok(()), sync_dir).map_err(fault)
 }
 
-/// Deletes a disk machine's files, or what is in their place.
+/// Deletes a disk machine's files and their directory.
 pub(super) fn erase_files(
     paths: &Paths,
     group: GroupId,
-    keeper: Option<&dyn DiskMachine>,
+    disk_machine: Option<&dyn DiskMachine>,
 ) -> Result<(), StorageFault> {
     let dir = paths.files_of(group);
     let fault = |e| StorageFault::io(&dir, e);
-    if let Some(keeper) = keeper {
-        keeper.erase().map_err(fault)?;
+    if let Some(disk_machine) = disk_machine {
+        disk_machine.erase().map_err(fault)?;
     }
     match fs::remove_dir_all(&dir) {
         Ok(()) => sync_dir(&paths.databases).map_err(fault),
@@ -192,17 +191,21 @@ pub(super) fn erase_files(
     }
 }
 
-/// A copy's log is erased before its state and snapshots. What is left of them beside
-/// an empty log belongs to a copy whose erasing was interrupted.
-fn sweep_erased(storage: &Storage, group: GroupId, backend: &Backend) -> Result<(), StorageFault> {
+/// Completes an interrupted removal of a replica. The log is erased first, so any state or snapshot beside an empty log
+/// is a leftover.
+fn finish_interrupted_removal(
+    storage: &Storage,
+    group: GroupId,
+    backend: &Backend,
+) -> Result<(), StorageFault> {
     if group == GroupId::META || !storage.log.is_pristine(group)? {
         return Ok(());
     }
-    let keeper = match backend {
+    let disk_machine = match backend {
         Backend::Pairs(_) => None,
-        Backend::Files(keeper) => Some(keeper.as_ref()),
+        Backend::Files(disk_machine) => Some(disk_machine.as_ref()),
     };
-    erase_files(&storage.paths, group, keeper)?;
+    erase_files(&storage.paths, group, disk_machine)?;
     let dir = &storage.paths.snapshots;
     SnapshotStore::erase(dir, group).map_err(|e| StorageFault::io(dir, e))?;
     if storage.found.lock().remove(&group).is_some() {
@@ -222,15 +225,15 @@ pub fn recover(
     backend: &Backend,
 ) -> Result<Recovered, StorageFault> {
     let recovered = open(storage, group, backend);
-    if let (Err(_), Backend::Files(keeper)) = (&recovered, backend) {
-        keeper.close();
+    if let (Err(_), Backend::Files(disk_machine)) = (&recovered, backend) {
+        disk_machine.close();
     }
     recovered
 }
 
 fn open(storage: &Storage, group: GroupId, backend: &Backend) -> Result<Recovered, StorageFault> {
     let node = storage.node;
-    sweep_erased(storage, group, backend)?;
+    finish_interrupted_removal(storage, group, backend)?;
     let recovery = Recovery {
         group,
         storage,
@@ -240,12 +243,12 @@ fn open(storage: &Storage, group: GroupId, backend: &Backend) -> Result<Recovere
         return Err(StorageFault::Foreign { group, node });
     }
     let dir = &storage.paths.snapshots;
-    let (snapshots, refused) = SnapshotStore::open(dir, group)?;
+    let (snapshots, rejected) = SnapshotStore::open(dir, group)?;
     let snapshots = Arc::new(snapshots);
     let newest = snapshots.newest();
     if let Some(newest) = &newest {
         let header = &newest.header;
-        recovery.check_reach("a snapshot", header.at, &header.membership)?;
+        recovery.check_log_covers("a snapshot", header.at, &header.membership)?;
     }
     let installed = newest.as_ref().and_then(|s| s.header.at);
     let (store, rebuilt) = match backend {
@@ -254,36 +257,38 @@ fn open(storage: &Storage, group: GroupId, backend: &Backend) -> Result<Recovere
                 Ok(state) => (state, false),
                 Err(Unusable(why)) => {
                     let machine = machine.as_ref();
-                    (recovery.rebuild(machine, &why, newest, refused)?, true)
+                    (recovery.rebuild(machine, &why, newest, rejected)?, true)
                 }
             };
             let machine = Arc::clone(machine);
             (Store::Pairs { state, machine }, rebuilt)
         }
-        Backend::Files(keeper) => {
-            let found = Found {
+        Backend::Files(disk_machine) => {
+            let found = LocalSnapshots {
                 snapshots: Arc::clone(&snapshots),
-                damaged: refused,
+                damaged: rejected,
             };
-            let (resumed, rebuilt) = recovery.open_files(keeper, found)?;
-            let keeping =
-                DiskMachineDriver::new(group, dir, Arc::clone(keeper), Arc::clone(&snapshots));
-            // What an interrupted snapshot left.
-            keeping.forget();
-            let keeping = Arc::new(keeping);
-            (Store::Files { keeping, resumed }, rebuilt)
+            let (resumed, rebuilt) = recovery.open_files(disk_machine, found)?;
+            let driver = DiskMachineDriver::new(
+                group,
+                dir,
+                Arc::clone(disk_machine),
+                Arc::clone(&snapshots),
+            );
+            // An interrupted snapshot may have left files.
+            driver.delete_unreferenced();
+            let driver = Arc::new(driver);
+            (Store::Files { driver, resumed }, rebuilt)
         }
     };
-    // A directory that never said whose it is. Later the members say nothing
-    // about that: a replica that was removed is still this node's.
+    // Check the members only if no owner is recorded, because a removed replica still belongs to this node.
     if storage.owner.is_none() && !store.membership().admits(node) {
         return Err(StorageFault::Foreign { group, node });
     }
     let log = recovery.log;
     let (_, last) = log.ends();
     log.limit_purge(match installed {
-        // Installed, and the node died before the log behind it was purged:
-        // openraft does it now, and the log goes on after the snapshot.
+        // The node crashed between installing a snapshot and purging the log. Let openraft purge it now.
         Some(at) if last.is_none_or(|last| last.index < at.index) => PurgeLimit::Snapshot(Some(at)),
         _ => snapshots.purge_limit(),
     });
@@ -296,9 +301,9 @@ fn open(storage: &Storage, group: GroupId, backend: &Backend) -> Result<Recovere
 }
 
 impl Recovery<'_> {
-    /// In a group of one, nothing is applied before it is durable in the log.
-    /// A state or snapshot that knows more proves that the log lost something.
-    pub(super) fn check_reach(
+    /// Fails if a sole voter's state or snapshot is ahead of its log. A sole voter applies only durable entries, so its
+    /// log must have lost some.
+    pub(super) fn check_log_covers(
         &self,
         witness: &'static str,
         at: Option<Position>,
@@ -306,7 +311,7 @@ impl Recovery<'_> {
     ) -> Result<(), StorageFault> {
         let (_, last) = self.log.ends();
         let Some(at) = at else { return Ok(()) };
-        if self.storage.last_of_all
+        if self.storage.is_last_replica
             || !membership.is_sole_voter(self.storage.node)
             || last.is_some_and(|l| l.index >= at.index)
         {
@@ -320,14 +325,14 @@ impl Recovery<'_> {
         })
     }
 
-    /// The state as it is on disk, if it is sound and the log goes on from it.
+    /// Loads the stored state, if it is intact and the log continues from it.
     fn open_state(
         &self,
         machine: &dyn Machine,
         installed: Option<Position>,
     ) -> Result<Result<PairsState, Unusable>, StorageFault> {
         let (purged, last) = self.log.ends();
-        if let (Some(why), Some(_)) = (&self.storage.anew, last) {
+        if let (Some(why), Some(_)) = (&self.storage.recreated_because, last) {
             return Ok(Err(Unusable(why.clone())));
         }
         let found = self.storage.found.lock().remove(&self.group);
@@ -335,16 +340,15 @@ impl Recovery<'_> {
             Ok(state) => state,
             Err(why) => return Ok(Err(why)),
         };
-        self.check_reach("the state", state.at, &state.membership)?;
-        if let Err(why) = self.fits(state.at, purged, last, installed)? {
+        self.check_log_covers("the state", state.at, &state.membership)?;
+        if let Err(why) = self.check_log_continues(state.at, purged, last, installed)? {
             return Ok(Err(why));
         }
         let pairs = match state.pairs() {
             Ok(pairs) => pairs,
             Err(e) => return Ok(Err(Unusable(format!("it cannot be read: {e}")))),
         };
-        // The checksum holds, so data that is not understood is of another
-        // version: rebuilding would not help, and must not hide it.
+        // The checksum matches, so undecodable data comes from another release. A rebuild would only hide that.
         machine
             .load(&mut pairs.iter().map(|(k, v)| (&k[..], &v[..])))
             .map_err(|what| StorageFault::State {
@@ -355,7 +359,7 @@ impl Recovery<'_> {
     }
 
     /// Whether the log continues a state that was applied up to `at`.
-    pub(super) fn fits(
+    pub(super) fn check_log_continues(
         &self,
         at: Option<Position>,
         purged: Option<Position>,
@@ -376,8 +380,8 @@ impl Recovery<'_> {
             ))));
         }
         if last.is_none_or(|l| at.index > l.index) {
-            // A leader's snapshot reaches beyond what this node ever had.
-            if installed == Some(at) || self.storage.last_of_all {
+            // A snapshot from the leader may be ahead of this node's log.
+            if installed == Some(at) || self.storage.is_last_replica {
                 return Ok(Ok(()));
             }
             return Ok(Err(Unusable(format!("it ends at {at}, beyond the log"))));
@@ -400,10 +404,10 @@ impl Recovery<'_> {
     ) -> Result<PairsState, StorageFault> {
         let group = self.group;
         let (purged, _) = self.log.ends();
-        // The newest valid one reaches farthest; if it does not suffice, none does.
-        let bridge = snapshot
+        // If the newest valid snapshot does not reach the log, no older snapshot does.
+        let base = snapshot
             .filter(|s| purged.is_none_or(|p| s.header.at.is_some_and(|at| at.index >= p.index)));
-        if let (None, Some(purged)) = (&bridge, purged) {
+        if let (None, Some(purged)) = (&base, purged) {
             return Err(StorageFault::NoBridge {
                 group,
                 why: why.to_owned(),
@@ -411,7 +415,7 @@ impl Recovery<'_> {
                 damaged,
             });
         }
-        let from = bridge.as_ref().and_then(|s| s.header.at);
+        let from = base.as_ref().and_then(|s| s.header.at);
         tracing::warn!(
             group = %group,
             why,
@@ -422,12 +426,12 @@ impl Recovery<'_> {
         let db = &self.storage.db;
         db.erase(group).map_err(|e| fault(e.to_string()))?;
         let mut state = db.group(group).map_err(|Unusable(what)| fault(what))?;
-        let pairs = match &bridge {
+        let pairs = match &base {
             Some(file) => file.pairs().map_err(|e| StorageFault::io(&file.path, e))?,
             None => Vec::new(),
         };
         let membership =
-            bridge.map_or_else(MembershipRecord::default, |s| s.header.membership.clone());
+            base.map_or_else(MembershipRecord::default, |s| s.header.membership.clone());
         state
             .replace(&pairs, from, membership)
             .map_err(|e| StorageFault::io(&self.storage.paths.state, e))?;
@@ -438,7 +442,7 @@ impl Recovery<'_> {
     }
 }
 
-/// Keeps a damaged state for whoever wants to know why, one at most.
+/// Moves a corrupt state aside for diagnosis, replacing any earlier copy.
 fn set_aside(state: &Path) -> Result<(), StorageFault> {
     if !state.exists() {
         return Ok(());

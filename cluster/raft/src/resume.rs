@@ -5,55 +5,55 @@
 
 use std::sync::Arc;
 
-use super::container::is_spoiled;
+use super::container::is_missing_or_corrupt;
 use super::disk_machine::{CommandLog, DiskMachine, Resumed};
 use super::fault::StorageFault;
 use super::pairs_state::Unusable;
 use super::recover::Recovery;
 use super::snapshot::{SnapshotFile, SnapshotStore};
 
-/// Snapshots of this node, and what was wrong with those that were refused.
-pub(super) struct Found {
+/// This node's valid snapshots, and the errors of the corrupt snapshots.
+pub(super) struct LocalSnapshots {
     pub(super) snapshots: Arc<SnapshotStore>,
     pub(super) damaged: Vec<String>,
 }
 
 impl Recovery<'_> {
-    /// Opens the disk machine, and rebuilds it when its files do not fit. Answers where it is,
-    /// and whether it was made anew. Blocks.
+    /// Opens the disk machine, and rebuilds it if its files do not match the log. Returns its position and whether it
+    /// was rebuilt. Blocks.
     pub(super) fn open_files(
         &self,
-        keeper: &Arc<dyn DiskMachine>,
-        found: Found,
+        disk_machine: &Arc<dyn DiskMachine>,
+        found: LocalSnapshots,
     ) -> Result<(Resumed, bool), StorageFault> {
         let log: Arc<dyn CommandLog> = Arc::new(self.log.clone());
-        let why = match keeper.open(log)? {
+        let why = match disk_machine.open(log)? {
             Err(why) => why,
-            Ok(resumed) => match self.settle(keeper, resumed, found.snapshots.newest())? {
+            Ok(resumed) => match self.reconcile(disk_machine, resumed, found.snapshots.newest())? {
                 Ok(resumed) => return Ok((resumed, false)),
                 Err(Unusable(why)) => why,
             },
         };
-        self.rebuild_files(keeper, &why, found)
+        self.rebuild_files(disk_machine, &why, found)
             .map(|resumed| (resumed, true))
     }
 
-    /// The state as it is, if the log goes on from it.
-    fn settle(
+    /// Completes an interrupted snapshot installation, and checks that the log continues from the state.
+    fn reconcile(
         &self,
-        keeper: &Arc<dyn DiskMachine>,
+        disk_machine: &Arc<dyn DiskMachine>,
         mut resumed: Resumed,
         newest: Option<SnapshotFile>,
     ) -> Result<Result<Resumed, Unusable>, StorageFault> {
-        self.check_reach("the state", resumed.at, &resumed.membership)?;
+        self.check_log_covers("the state", resumed.at, &resumed.membership)?;
         let installed = newest.as_ref().and_then(|s| s.header.at);
-        // A snapshot of its own is never ahead of a disk machine. It is a leader's, and this node
-        // died before the state was replaced by it; or the files are an older copy.
+        // A locally built snapshot is never ahead of the machine. So either the node crashed while installing the
+        // leader's snapshot, or the files are an older copy.
         if let Some(newest) = newest.filter(|s| s.header.at > resumed.at) {
             let ahead = newest.resumed();
             let adopted = newest
                 .pairs()
-                .and_then(|manifest| keeper.adopt(&manifest, &ahead));
+                .and_then(|manifest| disk_machine.adopt(&manifest, &ahead));
             if let Err(error) = adopted {
                 let at = ahead.at.map_or(0, |at| at.index);
                 let why = format!("it ends before the snapshot at {at}, which failed: {error}");
@@ -63,34 +63,34 @@ impl Recovery<'_> {
             resumed = ahead;
         }
         let (purged, last) = self.log.ends();
-        let fits = self.fits(resumed.at, purged, last, installed)?;
-        Ok(fits.map(|()| resumed))
+        let check_log_continues = self.check_log_continues(resumed.at, purged, last, installed)?;
+        Ok(check_log_continues.map(|()| resumed))
     }
 
-    /// From the newest snapshot whose files are sound, or from nothing.
+    /// Rebuilds the machine from the newest intact snapshot, or from an empty state.
     fn rebuild_files(
         &self,
-        keeper: &Arc<dyn DiskMachine>,
+        disk_machine: &Arc<dyn DiskMachine>,
         why: &str,
-        mut found: Found,
+        mut found: LocalSnapshots,
     ) -> Result<Resumed, StorageFault> {
         let group = self.group;
         let fault = |what: String| StorageFault::State { group, what };
         let (purged, _) = self.log.ends();
-        let bridges = |s: &SnapshotFile| {
+        let reaches_log = |s: &SnapshotFile| {
             purged.is_none_or(|p| s.header.at.is_some_and(|at| at.index >= p.index))
         };
-        for snapshot in found.snapshots.kept().iter().filter(|s| bridges(s)) {
+        for snapshot in found.snapshots.kept().iter().filter(|s| reaches_log(s)) {
             let resumed = snapshot.resumed();
             let index = resumed.at.map_or(0, |at| at.index);
             tracing::warn!(group = %group, why, snapshot = index, "the state is rebuilt from snapshot and log");
             let rebuilt = snapshot
                 .pairs()
-                .and_then(|manifest| keeper.rebuild(Some((&manifest, &resumed))));
+                .and_then(|manifest| disk_machine.rebuild(Some((&manifest, &resumed))));
             match rebuilt {
                 Ok(()) => return Ok(resumed),
-                // openraft would install it, being the newest.
-                Err(error) if is_spoiled(&error) => {
+                // Set it aside, or openraft would install it as the newest snapshot.
+                Err(error) if is_missing_or_corrupt(&error) => {
                     found.snapshots.set_aside(snapshot, &error);
                     let what = format!("the snapshot at {index} is damaged: {error}");
                     found.damaged.push(what);
@@ -107,7 +107,7 @@ impl Recovery<'_> {
             });
         }
         tracing::warn!(group = %group, why, "the state is rebuilt from the log");
-        keeper
+        disk_machine
             .rebuild(None)
             .map_err(|e| fault(format!("it cannot be rebuilt: {e}")))?;
         Ok(Resumed::default())

@@ -23,31 +23,30 @@ use orama_mesh::Lane;
 
 /// How long a receiver may take for a chunk.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long it may take to verify and install the whole; for a large one it gets more.
+/// The base timeout for verifying and installing a snapshot. It grows with the snapshot's size.
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(60);
-/// What a slow receiver verifies, unpacks and installs in a second.
-const INSTALL_BYTES: u64 = 4 << 20;
-/// After this many failures without a step forward the transmission ends, and openraft begins
-/// another.
+/// The bytes that a slow receiver verifies, unpacks and installs per second.
+const INSTALL_BYTES_PER_SECOND: u64 = 4 << 20;
+/// The transfer is abandoned after this many failures without progress, and openraft starts another.
 const ATTEMPTS: u32 = 5;
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// One snapshot on its way to one replica.
-pub(super) struct Transmission {
+/// The transfer of one snapshot to one replica.
+pub(super) struct SnapshotTransfer {
     peer: Peer,
     vote: VoteRecord,
     snapshot: SnapshotFile,
 }
 
-fn failed(what: impl ToString) -> StreamingError<Types> {
-    NetworkError::from_string(what).into()
+fn failed(reason: impl ToString) -> StreamingError<Types> {
+    NetworkError::from_string(reason).into()
 }
 
-fn install_wait(length: u64) -> Duration {
-    INSTALL_TIMEOUT + Duration::from_secs(length / INSTALL_BYTES)
+fn install_timeout(length: u64) -> Duration {
+    INSTALL_TIMEOUT + Duration::from_secs(length / INSTALL_BYTES_PER_SECOND)
 }
 
-/// What is sent: a snapshot as it lies there, or the body that a disk machine makes of it.
+/// The file to send: the snapshot file itself, or a disk machine's packed snapshot.
 enum Source {
     File(File),
     Body(Body),
@@ -65,10 +64,10 @@ impl Source {
 /// The open file keeps its bytes even when newer snapshots replace it meanwhile.
 fn open(
     snapshot: &SnapshotFile,
-    keeping: Option<&DiskMachineDriver>,
+    driver: Option<&DiskMachineDriver>,
 ) -> io::Result<(Arc<Source>, SnapshotId)> {
-    let source = match keeping {
-        Some(keeping) => Source::Body(keeping.body(snapshot)?),
+    let source = match driver {
+        Some(driver) => Source::Body(driver.body(snapshot)?),
         None => Source::File(File::open(&snapshot.path)?),
     };
     let file = source.file();
@@ -101,12 +100,11 @@ async fn blocking<T: Send + 'static>(
     tokio::task::spawn_blocking(work)
         .await
         .map_err(failed)?
-        // Not openraft's storage error, which would stop the group: the next
-        // attempt takes the newest snapshot there is then.
+        // Report a network error, because a storage error would stop the group. The retry uses the newest snapshot.
         .map_err(failed)
 }
 
-impl Transmission {
+impl SnapshotTransfer {
     pub(super) fn new(peer: Peer, vote: RaftVote, snapshot: SnapshotFile) -> Self {
         Self {
             peer,
@@ -126,20 +124,20 @@ impl Transmission {
 
     pub(super) async fn run(self) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         let snapshot = self.snapshot.clone();
-        let keeping = self.peer.network.keeping.clone();
-        let (source, id) = blocking(move || open(&snapshot, keeping.as_deref())).await?;
-        let mut wanted = None;
+        let driver = self.peer.network.driver.clone();
+        let (source, id) = blocking(move || open(&snapshot, driver.as_deref())).await?;
+        let mut next_offset = None;
         let mut furthest = None;
         let mut failures = 0;
         loop {
-            let answer = match wanted {
+            let response = match next_offset {
                 None => {
                     let offer = RaftRequest::Offer(self.vote, id);
                     self.call(&offer, CHUNK_TIMEOUT).await
                 }
                 Some(offset) if offset >= id.length => {
                     let install = RaftRequest::Install(self.vote, id);
-                    self.call(&install, install_wait(id.length)).await
+                    self.call(&install, install_timeout(id.length)).await
                 }
                 Some(offset) => {
                     let source = Arc::clone(&source);
@@ -152,25 +150,25 @@ impl Transmission {
                         .await
                 }
             };
-            let error = match answer {
+            let error = match response {
                 Ok(RaftResponse::Snapshot(vote)) => return Ok(SnapshotResponse::new(vote.into())),
-                Ok(RaftResponse::Want(next)) if wanted.is_none_or(|last| next > last) => {
-                    wanted = Some(next.min(id.length));
-                    // The same offer may be taken for ever, and its chunks never.
-                    if wanted > furthest {
-                        furthest = wanted;
+                Ok(RaftResponse::Want(next)) if next_offset.is_none_or(|last| next > last) => {
+                    next_offset = Some(next.min(id.length));
+                    // Only progress resets the count, because a receiver might accept every offer but no chunk.
+                    if next_offset > furthest {
+                        furthest = next_offset;
                         failures = 0;
                     }
                     continue;
                 }
-                // The chunk arrived damaged, or out of turn: the receiver says where to go on.
+                // The chunk was corrupt or out of order, so continue at the receiver's offset.
                 Ok(RaftResponse::Want(next)) => {
-                    wanted = Some(next);
+                    next_offset = Some(next);
                     failed("a chunk was not accepted")
                 }
                 Ok(_) => failed("the receiver sent an unexpected response type"),
                 Err(error) => {
-                    wanted = None;
+                    next_offset = None;
                     error.into()
                 }
             };
@@ -188,12 +186,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_large_snapshot_may_take_longer_to_be_installed() {
-        let seconds = |length| install_wait(length).as_secs();
+    fn install_timeout_grows_with_snapshot_size() {
+        let seconds = |length| install_timeout(length).as_secs();
         assert_eq!(seconds(0), 60);
-        assert_eq!(seconds(INSTALL_BYTES - 1), 60);
+        assert_eq!(seconds(INSTALL_BYTES_PER_SECOND - 1), 60);
         assert_eq!(seconds(10 << 30), 60 + 2560);
-        // A length that nobody can have does not overflow.
+        // An impossible length does not overflow.
         assert!(seconds(u64::MAX) > 1 << 40);
     }
 }

@@ -17,7 +17,7 @@ use orama_proto::GroupId;
 
 use super::group::Group;
 use super::groups::{Inner, running};
-use super::receive::Refused;
+use super::receive::ReceiveError;
 use super::snapshot::SnapshotFile;
 use super::types::{Position, RaftVote, Types, VoteRecord};
 use super::wire::{
@@ -61,8 +61,8 @@ impl Handler for GroupService {
         Box::pin(async move {
             let (id, message) = wire::read_request::<GroupRequest>(&incoming.body)?;
             let group = find(&groups, id)?;
-            let answer = match message {
-                // Goes on when the caller's link breaks: what was begun is finished.
+            let response = match message {
+                // The proposal is spawned, so that it completes even if the caller's link breaks.
                 GroupRequest::Propose(command) => {
                     let deadline = incoming.deadline;
                     let command = command.into_vec();
@@ -76,16 +76,16 @@ impl Handler for GroupService {
                     group.serve_vouched_index(incoming.from, vote).await
                 }
             };
-            wire::response(&answer)
+            wire::response(&response)
         })
     }
 }
 
 fn is_continuous(append: &Append) -> bool {
-    let mut due = append.prev.map_or(0, |at| at.index.saturating_add(1));
+    let mut expected = append.prev.map_or(0, |at| at.index.saturating_add(1));
     append.entries.iter().all(|entry| {
-        let fits = entry.at.index == due;
-        due = due.saturating_add(1);
+        let fits = entry.at.index == expected;
+        expected = expected.saturating_add(1);
         fits
     })
 }
@@ -98,11 +98,11 @@ fn ballot(ballot: Ballot) -> VoteRequest<Types> {
     }
 }
 
-fn voted(answer: &VoteResponse<Types>) -> RaftResponse {
+fn vote_response(response: &VoteResponse<Types>) -> RaftResponse {
     RaftResponse::Vote {
-        vote: VoteRecord::from(&answer.vote),
-        granted: answer.vote_granted,
-        last: answer.last_log_id.map(Position::from),
+        vote: VoteRecord::from(&response.vote),
+        granted: response.vote_granted,
+        last: response.last_log_id.map(Position::from),
     }
 }
 
@@ -119,32 +119,34 @@ impl Group {
         match message {
             RaftRequest::Append(append) => self.serve_append(append).await,
             RaftRequest::Vote(request) => {
-                let answer = raft.vote(ballot(request)).await;
-                answer.map(|a| voted(&a)).map_err(declined)
+                let response = raft.vote(ballot(request)).await;
+                response.map(|a| vote_response(&a)).map_err(declined)
             }
             RaftRequest::PreVote(request) => {
-                let answer = raft.pre_vote(ballot(request)).await;
-                answer.map(|a| voted(&a)).map_err(declined)
+                let response = raft.pre_vote(ballot(request)).await;
+                response.map(|a| vote_response(&a)).map_err(declined)
             }
             RaftRequest::Transfer(Transfer { from, to, last }) => {
                 let request = TransferLeaderRequest::new(from.into(), to, last.map(Into::into));
-                let answer = raft.handle_transfer_leader(request).await;
-                let answer = answer.map_err(declined)?;
-                Ok(RaftResponse::Transfer(answer.map_err(|e| e.to_string())))
+                let response = raft.handle_transfer_leader(request).await;
+                let response = response.map_err(declined)?;
+                Ok(RaftResponse::Transfer(response.map_err(|e| e.to_string())))
             }
-            RaftRequest::Offer(vote, id) => match self.overruled(vote, id) {
-                Some(answer) => Ok(answer),
+            RaftRequest::Offer(vote, id) => match self.obsolete_snapshot_response(vote, id) {
+                Some(response) => Ok(response),
                 None => {
                     self.compare_positions(vote, id.at.into_iter()).await?;
                     self.receive(move |incoming| incoming.offer(id)).await
                 }
             },
-            RaftRequest::Chunk(vote, chunk) => match self.overruled(vote, chunk.id) {
-                Some(answer) => Ok(answer),
-                None => self.serve_chunk(chunk).await,
-            },
-            RaftRequest::Install(vote, id) => match self.overruled(vote, id) {
-                Some(answer) => Ok(answer),
+            RaftRequest::Chunk(vote, chunk) => {
+                match self.obsolete_snapshot_response(vote, chunk.id) {
+                    Some(response) => Ok(response),
+                    None => self.serve_chunk(chunk).await,
+                }
+            }
+            RaftRequest::Install(vote, id) => match self.obsolete_snapshot_response(vote, id) {
+                Some(response) => Ok(response),
                 None => self.serve_install(vote, id).await,
             },
         }
@@ -155,17 +157,16 @@ impl Group {
             return Err(declined("the entries have a gap"));
         }
         self.compare(&append).await?;
-        // Refusing in time keeps the replica alive: what the log cannot write
-        // stops it. The leader tries again.
+        // A failed log write would stop the replica, so decline before the disk is full. The leader retries.
         if !append.entries.is_empty() {
             let bytes: usize = append.entries.iter().map(|e| e.size()).sum();
             if !disk::has_room(&self.inner.disk, bytes as u64) {
-                if !self.inner.refusing.swap(true, Ordering::Relaxed) {
+                if !self.inner.rejecting_entries.swap(true, Ordering::Relaxed) {
                     tracing::error!(group = %self.inner.id, "the disk is full: this replica accepts no entries until space is freed");
                 }
                 return Err(declined("not enough disk space for log entries"));
             }
-            if self.inner.refusing.swap(false, Ordering::Relaxed) {
+            if self.inner.rejecting_entries.swap(false, Ordering::Relaxed) {
                 tracing::info!(group = %self.inner.id, "disk space is available again: this replica accepts entries");
             }
         }
@@ -176,12 +177,12 @@ impl Group {
             entries: append.entries.into_iter().map(Into::into).collect(),
             leader_commit: append.commit.map(Into::into),
         };
-        let answer = self.inner.raft.append_entries(request).await;
-        let answer = answer.map_err(declined)?;
-        if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
-            self.inner.heard.note(arrived, commit);
+        let response = self.inner.raft.append_entries(request).await;
+        let response = response.map_err(declined)?;
+        if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+            self.inner.leader_contact.record(arrived, commit);
         }
-        Ok(RaftResponse::Append(match answer {
+        Ok(RaftResponse::Append(match response {
             AppendEntriesResponse::Success => Appended::All,
             AppendEntriesResponse::PartialSuccess(at) => Appended::Upto(at.map(Position::from)),
             AppendEntriesResponse::Conflict => Appended::Conflict,
@@ -189,8 +190,8 @@ impl Group {
         }))
     }
 
-    /// The answer when a snapshot's sender leads no more, or what it sends is applied here.
-    fn overruled(&self, vote: VoteRecord, id: SnapshotId) -> Option<RaftResponse> {
+    /// The response that ends a transfer early, if the sender is deposed or the snapshot is already applied.
+    fn obsolete_snapshot_response(&self, vote: VoteRecord, id: SnapshotId) -> Option<RaftResponse> {
         let metrics = self.inner.raft.metrics();
         let now = metrics.borrow_watched();
         if now.vote > RaftVote::from(vote) {
@@ -202,7 +203,7 @@ impl Group {
 
     async fn receive(
         &self,
-        work: impl FnOnce(&super::receive::Incoming) -> Result<u64, Refused> + Send + 'static,
+        work: impl FnOnce(&super::receive::Incoming) -> Result<u64, ReceiveError> + Send + 'static,
     ) -> Result<RaftResponse, Declined> {
         let incoming = self.inner.incoming.clone();
         let done = tokio::task::spawn_blocking(move || work(&incoming)).await;
@@ -220,7 +221,7 @@ impl Group {
         self.receive(move |incoming| incoming.chunk(&chunk)).await
     }
 
-    /// Verifies and installs what was received, to the end even if the caller gives up.
+    /// Verifies and installs the received snapshot. It completes even if the caller gives up.
     async fn serve_install(
         &self,
         vote: VoteRecord,
@@ -229,27 +230,27 @@ impl Group {
         let group = self.clone();
         let work = async move {
             let incoming = group.inner.incoming.clone();
-            let (verify, keeping) = (incoming.clone(), group.inner.keeping.clone());
-            let of = group.inner.id;
-            let take = move || -> Result<SnapshotFile, Refused> {
+            let (verify, driver) = (incoming.clone(), group.inner.driver.clone());
+            let group_id = group.inner.id;
+            let prepare = move || -> Result<SnapshotFile, ReceiveError> {
                 let file = verify.finish(id)?;
-                match keeping {
+                match driver {
                     None => Ok(file),
-                    Some(keeping) => keeping.unpack(file).map_err(|error| {
+                    Some(driver) => driver.unpack(file).map_err(|error| {
                         verify.done();
-                        tracing::warn!(group = %of, %error, "cannot unpack a received snapshot; the leader will resend it");
-                        Refused::Io(error)
+                        tracing::warn!(group = %group_id, %error, "cannot unpack a received snapshot; the leader will resend it");
+                        ReceiveError::Io(error)
                     }),
                 }
             };
-            let file = tokio::task::spawn_blocking(take)
+            let file = tokio::task::spawn_blocking(prepare)
                 .await
                 .map_err(declined)?
                 .map_err(declined)?;
-            let answer = group.install(vote, file).await;
+            let response = group.install(vote, file).await;
             let cleared = tokio::task::spawn_blocking(move || incoming.done());
             cleared.await.map_err(declined)?;
-            answer
+            response
         };
         tokio::spawn(work).await.map_err(declined)?
     }
@@ -265,10 +266,10 @@ impl Group {
             snapshot: file,
         };
         let raft = &self.inner.raft;
-        let answer = raft.install_full_snapshot(vote.into(), snapshot).await;
-        let answer = answer.map_err(declined)?;
+        let response = raft.install_full_snapshot(vote.into(), snapshot).await;
+        let response = response.map_err(declined)?;
         tracing::info!(group = %self.inner.id, index, "a snapshot was received");
-        Ok(RaftResponse::Snapshot(VoteRecord::from(&answer.vote)))
+        Ok(RaftResponse::Snapshot(VoteRecord::from(&response.vote)))
     }
 }
 

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use orama_proto::GroupId;
 use parking_lot::Mutex;
 
-use super::container::{Header, damaged, is_damage, parse, take, verify, write_file};
+use super::container::{Header, damaged, is_corruption, parse, take, verify, write_file};
 use super::disk_machine::{Manifest, Resumed};
 use super::fault::StorageFault;
 use super::log::PurgeLimit;
@@ -26,12 +26,12 @@ pub const KEPT: usize = 2;
 pub struct SnapshotFile {
     pub path: PathBuf,
     pub header: Arc<Header>,
-    /// A leader's whole snapshot that its disk machine has taken apart: the manifest of it.
+    /// The manifest of a received snapshot, once the disk machine has unpacked it.
     pub unpacked: Option<Arc<Manifest>>,
 }
 
 impl SnapshotFile {
-    /// The state that it is of.
+    /// The snapshot's position and membership.
     pub(super) fn resumed(&self) -> Resumed {
         Resumed {
             at: self.header.at,
@@ -39,7 +39,7 @@ impl SnapshotFile {
         }
     }
 
-    /// The body as a stream, verified when the file came. Blocks.
+    /// Opens the body as a stream. It was verified when the file was received. Blocks.
     pub(super) fn body(&self) -> io::Result<impl Read + use<>> {
         let mut input = BufReader::with_capacity(256 << 10, File::open(&self.path)?);
         let mut head = [0; 12];
@@ -58,8 +58,8 @@ impl SnapshotFile {
         }
     }
 
-    /// No file, of no state.
-    pub fn nothing() -> Self {
+    /// A placeholder without a file or a position.
+    pub fn empty() -> Self {
         Self {
             path: PathBuf::new(),
             header: Arc::new(Header {
@@ -106,8 +106,8 @@ pub struct SnapshotStore {
 }
 
 impl SnapshotStore {
-    /// Verifies what is there. Answers what is wrong with each file that was
-    /// set aside under the suffix `.damaged`. Blocks.
+    /// Verifies the group's snapshots, and renames corrupt files to `.damaged`. Also returns the error of each corrupt
+    /// file. Blocks.
     pub fn open(dir: &Path, group: GroupId) -> Result<(Self, Vec<String>), StorageFault> {
         let fault = |e| StorageFault::io(dir, e);
         fs::create_dir_all(dir).map_err(fault)?;
@@ -120,7 +120,7 @@ impl SnapshotStore {
         // Names sort by index; the newest comes first.
         names.sort_unstable_by(|a, b| b.cmp(a));
         let mut kept = Vec::new();
-        let mut refused = Vec::new();
+        let mut rejected = Vec::new();
         for name in names {
             let path = dir.join(&name);
             if name.ends_with(".tmp") {
@@ -131,8 +131,8 @@ impl SnapshotStore {
                 continue;
             }
             match verify(&path) {
-                // Not being able to read a file says nothing about what is in it.
-                Err(e) if !is_damage(&e) => return Err(StorageFault::io(&path, e)),
+                // An I/O error does not show that the file is corrupt.
+                Err(e) if !is_corruption(&e) => return Err(StorageFault::io(&path, e)),
                 Ok(header) if header.group == group.0 => kept.push(SnapshotFile {
                     path,
                     header: Arc::new(header),
@@ -146,7 +146,7 @@ impl SnapshotStore {
                     tracing::warn!(group = %group, file = %path.display(), why, "a snapshot is damaged and set aside");
                     let aside = path.with_extension("damaged");
                     fs::rename(&path, &aside).map_err(fault)?;
-                    refused.push(format!("snapshot {name} is damaged: {why}"));
+                    rejected.push(format!("snapshot {name} is damaged: {why}"));
                 }
             }
         }
@@ -156,7 +156,7 @@ impl SnapshotStore {
             kept: Mutex::new(kept),
         };
         store.prune().map_err(fault)?;
-        Ok((store, refused))
+        Ok((store, rejected))
     }
 
     /// The newest snapshot.
@@ -164,12 +164,12 @@ impl SnapshotStore {
         self.kept.lock().first().cloned()
     }
 
-    /// All that are kept, newest first.
+    /// The retained snapshots, newest first.
     pub fn kept(&self) -> Vec<SnapshotFile> {
         self.kept.lock().clone()
     }
 
-    /// How far the log may be purged with what is kept.
+    /// How far the retained snapshots allow the log to be purged.
     pub fn purge_limit(&self) -> PurgeLimit {
         let kept = self.kept.lock();
         PurgeLimit::Snapshot(kept.get(KEPT - 1).and_then(|s| s.header.at))
@@ -200,7 +200,7 @@ impl SnapshotStore {
         };
         let result = result.and_then(|()| self.adopt(&file));
         if result.is_err() {
-            // Room is what may be missing; what is half written helps nobody.
+            // Delete the partial file, because the disk may be full.
             let _ = fs::remove_file(&file.path);
         }
         result
@@ -212,7 +212,7 @@ impl SnapshotStore {
         self.dir.join(name)
     }
 
-    /// Makes a file that is whole and synced the newest snapshot, under its own name. Blocks.
+    /// Renames a complete, synced file and adds it to the store. Blocks.
     pub fn adopt(&self, file: &SnapshotFile) -> io::Result<SnapshotFile> {
         let path = self.path_of(file.header.at);
         fs::rename(&file.path, &path)?;
@@ -225,7 +225,7 @@ impl SnapshotStore {
         let mut kept = self.kept.lock();
         kept.retain(|other| other.path != file.path);
         kept.push(file.clone());
-        // One that was built may be finished after a leader's newer one was installed.
+        // A local build may finish after a newer snapshot from the leader was installed.
         kept.sort_by_key(|kept| std::cmp::Reverse(kept.header.at));
         drop(kept);
         self.prune()?;
@@ -261,8 +261,8 @@ impl SnapshotStore {
         }
     }
 
-    /// Forgets a manifest whose files proved damaged, and keeps it for whoever wants to know
-    /// why: the older one does, or a new one. Blocks.
+    /// Removes a manifest with corrupt files from the store, and renames it for diagnosis. The older snapshot or a new
+    /// one replaces it. Blocks.
     pub(super) fn set_aside(&self, file: &SnapshotFile, why: &io::Error) {
         tracing::warn!(group = %self.group, file = %file.path.display(), %why, "a snapshot is damaged and set aside");
         self.kept.lock().retain(|kept| kept != file);
@@ -273,8 +273,8 @@ impl SnapshotStore {
         }
     }
 
-    /// Whether this file is one of ours.
-    pub fn holds(&self, file: &SnapshotFile) -> bool {
+    /// Whether the store contains this snapshot.
+    pub fn contains(&self, file: &SnapshotFile) -> bool {
         self.kept.lock().contains(file)
     }
 
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn two_are_kept_and_read_back() {
+    fn newest_two_snapshots_survive_reopening() {
         let dir = tempfile::tempdir().unwrap();
         let (store, _) = SnapshotStore::open(dir.path(), GroupId::META).unwrap();
         assert_eq!(store.purge_limit(), PurgeLimit::Snapshot(None));
@@ -325,15 +325,15 @@ mod tests {
         }
         assert_eq!(store.purge_limit(), PurgeLimit::Snapshot(at(20)));
         fs::write(dir.path().join("00000000-1.tmp"), b"half").unwrap();
-        let (again, refused) = SnapshotStore::open(dir.path(), GroupId::META).unwrap();
-        assert!(refused.is_empty());
+        let (reopened, rejected) = SnapshotStore::open(dir.path(), GroupId::META).unwrap();
+        assert!(rejected.is_empty());
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2);
-        assert_eq!(again.newest().unwrap().pairs().unwrap(), pairs(30));
-        assert_eq!(again.newest().unwrap().header.at, at(30));
+        assert_eq!(reopened.newest().unwrap().pairs().unwrap(), pairs(30));
+        assert_eq!(reopened.newest().unwrap().header.at, at(30));
     }
 
     #[test]
-    fn every_flipped_byte_and_every_cut_is_noticed() {
+    fn every_flipped_byte_and_truncation_is_detected() {
         let dir = tempfile::tempdir().unwrap();
         let (store, _) = SnapshotStore::open(dir.path(), GroupId::META).unwrap();
         let file = store
@@ -349,10 +349,10 @@ mod tests {
             fs::write(&file.path, &good[..i]).unwrap();
             assert!(verify(&file.path).is_err(), "cut at {i}");
         }
-        let (store, refused) = SnapshotStore::open(dir.path(), GroupId::META).unwrap();
+        let (store, rejected) = SnapshotStore::open(dir.path(), GroupId::META).unwrap();
         assert!(
-            store.newest().is_none() && refused.len() == 1,
-            "{refused:?}"
+            store.newest().is_none() && rejected.len() == 1,
+            "{rejected:?}"
         );
     }
 }

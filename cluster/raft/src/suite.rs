@@ -53,11 +53,11 @@ impl StoreBuilder<Types, GroupLog, GroupMachine, (TempDir, Storage)> for Stores 
             snapshot_dir: PathBuf::from(dir.path()),
             log: found.log.clone(),
             published: Arc::<Published>::default(),
-            promises: Arc::default(),
+            acks: Arc::default(),
             halt: storage.log.halt().clone(),
             metrics,
         };
-        // The suite purges what no two snapshots cover.
+        // The suite purges entries that no snapshot covers.
         Ok(((dir, storage), found.log.without_limit(), machine))
     }
 }
@@ -68,7 +68,7 @@ async fn openrafts_storage_suite_passes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_first_start_that_ended_before_the_election_is_taken_up() {
+async fn group_starts_after_a_crash_before_its_first_election() {
     let dir = tempfile::tempdir().unwrap();
     let paths = Paths {
         log: dir.path().join("raft").join("log"),
@@ -88,7 +88,7 @@ async fn a_first_start_that_ended_before_the_election_is_taken_up() {
         ready_within: std::time::Duration::from_secs(10),
         heartbeat: crate::HEARTBEAT_DEFAULT,
     };
-    let groups = Groups::over(&paths, NodeId(7), None, metrics())
+    let groups = Groups::with_links(&paths, NodeId(7), None, metrics())
         .await
         .unwrap();
     assert!(!groups.is_pristine(GroupId(3)).unwrap());

@@ -14,8 +14,7 @@ pub use crate::pairs_state::state_hash;
 use crate::pairs_state::{Change, StateDb, Unusable};
 use crate::types::{MembershipRecord, Position, RaftMembership};
 
-/// The ends of the metadata group's log in a directory that nobody has open:
-/// everything up to the first index is purged, the second is the last.
+/// The last purged index and the last index of the metadata group's log, which must be closed.
 pub fn log_ends(path: &Path) -> Result<(Option<u64>, Option<u64>), StorageFault> {
     let metrics =
         Metrics::register(&prometheus::Registry::new()).map_err(|e| StorageFault::Io {
@@ -27,14 +26,14 @@ pub fn log_ends(path: &Path) -> Result<(Option<u64>, Option<u64>), StorageFault>
     Ok((purged.map(|at| at.index), last.map(|at| at.index)))
 }
 
-/// Takes every pair whose key has these bytes out of the metadata of a stopped node, with a checksum that
-/// fits: as if the node had not applied something that the others have.
-pub fn lose_pairs(state: &Path, of: &[u8]) -> std::io::Result<usize> {
-    let damaged = |what: Unusable| std::io::Error::other(what.0);
+/// Simulates a diverged replica: deletes a stopped node's metadata pairs whose keys contain `needle`, and updates the
+/// checksum to match.
+pub fn lose_pairs(state: &Path, needle: &[u8]) -> std::io::Result<usize> {
+    let damaged = |reason: Unusable| std::io::Error::other(reason.0);
     let db = StateDb::open(state).map_err(std::io::Error::other)?;
     let mut state = db.map_err(damaged)?.group(GroupId::META).map_err(damaged)?;
     let pairs = state.pairs()?.into_iter().map(|(key, _)| key.to_vec());
-    let lost = pairs.filter(|key| key.windows(of.len()).any(|part| part == of));
+    let lost = pairs.filter(|key| key.windows(needle.len()).any(|part| part == needle));
     let lost = lost.map(|key| Change { key, value: None });
     let lost: Vec<Change> = lost.collect();
     let count = lost.len();
@@ -46,7 +45,7 @@ pub fn lose_pairs(state: &Path, of: &[u8]) -> std::io::Result<usize> {
     Ok(count)
 }
 
-/// Waits until a group that was shut down has let go of the log.
+/// Waits until the log is closed after a shutdown.
 pub async fn log_closed(path: &Path) {
     while !RaftLog::is_closed(path) {
         tokio::time::sleep(Duration::from_millis(1)).await;
@@ -60,7 +59,7 @@ pub const AT: Position = Position {
     index: 300,
 };
 
-/// A membership that changes: two sets of voters and a learner.
+/// A joint configuration, with two sets of voters and a learner.
 pub fn membership() -> MembershipRecord {
     let voters = vec![BTreeSet::from([1, 2]), BTreeSet::from([1, 3])];
     let all = BTreeSet::from([1, 2, 3, 4]);

@@ -27,8 +27,8 @@ impl Timing {
         self.heartbeat * millis / HEARTBEAT_DEFAULT.as_millis() as u32
     }
 
-    /// A follower keeps to its leader for the largest of these, and then waits for a random one. So by default an
-    /// election begins 1.15 to 1.5 s after the leader was last heard.
+    /// The range of the election timeout. A follower waits for the maximum (its lease), and then for a random time in
+    /// the range. By default, an election starts 1.15 to 1.5 s after the last contact with the leader.
     pub(super) fn election(self) -> [Duration; 2] {
         [self.scaled(400), self.scaled(750)]
     }

@@ -69,7 +69,7 @@ pub type RaftMembers = Membership<u64, ()>;
 pub type RaftSnapshotMeta = openraft::SnapshotMeta<Leader, u64, ()>;
 pub type RaftSnapshot<D> = openraft::Snapshot<Leader, u64, (), D>;
 
-/// A place in the log: who led when the entry was appended, and its index.
+/// A log position: an entry's index, and the term and leader that appended it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Position {
     pub term: u64,
@@ -157,7 +157,7 @@ pub struct Members {
 }
 
 impl Members {
-    fn of(membership: &Membership<u64, ()>) -> Self {
+    fn from_raft(membership: &Membership<u64, ()>) -> Self {
         Self {
             voters: membership.get_joint_config().clone(),
             all: membership.nodes().map(|(id, ())| *id).collect(),
@@ -168,7 +168,7 @@ impl Members {
     }
 }
 
-/// The membership that was last applied, and where in the log it stands.
+/// The last applied membership and its log position.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MembershipRecord {
     pub at: Option<Position>,
@@ -176,7 +176,7 @@ pub struct MembershipRecord {
 }
 
 impl MembershipRecord {
-    /// A group that has this node alone, from here on.
+    /// A membership with `node` as the only member, effective from `at`.
     pub fn sole_voter(node: NodeId, at: Position) -> Self {
         let only = BTreeSet::from([node.0]);
         Self {
@@ -191,7 +191,7 @@ impl MembershipRecord {
     pub fn is_sole_voter(&self, node: NodeId) -> bool {
         self.members.voters == [BTreeSet::from([node.0])]
     }
-    /// Whether this node belongs to the group, or nobody does yet.
+    /// Whether this node is a member, or the group has no members yet.
     pub fn admits(&self, node: NodeId) -> bool {
         self.members.all.is_empty() || self.members.all.contains(&node.0)
     }
@@ -201,7 +201,7 @@ impl From<&RaftMembership> for MembershipRecord {
     fn from(stored: &RaftMembership) -> Self {
         Self {
             at: stored.log_id().map(Position::from),
-            members: Members::of(stored.membership()),
+            members: Members::from_raft(stored.membership()),
         }
     }
 }
@@ -228,7 +228,7 @@ pub struct EntryRecord {
 }
 
 impl EntryRecord {
-    /// About how many bytes it takes when it is encoded.
+    /// The approximate encoded size.
     pub fn size(&self) -> usize {
         const FRAME: usize = 48;
         FRAME
@@ -247,7 +247,7 @@ impl From<&RaftEntry> for EntryRecord {
             payload: match &entry.payload {
                 EntryPayload::Blank => PayloadRecord::Blank,
                 EntryPayload::Normal(command) => PayloadRecord::Command(command.clone()),
-                EntryPayload::Membership(m) => PayloadRecord::Members(Members::of(m)),
+                EntryPayload::Membership(m) => PayloadRecord::Members(Members::from_raft(m)),
             },
         }
     }
@@ -271,7 +271,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn entries_and_memberships_survive_their_stored_form() {
+    fn entries_and_memberships_round_trip() {
         let at = Position {
             term: 3,
             leader: 7,
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_never_shows_its_contents() {
+    fn formatting_a_command_hides_its_contents() {
         let text = format!("{:?} {}", Command(b"hush".to_vec()), Command(vec![0; 9]));
         assert_eq!(text, "Command(4 bytes) 9 bytes");
     }

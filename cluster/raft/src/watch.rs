@@ -27,21 +27,21 @@ const DUE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The part of a group's state whose changes are announced.
 #[derive(PartialEq, Eq)]
-struct Seen {
+struct ObservedState {
     leader: Option<u64>,
     term: u64,
     members: Option<Position>,
-    settled: Option<Position>,
+    committed_members: Option<Position>,
     stopped: bool,
 }
 
-impl Seen {
-    fn of(now: &RaftMetrics<Types>) -> Self {
+impl ObservedState {
+    fn from_metrics(now: &RaftMetrics<Types>) -> Self {
         Self {
             leader: now.current_leader,
             term: now.current_term,
             members: now.membership_config.log_id().map(Position::from),
-            settled: now.committed_membership_config.log_id().map(Position::from),
+            committed_members: now.committed_membership_config.log_id().map(Position::from),
             stopped: now.running_state.is_err(),
         }
     }
@@ -50,39 +50,39 @@ impl Seen {
 pub(super) struct Observer {
     metrics: Metrics,
     group: String,
-    seen: Option<Seen>,
+    seen: Option<ObservedState>,
     published: Arc<Published>,
     log: GroupLog,
-    /// Since when a change of voters is half done.
-    half_changed: Option<Instant>,
-    /// The index up to which openraft was told to purge the log.
+    /// When the group was first seen in a committed joint configuration.
+    joint_since: Option<Instant>,
+    /// The index of the last requested purge.
     purged: u64,
-    /// The group was told to stop.
+    /// Whether shutdown was requested.
     stopping: Arc<AtomicBool>,
 }
 
-/// Whether the disk machine wants a snapshot. Also the moment to delete a body that was sent.
+/// Whether the disk machine needs a snapshot. Also deletes an unused packed snapshot.
 async fn is_due(inner: &Inner) -> bool {
-    let Some(keeping) = inner.keeping.clone() else {
+    let Some(driver) = inner.driver.clone() else {
         return false;
     };
     let applied = *inner.published.applied.borrow();
     let bytes = inner.published.unsaved.load(Ordering::Relaxed);
-    let look = move |keeping: &DiskMachineDriver| {
-        keeping.tidy();
-        keeping.is_due(applied, bytes)
+    let inspect = move |driver: &DiskMachineDriver| {
+        driver.delete_unused_body();
+        driver.is_due(applied, bytes)
     };
-    tokio::task::spawn_blocking(move || look(&keeping))
+    tokio::task::spawn_blocking(move || inspect(&driver))
         .await
         .unwrap_or(false)
 }
 
-fn number(n: u64) -> i64 {
+fn to_gauge(n: u64) -> i64 {
     i64::try_from(n).unwrap_or(i64::MAX)
 }
 
 impl Observer {
-    /// Ends with the group, which it does not keep alive.
+    /// Spawns the observer's task, which holds a weak reference and ends with the group.
     pub(super) fn spawn(group: &Group, log: GroupLog) {
         let mut changes = group.inner.raft.metrics();
         let inner = Arc::downgrade(&group.inner);
@@ -92,40 +92,42 @@ impl Observer {
             seen: None,
             published: Arc::clone(&group.inner.published),
             log,
-            half_changed: None,
+            joint_since: None,
             purged: 0,
             stopping: Arc::clone(&group.inner.stopping),
         };
-        let keeps = group.inner.keeping.is_some();
-        let mut looks = tokio::time::interval(DUE_CHECK_INTERVAL);
-        looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let has_disk_machine = group.inner.driver.is_some();
+        let mut ticks = tokio::time::interval(DUE_CHECK_INTERVAL);
+        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         tokio::spawn(async move {
             loop {
-                let news = observer.observe(&changes.borrow_watched());
+                let has_changed = observer.observe(&changes.borrow_watched());
                 if let Some(inner) = inner.upgrade() {
                     observer.purge(&inner).await;
-                    if news {
+                    if has_changed {
                         inner.views.send_modify(|version| *version += 1);
                     }
-                    // Answers at once; one that is under way is not begun again.
-                    if !keeps && inner.published.unsaved.load(Ordering::Relaxed) >= SNAPSHOT_BYTES {
+                    // This returns at once, and is ignored while a snapshot is in progress.
+                    if !has_disk_machine
+                        && inner.published.unsaved.load(Ordering::Relaxed) >= SNAPSHOT_BYTES
+                    {
                         observer.snapshot(&inner).await;
                     }
                 }
                 tokio::select! {
                     changed = changes.changed() => if changed.is_err() {
-                        // One that failed is behind the others, and must be seen to be.
+                        // A failed group keeps its gauges, so that its lag stays visible.
                         if observer.stopping.load(Ordering::Relaxed) {
                             observer.metrics.end(&observer.group);
                         }
                         return;
                     },
-                    _ = looks.tick() => {
+                    _ = ticks.tick() => {
                         let Some(inner) = inner.upgrade() else { return };
                         Group { inner: Arc::clone(&inner) }.check_quorum_contact();
-                        if observer.is_half_changed(&changes.borrow_watched()) {
-                            tokio::spawn(async move { Group { inner }.end_change().await });
-                        } else if keeps && is_due(&inner).await {
+                        if observer.is_stuck_in_joint_config(&changes.borrow_watched()) {
+                            tokio::spawn(async move { Group { inner }.complete_joint_change().await });
+                        } else if has_disk_machine && is_due(&inner).await {
                             observer.snapshot(&inner).await;
                         }
                     }
@@ -134,24 +136,23 @@ impl Observer {
         });
     }
 
-    /// Whether a change of voters has stopped after the first of its two entries, as when the leader that made
-    /// it was lost between them.
-    fn is_half_changed(&mut self, now: &RaftMetrics<Types>) -> bool {
+    /// Whether a joint consensus is stuck after its first entry, for example because its leader died.
+    fn is_stuck_in_joint_config(&mut self, now: &RaftMetrics<Types>) -> bool {
         let members = &now.membership_config;
-        let is_half = now.state == ServerState::Leader
+        let is_joint = now.state == ServerState::Leader
             && members.get_joint_config().len() > 1
             && members.log_id() == now.committed_membership_config.log_id();
-        let since = *self.half_changed.get_or_insert_with(Instant::now);
-        if !is_half {
-            self.half_changed = None;
+        let since = *self.joint_since.get_or_insert_with(Instant::now);
+        if !is_joint {
+            self.joint_since = None;
         } else if since.elapsed() >= CHANGE_TIMEOUT {
-            self.half_changed = None;
+            self.joint_since = None;
             return true;
         }
         false
     }
 
-    /// Lets go of entries as soon as two snapshots have them.
+    /// Purges the entries that both retained snapshots cover.
     async fn purge(&mut self, inner: &Inner) {
         let PurgeLimit::Snapshot(Some(kept)) = self.log.purge_limit() else {
             return;
@@ -170,7 +171,7 @@ impl Observer {
     fn observe(&mut self, now: &RaftMetrics<Types>) -> bool {
         let labels = [self.group.as_str()];
         let applied = *self.published.applied.borrow();
-        let queued = self.published.queues.look(State::unfinished);
+        let queued = self.published.queues.inspect(State::unfinished);
         let gauges = [
             (&self.metrics.applied_index, applied),
             (&self.metrics.queued_entries, queued as u64),
@@ -185,9 +186,9 @@ impl Observer {
             ),
         ];
         for (gauge, value) in gauges {
-            gauge.with_label_values(&labels).set(number(value));
+            gauge.with_label_values(&labels).set(to_gauge(value));
         }
-        let seen = Seen::of(now);
+        let seen = ObservedState::from_metrics(now);
         if self.seen.as_ref() == Some(&seen) {
             return false;
         }

@@ -17,7 +17,7 @@ use orama_mesh::Declined;
 const VERSION: u8 = 1;
 /// A chunk of a snapshot has at most this many bytes.
 pub(super) const CHUNK_MAX_BYTES: usize = 1 << 20;
-/// The entries of one append have at most about this many bytes, one entry at least.
+/// The approximate size limit of an append request, which has at least one entry.
 pub(super) const APPEND_MAX_BYTES: usize = 4 << 20;
 
 /// A request and the group it is for.
@@ -27,7 +27,7 @@ pub(super) struct Envelope<T> {
     message: T,
 }
 
-/// Entries, or none: then it is a heartbeat or moves the commit mark.
+/// An append request. Without entries, it is a heartbeat or advances the commit index.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Append {
     pub(super) vote: VoteRecord,
@@ -36,7 +36,7 @@ pub(super) struct Append {
     pub(super) commit: Option<Position>,
 }
 
-/// A request for votes, real or tentative.
+/// A vote or pre-vote request.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Ballot {
     pub(super) vote: VoteRecord,
@@ -52,7 +52,7 @@ pub(super) struct Transfer {
     pub(super) last: Option<Position>,
 }
 
-/// Which snapshot: a resumed transfer goes on only with the very same bytes.
+/// Identifies a snapshot's exact contents, so that a transfer resumes only with the same file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct SnapshotId {
     pub(super) at: Option<Position>,
@@ -62,7 +62,7 @@ pub(super) struct SnapshotId {
     pub(super) sum: [u8; 16],
 }
 
-/// A piece of a snapshot.
+/// A chunk of a snapshot.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Chunk {
     pub(super) id: SnapshotId,
@@ -79,7 +79,7 @@ pub(super) enum RaftRequest {
     Vote(Ballot),
     PreVote(Ballot),
     Transfer(Transfer),
-    /// May I send this snapshot, and from where on?
+    /// Offers a snapshot. The receiver responds with the offset to start from.
     Offer(VoteRecord, SnapshotId),
     Chunk(VoteRecord, Chunk),
     /// The whole snapshot was sent and is to be verified and installed.
@@ -107,7 +107,7 @@ pub(super) enum Appended {
     Higher(VoteRecord),
 }
 
-/// The answer to a [`RaftRequest`].
+/// The response to a [`RaftRequest`].
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum RaftResponse {
     Append(Appended),
@@ -128,16 +128,16 @@ pub(super) enum RaftResponse {
 pub(super) enum GroupRequest {
     Propose(ByteBuf),
     ReadIndex,
-    /// The read index by the leader's lease. A node that does not know it yet declines.
+    /// Requests a read index confirmed by the leader's lease. Older releases decline it.
     WeakIndex,
-    /// The read index for a voter whose vote this is, since its question began (`read.rs`).
+    /// Requests a read index, with the voter's vote as of the start of the read (see `read.rs`).
     VouchedIndex(VoteRecord),
 }
 
-/// The answer to a [`GroupRequest`].
+/// The response to a [`GroupRequest`].
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum GroupResponse {
-    /// Durable on a majority, and applied at the leader.
+    /// The command is durable on a quorum, and applied on the leader.
     Committed {
         index: u64,
         reply: ByteBuf,
@@ -150,10 +150,11 @@ pub(super) enum GroupResponse {
     TooLarge(u64),
     /// The command may have been committed.
     Unknown(String),
-    /// The leader does not let it into the log. Nothing was done.
+    /// The leader rejected the command. Nothing was appended.
+    // RENAME Refused Rejected
     Refused(String),
-    /// Its turn did not come, nothing was appended: to be tried again after this many milliseconds.
-    /// (A node that does not know this answer takes the outcome for unknown.)
+    /// The command was throttled and not appended. Contains the retry delay in milliseconds. Older releases treat this
+    /// response as an unknown outcome.
     Busy(u64),
 }
 
@@ -202,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_survive_the_wire_and_name_their_sender() {
+    fn messages_round_trip_and_identify_their_sender() {
         let vote = VoteRecord::new(2, 7, true);
         let entries = vec![EntryRecord {
             at: at(5),
@@ -227,7 +228,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn hostile_bytes_are_refused_without_panic(mut body: Vec<u8>) {
+        fn decoding_arbitrary_bytes_does_not_panic(mut body: Vec<u8>) {
             let _ = read_request::<RaftRequest>(&body);
             if let Some(first) = body.first_mut() {
                 *first = VERSION;

@@ -12,20 +12,20 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::timeout_at;
 
-use super::{Full, Outbox};
+use super::{Outbox, PushError};
 use crate::frame::{FrameError, FrameReader};
 use crate::metrics::LaneMetrics;
 use crate::{Lane, Service};
 
-/// Cancels that may wait beside the calls.
-const CANCELS: usize = 64;
+/// Extra outbox capacity for cancel frames.
+const CANCEL_HEADROOM: usize = 64;
 
-/// A call without an answer, as one link sees it.
+/// Why a call on one link failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Failure {
     /// The link ended before the request was written.
     NotSent,
-    /// The peer did not take it, or it could not be written in time.
+    /// The peer did not accept the request, or it could not be written in time.
     Busy,
     Declined(String),
     /// The link ended after the request was written.
@@ -37,8 +37,8 @@ pub struct Client {
     lane: Lane,
     outbox: Outbox,
     calls: Mutex<Calls>,
-    /// Counts the answers, which show that the peer is alive.
-    answers: AtomicU64,
+    /// Counts responses, which show that the peer is alive.
+    responses: AtomicU64,
     metrics: LaneMetrics,
 }
 
@@ -52,11 +52,11 @@ struct Calls {
 struct Pending {
     service: Service,
     written: bool,
-    answer: oneshot::Sender<Result<Bytes, Failure>>,
+    response: oneshot::Sender<Result<Bytes, Failure>>,
 }
 
-/// Gives a call up when its future is dropped or its time is over.
-struct Guard<'a> {
+/// Cancels a call when its future is dropped or its deadline passes.
+struct CancelGuard<'a> {
     client: &'a Client,
     id: u64,
 }
@@ -66,12 +66,12 @@ impl Client {
         Self {
             lane,
             outbox: Outbox::new(
-                lane.in_flight_max() + CANCELS,
+                lane.in_flight_max() + CANCEL_HEADROOM,
                 lane.bytes_max(),
                 metrics.clone(),
             ),
             calls: Mutex::default(),
-            answers: AtomicU64::new(0),
+            responses: AtomicU64::new(0),
             metrics,
         }
     }
@@ -86,8 +86,8 @@ impl Client {
         if deadline <= now {
             return Err(Failure::Deadline);
         }
-        let (id, answer) = self.begin(service)?;
-        let guard = Guard { client: self, id };
+        let (id, response) = self.begin(service)?;
+        let guard = CancelGuard { client: self, id };
         let head = Head::Request {
             id,
             service: service as u8,
@@ -95,26 +95,26 @@ impl Client {
         };
         if let Err((full, body)) = self.outbox.try_push(head, body) {
             let pushed = match full {
-                Full::Closed => Err(Full::Closed),
-                Full::Full => timeout_at(deadline.into(), self.outbox.push(head, body))
+                PushError::Closed => Err(PushError::Closed),
+                PushError::Full => timeout_at(deadline.into(), self.outbox.push(head, body))
                     .await
-                    .unwrap_or(Err(Full::Full)),
+                    .unwrap_or(Err(PushError::Full)),
             };
             match pushed {
                 Ok(()) => {}
-                Err(Full::Full) => return Err(Failure::Busy),
-                Err(Full::Closed) => return Err(Failure::NotSent),
+                Err(PushError::Full) => return Err(Failure::Busy),
+                Err(PushError::Closed) => return Err(Failure::NotSent),
             }
         }
-        let result = timeout_at(deadline.into(), answer).await;
+        let result = timeout_at(deadline.into(), response).await;
         match result {
             Ok(Ok(result)) => {
-                // Resolved calls are not pending any more; nothing to give up.
+                // The call is no longer pending, so the guard has nothing to cancel.
                 result
             }
-            // Senders are dropped with a result only.
+            // Not expected: a result is always sent before the sender is dropped.
             Ok(Err(_)) => Err(Failure::Lost),
-            Err(_) => Err(match guard.give_up() {
+            Err(_) => Err(match guard.cancel() {
                 Some(false) => Failure::Busy,
                 _ => Failure::Deadline,
             }),
@@ -132,7 +132,7 @@ impl Client {
         if calls.pending.len() >= self.lane.in_flight_max() {
             return Err(Failure::Busy);
         }
-        let (sender, answer) = oneshot::channel();
+        let (sender, response) = oneshot::channel();
         let id = calls.next;
         calls.next += 1;
         calls.pending.insert(
@@ -140,25 +140,25 @@ impl Client {
             Pending {
                 service,
                 written: false,
-                answer: sender,
+                response: sender,
             },
         );
-        Ok((id, answer))
+        Ok((id, response))
     }
 
-    /// Whether a call waits for its answer; the mesh's own do not count.
+    /// Whether a call is in flight, not counting control messages and probes.
     pub fn is_busy(&self) -> bool {
         let calls = self.calls.lock();
         let mut pending = calls.pending.values();
         pending.any(|call| !matches!(call.service, Service::Hello | Service::Links))
     }
 
-    /// The number of answers so far.
-    pub fn answers(&self) -> u64 {
-        self.answers.load(Ordering::Relaxed)
+    /// The number of responses so far.
+    pub fn responses(&self) -> u64 {
+        self.responses.load(Ordering::Relaxed)
     }
 
-    /// Ends every call: the link is gone.
+    /// Fails all pending calls, because the link has closed.
     pub fn close(&self) {
         let pending = {
             let mut calls = self.calls.lock();
@@ -167,7 +167,7 @@ impl Client {
         };
         self.outbox.close();
         for call in pending.into_values() {
-            let _ = call.answer.send(Err(if call.written {
+            let _ = call.response.send(Err(if call.written {
                 Failure::Lost
             } else {
                 Failure::NotSent
@@ -177,25 +177,25 @@ impl Client {
 
     /// Writes requests and cancels.
     pub async fn write(&self, stream: impl AsyncWrite + Unpin) -> io::Result<()> {
-        let take = |head: &Head| match head {
+        let should_send = |head: &Head| match head {
             Head::Request { id, .. } => match self.calls.lock().pending.get_mut(id) {
                 Some(pending) => {
                     pending.written = true;
                     true
                 }
-                // Given up while it waited.
+                // The call was cancelled while it was queued.
                 None => false,
             },
             _ => true,
         };
-        self.outbox.write_to(stream, take).await
+        self.outbox.write_to(stream, should_send).await
     }
 
-    /// Reads answers. `heard` is told of every read.
+    /// Reads responses, and calls `on_read` after every read.
     pub async fn read(
         &self,
         stream: impl AsyncRead + Unpin,
-        heard: impl Fn(),
+        on_read: impl Fn(),
     ) -> Result<(), FrameError> {
         let mut reader = FrameReader::new(stream, self.lane.frame_max());
         loop {
@@ -204,7 +204,7 @@ impl Client {
                 let Head::Response { id, outcome } = frame.head else {
                     return Err(FrameError::Unexpected("a request on the response stream"));
                 };
-                self.answers.fetch_add(1, Ordering::Relaxed);
+                self.responses.fetch_add(1, Ordering::Relaxed);
                 let result = match outcome {
                     Outcome::Done => Ok(frame.body),
                     Outcome::Busy => Err(Failure::Busy),
@@ -212,25 +212,25 @@ impl Client {
                         String::from_utf8_lossy(&frame.body).into_owned(),
                     )),
                 };
-                // One that was given up is not there any more.
+                // A cancelled call is no longer pending.
                 let pending = self.calls.lock().pending.remove(&id);
                 if let Some(pending) = pending {
-                    let _ = pending.answer.send(result);
+                    let _ = pending.response.send(result);
                 }
             }
             let read = reader.fill().await?;
             self.metrics.bytes_in.inc_by(read as u64);
-            heard();
+            on_read();
         }
     }
 }
 
-impl Guard<'_> {
-    /// Whether the request was written; `None` when the call has ended.
-    fn give_up(&self) -> Option<bool> {
+impl CancelGuard<'_> {
+    /// Cancels the call. Returns whether its request was written, or `None` if the call had already finished.
+    fn cancel(&self) -> Option<bool> {
         let pending = self.client.calls.lock().pending.remove(&self.id)?;
         if pending.written {
-            // Without room the peer stops at the deadline that it knows.
+            // If the outbox is full, the peer still stops at the request's deadline.
             let _ = self
                 .client
                 .outbox
@@ -240,9 +240,9 @@ impl Guard<'_> {
     }
 }
 
-impl Drop for Guard<'_> {
+impl Drop for CancelGuard<'_> {
     fn drop(&mut self) {
-        self.give_up();
+        self.cancel();
     }
 }
 

@@ -6,5 +6,5 @@ mod outbox;
 mod server;
 
 pub(super) use client::{Client, Failure};
-pub(super) use outbox::{Full, Outbox};
+pub(super) use outbox::{Outbox, PushError};
 pub(super) use server::Server;

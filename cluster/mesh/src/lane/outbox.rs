@@ -13,16 +13,16 @@ use tokio::time::timeout;
 
 use crate::metrics::LaneMetrics;
 
-/// Frames are put together into writes of about this size.
+/// Frames are coalesced into writes of about this size.
 const WRITE_MAX: usize = 256 << 10;
-/// A body of this size is written from where it is.
-const UNCOPIED_MIN: usize = 64 << 10;
+/// A body of at least this size is written without being copied.
+const ZERO_COPY_MIN: usize = 64 << 10;
 /// A write that makes no progress for this long ends the link: the peer does not read.
 pub const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Why a frame was not queued.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Full {
+pub enum PushError {
     Full,
     /// The link has ended.
     Closed,
@@ -58,16 +58,16 @@ impl Outbox {
         }
     }
 
-    /// Queues a frame if there is room. A frame that is larger than all room fits into an empty queue.
-    pub fn try_push(&self, head: Head, body: Bytes) -> Result<(), (Full, Bytes)> {
+    /// Queues a frame if it fits. An empty queue accepts a frame of any size.
+    pub fn try_push(&self, head: Head, body: Bytes) -> Result<(), (PushError, Bytes)> {
         let mut state = self.state.lock();
         if state.closed {
-            return Err((Full::Closed, body));
+            return Err((PushError::Closed, body));
         }
         let fits = state.queue.len() < self.frames_max
             && (state.queue.is_empty() || state.bytes + body.len() <= self.bytes_max);
         if !fits {
-            return Err((Full::Full, body));
+            return Err((PushError::Full, body));
         }
         state.bytes += body.len();
         state.queue.push_back((head, body));
@@ -78,27 +78,26 @@ impl Outbox {
     }
 
     /// Queues a frame as soon as there is room.
-    pub async fn push(&self, head: Head, mut body: Bytes) -> Result<(), Full> {
+    pub async fn push(&self, head: Head, mut body: Bytes) -> Result<(), PushError> {
         loop {
-            // Registered before the look, so that room made in between is not missed.
+            // Register before the last check, so that no wakeup is missed.
             let mut room = std::pin::pin!(self.emptied.notified());
             match self.try_push(head, body) {
                 Ok(()) => return Ok(()),
-                Err((Full::Closed, _)) => return Err(Full::Closed),
-                Err((Full::Full, back)) => body = back,
+                Err((PushError::Closed, _)) => return Err(PushError::Closed),
+                Err((PushError::Full, returned)) => body = returned,
             }
             room.as_mut().enable();
             match self.try_push(head, body) {
                 Ok(()) => return Ok(()),
-                Err((Full::Closed, _)) => return Err(Full::Closed),
-                Err((Full::Full, back)) => body = back,
+                Err((PushError::Closed, _)) => return Err(PushError::Closed),
+                Err((PushError::Full, returned)) => body = returned,
             }
             room.await;
         }
     }
 
-    /// Takes no more frames; what waits is dropped. Frames are "not written"
-    /// exactly when `take` was not called for them.
+    /// Closes the outbox and drops the queued frames. They count as unsent, because `should_send` was not called for them.
     pub fn close(&self) {
         let dropped = {
             let mut state = self.state.lock();
@@ -106,24 +105,23 @@ impl Outbox {
             state.bytes = 0;
             std::mem::take(&mut state.queue)
         };
-        self.count_off(dropped.len());
+        self.decrease_queued_gauge(dropped.len());
         self.filled.notify_one();
         self.emptied.notify_waiters();
     }
 
-    fn count_off(&self, frames: usize) {
+    fn decrease_queued_gauge(&self, frames: usize) {
         self.metrics
             .queued
             .sub(i64::try_from(frames).unwrap_or(i64::MAX));
     }
 
-    /// Writes what is queued until the outbox is closed or the stream breaks.
-    /// `take` is asked before each frame whether it is still wanted; from a yes
-    /// on, the frame counts as written.
+    /// Writes queued frames until the outbox is closed or the stream fails. A frame is skipped if `should_send` returns false,
+    /// and counts as sent as soon as it returns true.
     pub async fn write_to(
         &self,
         mut stream: impl AsyncWrite + Unpin,
-        mut take: impl FnMut(&Head) -> bool,
+        mut should_send: impl FnMut(&Head) -> bool,
     ) -> io::Result<()> {
         let mut buffer = Vec::with_capacity(4 << 10);
         loop {
@@ -131,7 +129,7 @@ impl Outbox {
             if buffer.capacity() > 2 * WRITE_MAX {
                 buffer.shrink_to(WRITE_MAX);
             }
-            let Some(tail) = self.gather(&mut buffer, &mut take)? else {
+            let Some(tail) = self.gather(&mut buffer, &mut should_send)? else {
                 return Ok(());
             };
             if buffer.is_empty() {
@@ -148,15 +146,14 @@ impl Outbox {
         }
     }
 
-    /// Moves frames into the buffer; a long body is handed back to be written
-    /// behind it. `None`: closed.
+    /// Moves frames into the buffer. Returns a large body to write after the buffer, or `None` if the outbox is closed.
     fn gather(
         &self,
         buffer: &mut Vec<u8>,
-        take: &mut impl FnMut(&Head) -> bool,
+        should_send: &mut impl FnMut(&Head) -> bool,
     ) -> io::Result<Option<Bytes>> {
         let mut tail = Bytes::new();
-        let (mut taken, mut wanted) = (0, 0);
+        let (mut dequeued, mut sent) = (0, 0);
         {
             let mut state = self.state.lock();
             if state.closed {
@@ -167,22 +164,22 @@ impl Outbox {
                     break;
                 };
                 state.bytes -= body.len();
-                taken += 1;
-                if !take(&head) {
+                dequeued += 1;
+                if !should_send(&head) {
                     continue;
                 }
-                wanted += 1;
+                sent += 1;
                 encode_head(head, body.len(), buffer).map_err(io::Error::other)?;
-                if body.len() < UNCOPIED_MIN {
+                if body.len() < ZERO_COPY_MIN {
                     buffer.extend_from_slice(&body);
                 } else {
                     tail = body;
                 }
             }
         }
-        if taken > 0 {
-            self.count_off(taken);
-            self.metrics.frames_out.inc_by(wanted);
+        if dequeued > 0 {
+            self.decrease_queued_gauge(dequeued);
+            self.metrics.frames_out.inc_by(sent);
             self.emptied.notify_waiters();
         }
         Ok(Some(tail))

@@ -18,12 +18,12 @@ use crate::frame::{FrameError, FrameReader};
 use crate::metrics::Metrics;
 use crate::{Declined, Incoming, Lane, Service};
 
-/// Answers that may wait beside those of calls in flight: refusals.
-const REFUSALS: usize = 64;
-/// The longest deadline that a caller can set; longer ones are cut to it.
+/// Extra outbox capacity for `Busy` responses.
+const REJECTION_HEADROOM: usize = 64;
+/// The upper limit for a caller's timeout.
 const DEADLINE_MAX: Duration = Duration::from_secs(3600);
 
-type Run = crate::BoxFuture<'static, Result<Bytes, Declined>>;
+type HandlerFuture = crate::BoxFuture<'static, Result<Bytes, Declined>>;
 
 pub struct Server {
     lane: Lane,
@@ -36,13 +36,13 @@ pub struct Server {
 struct Running {
     calls: HashMap<u64, Call>,
     bytes: usize,
-    /// Tells a call from a later one with the same id.
-    next: u64,
+    /// Distinguishes a call from a later call with the same id.
+    next_generation: u64,
     closed: bool,
 }
 
 struct Call {
-    run: u64,
+    generation: u64,
     bytes: usize,
     /// Set as soon as the task runs.
     task: Option<AbortHandle>,
@@ -52,7 +52,7 @@ struct Call {
 struct CallSlot {
     server: Arc<Server>,
     id: u64,
-    run: u64,
+    generation: u64,
 }
 
 impl Call {
@@ -68,7 +68,7 @@ impl Server {
         Self {
             lane,
             outbox: Outbox::new(
-                lane.in_flight_max() + REFUSALS,
+                lane.in_flight_max() + REJECTION_HEADROOM,
                 lane.bytes_max(),
                 metrics.lane(lane).clone(),
             ),
@@ -86,7 +86,7 @@ impl Server {
         !self.running.lock().calls.is_empty()
     }
 
-    /// Stops every call: the link is gone.
+    /// Aborts all running calls, because the link has closed.
     pub fn close(&self) {
         let calls = {
             let mut running = self.running.lock();
@@ -94,26 +94,26 @@ impl Server {
             running.bytes = 0;
             std::mem::take(&mut running.calls)
         };
-        self.gauge_off(calls.len());
+        self.decrease_handling_gauge(calls.len());
         for call in calls.into_values() {
             call.abort();
         }
         self.outbox.close();
     }
 
-    fn gauge_off(&self, calls: usize) {
+    fn decrease_handling_gauge(&self, calls: usize) {
         let handling = &self.metrics.lane(self.lane).handling;
         handling.sub(i64::try_from(calls).unwrap_or(i64::MAX));
     }
 
-    /// Reads requests and cancels. `dispatch` answers the run of a request, or
-    /// `None` when nobody takes it.
+    /// Reads requests and cancels. `dispatch` returns the handler's future, or `None` if no handler accepts the
+    /// request.
     pub async fn read(
         self: &Arc<Self>,
         from: NodeId,
         stream: impl AsyncRead + Unpin,
-        dispatch: impl Fn(Service, Incoming) -> Option<Run>,
-        heard: impl Fn(),
+        dispatch: impl Fn(Service, Incoming) -> Option<HandlerFuture>,
+        on_read: impl Fn(),
     ) -> Result<(), FrameError> {
         let metrics = self.metrics.lane(self.lane);
         let mut reader = FrameReader::new(stream, self.lane.frame_max());
@@ -126,14 +126,14 @@ impl Server {
                         service,
                         timeout_ms,
                     } => {
-                        let waits = Duration::from_millis(timeout_ms).min(DEADLINE_MAX);
+                        let timeout = Duration::from_millis(timeout_ms).min(DEADLINE_MAX);
                         let incoming = Incoming {
                             from,
-                            deadline: Instant::now() + waits,
+                            deadline: Instant::now() + timeout,
                             body: frame.body,
                         };
                         if !self.begin(id, service, incoming, &dispatch)? {
-                            // Waits for room: a peer that does not read is not read either.
+                            // Backpressure: stop reading from a peer that does not read its responses.
                             let outcome = Outcome::Busy;
                             let head = Head::Response { id, outcome };
                             if self.outbox.push(head, Bytes::new()).await.is_err() {
@@ -149,17 +149,17 @@ impl Server {
             }
             let read = reader.fill().await?;
             metrics.bytes_in.inc_by(read as u64);
-            heard();
+            on_read();
         }
     }
 
-    /// Starts a call, or answers that it is not taken.
+    /// Starts a call. Returns false if it is rejected as busy.
     fn begin(
         self: &Arc<Self>,
         id: u64,
         service: u8,
         incoming: Incoming,
-        dispatch: impl Fn(Service, Incoming) -> Option<Run>,
+        dispatch: impl Fn(Service, Incoming) -> Option<HandlerFuture>,
     ) -> Result<bool, FrameError> {
         let bytes = incoming.body.len();
         let deadline = incoming.deadline;
@@ -168,8 +168,8 @@ impl Server {
             if running.calls.contains_key(&id) {
                 return Err(FrameError::Unexpected("a request with a duplicate id"));
             }
-            // A single body of any permitted size is taken when nothing else is there.
-            let full = running.calls.len() >= places(self.lane)
+            // An idle lane accepts a body of any valid size.
+            let full = running.calls.len() >= slot_count(self.lane)
                 || (running.bytes > 0 && running.bytes + bytes > self.lane.bytes_max());
             if full || running.closed {
                 return Ok(false);
@@ -182,25 +182,32 @@ impl Server {
             return Ok(false);
         };
         self.metrics.served(service);
-        let run = {
+        let generation = {
             let mut running = self.running.lock();
             if running.closed {
                 return Ok(false);
             }
-            let run = running.next;
-            running.next += 1;
+            let generation = running.next_generation;
+            running.next_generation += 1;
             let task = None;
-            running.calls.insert(id, Call { run, bytes, task });
+            running.calls.insert(
+                id,
+                Call {
+                    generation,
+                    bytes,
+                    task,
+                },
+            );
             running.bytes += bytes;
-            run
+            generation
         };
         self.metrics.lane(self.lane).handling.inc();
-        let place = CallSlot {
+        let slot = CallSlot {
             server: Arc::clone(self),
             id,
-            run,
+            generation,
         };
-        let task = tokio::spawn(place.handle(deadline, work)).abort_handle();
+        let task = tokio::spawn(slot.handle(deadline, work)).abort_handle();
         match self.running.lock().calls.get_mut(&id) {
             Some(call) => call.task = Some(task),
             // Done already, or the link has ended.
@@ -214,28 +221,28 @@ impl Server {
         if let Some(call) = running.calls.remove(&id) {
             running.bytes -= call.bytes;
             drop(running);
-            self.gauge_off(1);
+            self.decrease_handling_gauge(1);
             call.abort();
         }
     }
 }
 
-/// Calls in flight. Some more than the caller thinks it may have: it sees an
-/// answer a moment before its place is free here.
-fn places(lane: Lane) -> usize {
+/// The limit of calls in flight. It exceeds the caller's limit, because the caller can see a response just before its
+/// slot is released.
+fn slot_count(lane: Lane) -> usize {
     lane.in_flight_max() + lane.in_flight_max() / 4
 }
 
 impl CallSlot {
-    async fn handle(self, deadline: Instant, work: Run) {
-        // After the deadline nobody waits.
+    async fn handle(self, deadline: Instant, work: HandlerFuture) {
+        // After the deadline, the caller needs no response.
         let Ok(result) = timeout_at(deadline.into(), work).await else {
             return;
         };
         let limit = self.server.lane.frame_max();
         let (outcome, body) = match result {
             Ok(body) if body.len() > limit => {
-                // Not declined: the handler did its work.
+                // `Declined` would be wrong, because the handler has run.
                 tracing::warn!(
                     lane = self.server.lane.as_str(),
                     bytes = body.len(),
@@ -260,7 +267,7 @@ impl CallSlot {
             id: self.id,
             outcome,
         };
-        // The place is kept until the answer is queued, so that answers are bounded like calls.
+        // The slot is held until the response is queued, which bounds the number of waiting responses.
         let _ = self.server.outbox.push(head, body).await;
     }
 }
@@ -271,12 +278,12 @@ impl Drop for CallSlot {
         if running
             .calls
             .get(&self.id)
-            .is_some_and(|call| call.run == self.run)
+            .is_some_and(|call| call.generation == self.generation)
             && let Some(call) = running.calls.remove(&self.id)
         {
             running.bytes -= call.bytes;
             drop(running);
-            self.server.gauge_off(1);
+            self.server.decrease_handling_gauge(1);
         }
     }
 }

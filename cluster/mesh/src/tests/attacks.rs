@@ -1,4 +1,4 @@
-//! Strangers, and members that break the rules.
+//! Tests with unauthenticated clients, and with members that violate the protocol.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -10,14 +10,14 @@ use orama_proto::frame::{Head, encode_head};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use super::hello::{Greeting, Hello};
+use super::hello::{ControlMessage, Hello};
 use super::transport::{Direction, Opened};
 use super::*;
 
-/// Somebody who knows the secret and then writes what it likes.
+/// A peer that knows the secret and can write arbitrary bytes.
 struct Member {
     lanes: Vec<(Lane, Stream)>,
-    /// Those on which the victim calls.
+    /// The streams on which the victim sends its requests.
     theirs: Vec<(Lane, Stream)>,
     /// Done when the connection has ended.
     ended: tokio::task::JoinHandle<()>,
@@ -28,7 +28,7 @@ async fn join(victim: &Node) -> Member {
     let secrets = ClusterSecrets::parse(SECRET).unwrap();
     let metrics = Metrics::register(&prometheus::Registry::new()).unwrap();
     let mut swarm = transport::build(&key.pair(), &secrets, &metrics).unwrap();
-    let address = addresses::of_socket(victim.socket());
+    let address = addresses::from_socket_addr(victim.socket());
     let dial = DialOpts::unknown_peer_id().address(address).build();
     swarm.dial(dial).unwrap();
     let mut streams = loop {
@@ -49,7 +49,7 @@ async fn join(victim: &Node) -> Member {
         match streams.recv().await.unwrap() {
             Opened::Stream(lane, Direction::Outbound, stream) => lanes.push((lane, stream)),
             Opened::Stream(lane, Direction::Inbound, stream) => theirs.push((lane, stream)),
-            Opened::Refused(lane) => panic!("{lane:?}"),
+            Opened::Rejected(lane) => panic!("{lane:?}"),
         }
     }
     Member {
@@ -70,8 +70,8 @@ impl Member {
         stream.flush().await.unwrap();
     }
 
-    async fn introduce(&mut self) {
-        let hello = Greeting::Hello(Hello {
+    async fn handshake(&mut self) {
+        let hello = ControlMessage::Hello(Hello {
             name: "member".into(),
             version: "1".into(),
             addresses: Vec::new(),
@@ -79,23 +79,23 @@ impl Member {
         });
         let frame = request(0, Service::Hello, &hello.encode().unwrap());
         self.write(Lane::Heartbeat, &frame).await;
-        let mut answer = [0; 8];
+        let mut response = [0; 8];
         self.lane(Lane::Heartbeat)
-            .read_exact(&mut answer)
+            .read_exact(&mut response)
             .await
             .unwrap();
-        assert_eq!(answer, [4, 0, 0, 0, 1, 1, 0, 0]);
+        assert_eq!(response, [4, 0, 0, 0, 1, 1, 0, 0]);
         // The victim's own hello is its first call on its lane.
         let theirs = self.theirs.iter_mut();
         let (_, heartbeat) = theirs
             .into_iter()
             .find(|(lane, _)| *lane == Lane::Heartbeat)
             .unwrap();
-        heartbeat.write_all(&answer).await.unwrap();
+        heartbeat.write_all(&response).await.unwrap();
         heartbeat.flush().await.unwrap();
     }
 
-    async fn until_cut(self) {
+    async fn until_disconnected(self) {
         timeout(TEST_TIMEOUT, self.ended).await.unwrap().unwrap();
     }
 }
@@ -113,10 +113,10 @@ fn request(id: u64, service: Service, body: &[u8]) -> Vec<u8> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn strangers_get_nothing() {
+async fn unauthenticated_connections_are_closed_without_data() {
     let (a, b) = pair().await;
     b.mesh.serve(Service::Invoke, echo());
-    let mut strangers = Vec::new();
+    let mut clients = Vec::new();
     for bytes in [
         &b"GET / HTTP/1.1\r\nHost: a\r\n\r\n"[..],
         &[0xff; 4096],
@@ -126,21 +126,21 @@ async fn strangers_get_nothing() {
     ] {
         let mut stream = TcpStream::connect(b.socket()).await.unwrap();
         stream.write_all(bytes).await.unwrap();
-        strangers.push(stream);
+        clients.push(stream);
     }
     // Far more than may be pending: the rest is closed at once.
     for _ in 0..200 {
-        strangers.push(TcpStream::connect(b.socket()).await.unwrap());
+        clients.push(TcpStream::connect(b.socket()).await.unwrap());
     }
     a.call(&b, Lane::Calls, "x").await.unwrap();
-    for mut stream in strangers {
-        let mut answer = Vec::new();
-        let read = timeout(TEST_TIMEOUT, stream.read_to_end(&mut answer)).await;
-        // Cut, with or without a reset; not a word beyond the negotiation.
+    for mut stream in clients {
+        let mut response = Vec::new();
+        let read = timeout(TEST_TIMEOUT, stream.read_to_end(&mut response)).await;
+        // The connection is closed or reset, and nothing is sent beyond protocol negotiation.
         let _ = read.expect("the connection is cut");
-        assert!(answer.len() < 200, "{} bytes", answer.len());
+        assert!(response.len() < 200, "{} bytes", response.len());
     }
-    // There is room again.
+    // New connections work again.
     let c = start().await;
     b.keep(&c);
     c.linked(&b).await;
@@ -148,7 +148,7 @@ async fn strangers_get_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_that_breaks_the_rules_is_cut() {
+async fn protocol_violation_closes_the_link() {
     let (a, b) = pair().await;
     b.mesh.serve(Service::Invoke, echo());
     let twice = [
@@ -156,7 +156,7 @@ async fn a_member_that_breaks_the_rules_is_cut() {
         request(7, Service::Invoke, b"x"),
     ]
     .concat();
-    let mut greeting = request(0, Service::Hello, &[1, 9, 9]);
+    let mut message = request(0, Service::Hello, &[1, 9, 9]);
     let attacks: [(&str, Lane, &[u8]); 8] = [
         ("frame_too_long", Lane::Calls, &[0xff; 4]),
         ("frame_too_long", Lane::Heartbeat, &[0, 0, 0xff, 0]),
@@ -165,19 +165,19 @@ async fn a_member_that_breaks_the_rules_is_cut() {
         ("frame_malformed", Lane::Calls, &[0, 0, 0, 0]),
         ("frame_unexpected", Lane::Calls, &[4, 0, 0, 0, 1, 1, 0, 0]),
         ("frame_unexpected", Lane::Calls, &twice),
-        ("greeting_malformed", Lane::Heartbeat, &mut greeting),
+        ("greeting_malformed", Lane::Heartbeat, &mut message),
     ];
-    // Its calls wait, so that the first with an id is still there when the second comes.
+    // Block the calls, so that the first request is still running when its duplicate arrives.
     let _gate = Gate::serve(&b.mesh);
     for (reason, lane, bytes) in attacks {
-        let before = b.mesh.shared.metrics.cuts(reason);
+        let before = b.mesh.shared.metrics.closed_links(reason);
         let mut member = join(&b).await;
         if reason != "greeting_malformed" {
-            member.introduce().await;
+            member.handshake().await;
         }
         member.write(lane, bytes).await;
-        member.until_cut().await;
-        b.counted(reason, |metrics| metrics.cuts(reason) == before + 1)
+        member.until_disconnected().await;
+        b.until_metrics(reason, |metrics| metrics.closed_links(reason) == before + 1)
             .await;
     }
     b.mesh.serve(Service::Invoke, echo());
@@ -185,25 +185,25 @@ async fn a_member_that_breaks_the_rules_is_cut() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_has_not_said_who_it_is_is_not_served() {
+async fn calls_before_the_hello_are_rejected() {
     let b = start().await;
     b.mesh.serve(Service::Invoke, echo());
     let mut member = join(&b).await;
     member
         .write(Lane::Calls, &request(1, Service::Invoke, b"x"))
         .await;
-    let mut answer = [0; 8];
-    let read = member.lane(Lane::Calls).read_exact(&mut answer);
+    let mut response = [0; 8];
+    let read = member.lane(Lane::Calls).read_exact(&mut response);
     timeout(TEST_TIMEOUT, read).await.unwrap().unwrap();
-    assert_eq!(answer, [4, 0, 0, 0, 1, 1, 1, 2]);
-    // And it goes when it does not say so in time.
-    member.until_cut().await;
-    b.counted("it", |metrics| metrics.cuts("not_introduced") == 1)
+    assert_eq!(response, [4, 0, 0, 0, 1, 1, 1, 2]);
+    // The link is closed when the handshake times out.
+    member.until_disconnected().await;
+    b.until_metrics("it", |metrics| metrics.closed_links("not_introduced") == 1)
         .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_that_does_not_read_is_bounded_and_cut() {
+async fn peer_that_stops_reading_is_throttled_and_disconnected() {
     let (a, b) = pair().await;
     let running = Arc::new(AtomicUsize::new(0));
     let most = Arc::new(AtomicUsize::new(0));
@@ -221,8 +221,8 @@ async fn a_member_that_does_not_read_is_bounded_and_cut() {
         })),
     );
     let mut member = join(&b).await;
-    member.introduce().await;
-    let from = b.mesh.shared.links.of(None);
+    member.handshake().await;
+    let from = b.mesh.shared.links.connections(None);
     let link = from.iter().find(|link| link.node != a.id).unwrap();
     let write = async {
         for id in 0..10_000 {
@@ -245,8 +245,8 @@ async fn a_member_that_does_not_read_is_bounded_and_cut() {
         () = write => timeout(TEST_TIMEOUT, link.ended()).await.unwrap(),
     };
     assert!(["stalled", "silent"].contains(&end.reason), "{end:?}");
-    let places = Lane::Heartbeat.in_flight_max() * 2;
-    assert!(most.load(Ordering::Relaxed) <= places, "{most:?}");
+    let slots = Lane::Heartbeat.in_flight_max() * 2;
+    assert!(most.load(Ordering::Relaxed) <= slots, "{most:?}");
     a.call(&b, Lane::Heartbeat, "x").await.unwrap();
     assert!(a.mesh.linked(b.id));
 }

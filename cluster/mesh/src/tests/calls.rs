@@ -1,4 +1,4 @@
-//! Calls: what arrives, in which order, and what a caller learns when nothing comes back.
+//! Tests of calls: delivery, ordering, cancellation and errors.
 
 use super::*;
 
@@ -47,7 +47,7 @@ async fn every_lane_carries_calls_both_ways() {
 async fn bulk_does_not_delay_heartbeats() {
     let (a, b) = pair().await;
     b.mesh.serve(Service::Invoke, echo());
-    // 32 MiB through bulk, as many chunks at a time as it takes.
+    // Send 32 MiB on the bulk lane at its full concurrency.
     let bulk = async {
         for _ in 0..8 {
             let chunks = (0..4).map(|_| a.call(&b, Lane::Bulk, vec![1; 1 << 20]));
@@ -68,7 +68,7 @@ async fn bulk_does_not_delay_heartbeats() {
             }
         }
     }
-    // Behind the bulk there would be a beat or two for each batch of chunks.
+    // If heartbeats queued behind bulk data, there would be only one or two per batch of chunks.
     assert!(beats > 32, "{beats} heartbeats while 32 MiB went both ways");
 }
 
@@ -100,7 +100,7 @@ async fn a_dropped_call_stops_its_handler() {
     {
         let call = a.call(&b, Lane::Calls, "x");
         tokio::select! {
-            _ = call => panic!("nobody lets it go"),
+            _ = call => panic!("the gate is closed"),
             event = gate.next() => assert_eq!(event, "began"),
         }
     }
@@ -121,7 +121,7 @@ async fn a_deadline_ends_call_and_handler() {
     assert!(Instant::now() >= deadline);
     assert_eq!(gate.next().await, "began");
     assert_eq!(gate.next().await, "dropped");
-    // One that is over before it begins is not sent.
+    // A call whose deadline has already passed is not sent.
     let past = Instant::now();
     let call = a
         .mesh
@@ -130,7 +130,7 @@ async fn a_deadline_ends_call_and_handler() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn more_calls_than_a_lane_takes_are_refused() {
+async fn calls_beyond_the_lane_limit_are_rejected_as_busy() {
     let (a, b) = pair().await;
     let gate = Gate::serve(&b.mesh);
     let (most, more) = (Lane::Bulk.in_flight_max(), 3);
@@ -148,17 +148,17 @@ async fn more_calls_than_a_lane_takes_are_refused() {
     let (results, ()) = tokio::join!(calls, release);
     let taken = results.iter().filter(|result| result.is_ok()).count();
     assert_eq!(taken, most);
-    for refused in results.into_iter().filter_map(Result::err) {
-        assert_eq!(refused, CallError::Busy(b.id));
+    for rejected in results.into_iter().filter_map(Result::err) {
+        assert_eq!(rejected, CallError::Busy(b.id));
     }
-    // The places are free again.
+    // The slots are free again.
     let again = a.call(&b, Lane::Bulk, "x");
     let release = async { gate.go.notify_one() };
     assert!(tokio::join!(again, release).0.is_ok());
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_refusal_is_told_and_what_nobody_serves_is_busy() {
+async fn missing_handler_returns_busy_and_declined_call_returns_its_reason() {
     let (a, b) = pair().await;
     let busy = Err(CallError::Busy(b.id));
     assert_eq!(a.call(&b, Lane::Calls, "x").await, busy);
@@ -172,7 +172,7 @@ async fn a_refusal_is_told_and_what_nobody_serves_is_busy() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_handler_that_panics_takes_only_its_call_along() {
+async fn handler_panic_fails_only_its_own_call() {
     let (a, b) = pair().await;
     b.mesh.serve(
         Service::Invoke,
@@ -192,7 +192,7 @@ async fn a_handler_that_panics_takes_only_its_call_along() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_written_is_lost_and_what_was_not_is_not_sent() {
+async fn disconnect_errors_distinguish_sent_from_unsent_requests() {
     let (a, b) = pair().await;
     let gate = Gate::serve(&b.mesh);
     let call = a.call(&b, Lane::Calls, "x");
@@ -209,7 +209,7 @@ async fn what_was_written_is_lost_and_what_was_not_is_not_sent() {
     let unsent = a.call(&b, Lane::Calls, "x").await.unwrap_err();
     assert_eq!(unsent, CallError::NotSent(b.id));
     assert!(!unsent.maybe_handled());
-    // One's own shutdown ends calls the same way.
+    // A shutdown of the caller has the same effect.
     let c = start().await;
     let gate = Gate::serve(&c.mesh);
     a.keep(&c);

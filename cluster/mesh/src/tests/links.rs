@@ -1,4 +1,4 @@
-//! Links: who is let in, how they come back, which one is used.
+//! Tests of admission, reconnection and duplicate links.
 
 use super::*;
 use orama_proto::ClusterId;
@@ -7,11 +7,11 @@ const OLD: &str = "the secret of yesterday";
 const NEW: &str = "the secret of tomorrow";
 
 async fn find(from: &Node, to: &Node) -> Result<Peer, String> {
-    from.mesh.find(to.socket(), soon()).await
+    from.mesh.find(to.socket(), test_deadline()).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_shares_a_secret_is_let_in() {
+async fn nodes_that_share_any_secret_connect() {
     let both = [format!("{OLD},{NEW}"), format!("{NEW},{OLD}")];
     let old = [OLD, &both[0], &both[1]];
     let new = [NEW, &both[0], &both[1]];
@@ -31,14 +31,16 @@ async fn who_shares_a_secret_is_let_in() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_wrong_secret_is_refused_on_both_sides() {
+async fn wrong_secret_fails_admission_on_both_sides() {
     let (a, b) = (start_with(OLD).await, start_with(NEW).await);
     let error = find(&a, &b).await.unwrap_err();
     assert!(error.contains("secret"), "{error}");
     assert!(!error.contains(OLD) && !error.contains(NEW), "{error}");
-    a.counted("the refusal", |metrics| metrics.admissions("refused") == 1)
-        .await;
-    b.counted("the secret", |metrics| {
+    a.until_metrics("the rejection", |metrics| {
+        metrics.admissions("refused") == 1
+    })
+    .await;
+    b.until_metrics("the secret", |metrics| {
         metrics.admissions("wrong_secret") == 1
     })
     .await;
@@ -46,9 +48,9 @@ async fn a_wrong_secret_is_refused_on_both_sides() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_does_not_find_oneself() {
+async fn node_does_not_connect_to_its_own_identity() {
     let a = start().await;
-    let error = a.mesh.find(a.socket(), soon()).await.unwrap_err();
+    let error = a.mesh.find(a.socket(), test_deadline()).await.unwrap_err();
     assert!(error.contains("this node itself"), "{error}");
     // A copy of the data directory elsewhere is no peer either.
     let copy = start_as(a.key.clone(), SECRET, "/ip4/127.0.0.1/tcp/0").await;
@@ -58,14 +60,14 @@ async fn one_does_not_find_oneself() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nobody_there_is_said_at_once() {
+async fn find_reports_closed_ports_and_timeouts() {
     let a = start().await;
     let b = start().await;
     let socket = b.socket();
     b.mesh.shutdown().await;
-    let error = a.mesh.find(socket, soon()).await.unwrap_err();
+    let error = a.mesh.find(socket, test_deadline()).await.unwrap_err();
     assert!(error.contains("refused"), "{error}");
-    // Somebody who accepts and says nothing.
+    // A listener that accepts connections but never responds.
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let deadline = Instant::now() + Duration::from_millis(300);
     let error = a
@@ -77,24 +79,24 @@ async fn nobody_there_is_said_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn clusters_do_not_talk_even_with_the_same_secret() {
+async fn different_clusters_disconnect_despite_a_shared_secret() {
     let (a, b) = pair().await;
     a.mesh.set_cluster_id(ClusterId(1));
-    b.until("the cluster is told", |mesh| {
+    b.until("the cluster id arrives", |mesh| {
         mesh.peers()
             .iter()
             .any(|peer| peer.cluster == Some(ClusterId(1)))
     })
     .await;
-    // One without a cluster may stay; it is going to join.
+    // A node without a cluster stays connected, because it is about to join.
     assert!(a.mesh.linked(b.id));
     b.mesh.set_cluster_id(ClusterId(2));
     a.unlinked(&b).await;
     b.unlinked(&a).await;
     let error = find(&b, &a).await.unwrap_err();
     assert!(error.contains("another cluster"), "{error}");
-    b.counted("the other cluster", |metrics| {
-        metrics.cuts("foreign") + metrics.cuts("refused") > 0
+    b.until_metrics("the other cluster", |metrics| {
+        metrics.closed_links("foreign") + metrics.closed_links("refused") > 0
     })
     .await;
     let c = start().await;
@@ -104,7 +106,7 @@ async fn clusters_do_not_talk_even_with_the_same_secret() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_comes_back_elsewhere_is_linked_again() {
+async fn node_reconnects_after_restarting_at_a_new_address() {
     let (a, b) = (start().await, start().await);
     a.keep(&b);
     b.keep(&a);
@@ -116,12 +118,12 @@ async fn a_node_that_comes_back_elsewhere_is_linked_again() {
     let b = start_as(b.key, SECRET, "/ip4/127.0.0.1/tcp/0").await;
     assert_ne!(b.socket(), old);
     b.mesh.serve(Service::Invoke, echo());
-    // It knows where others are; others learn from it where it is.
+    // The restarted node dials its peer, which learns the new address from the hello.
     b.keep(&a);
     a.linked(&b).await;
     assert_eq!(a.mesh.peers()[0].addresses, b.mesh.addresses());
     a.call(&b, Lane::Calls, "x").await.unwrap();
-    // And at its old place nobody answers: when it stops once more, its new one is known.
+    // After another restart, the peer redials the learned address.
     let listen = b.mesh.addresses()[0].clone();
     b.mesh.shutdown().await;
     a.unlinked(&b).await;
@@ -135,14 +137,14 @@ async fn a_forgotten_node_is_not_dialled() {
     a.mesh.forget(b.id);
     a.unlinked(&b).await;
     b.unlinked(&a).await;
-    // It may come by itself.
+    // A forgotten node may still dial in.
     b.keep(&a);
     a.linked(&b).await;
-    assert!(a.mesh.shared.kept.lock().is_empty());
+    assert!(a.mesh.shared.rediallers.lock().is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_name_leads_to_a_node() {
+async fn node_can_be_dialled_by_host_name() {
     let (a, b) = (start().await, start().await);
     let named = format!("/dns4/localhost/tcp/{}", b.socket().port());
     a.mesh.keep(b.id, &[named]);
@@ -150,7 +152,7 @@ async fn a_name_leads_to_a_node() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_several_links_one_stays_and_no_call_is_lost() {
+async fn duplicate_links_are_closed_without_losing_calls() {
     let (a, b) = (start().await, start().await);
     let gate = Gate::serve(&b.mesh);
     a.keep(&b);
@@ -160,12 +162,12 @@ async fn of_several_links_one_stays_and_no_call_is_lost() {
     let call = a.call(&b, Lane::Calls, "x");
     let more = async {
         assert_eq!(gate.next().await, "began");
-        // Dialled without asking, as when both sides dial at once.
+        // Create duplicate links, as when both sides dial at once.
         for (from, to) in [(&b, &a), (&a, &b)] {
-            let address = addresses::of_socket(to.socket());
+            let address = addresses::from_socket_addr(to.socket());
             let dialled = redial::dial(&from.mesh.shared, address, Some(to.id)).await;
             match dialled.unwrap() {
-                transport::Dialled::Link(link) => link.introduced().await.unwrap(),
+                transport::Dialled::Link(link) => link.established().await.unwrap(),
                 _ => panic!("a new link"),
             }
         }
@@ -180,8 +182,8 @@ async fn of_several_links_one_stays_and_no_call_is_lost() {
         })
         .await
         .unwrap();
-        // Unused ones end; the one with the call stays as long as the call.
-        let few = |node: &Node| node.mesh.shared.links.of(None).len() <= 2;
+        // Idle duplicates are closed, but a link stays open while it has a call.
+        let few = |node: &Node| node.mesh.shared.links.connections(None).len() <= 2;
         timeout(TEST_TIMEOUT, async {
             while !few(&a) || !few(&b) {
                 tokio::time::sleep(Duration::from_millis(20)).await;
@@ -191,7 +193,7 @@ async fn of_several_links_one_stays_and_no_call_is_lost() {
         .unwrap();
         assert!(!first.has_ended());
         gate.go.notify_one();
-        let alone = |node: &Node| node.mesh.shared.links.of(None).len() == 1;
+        let alone = |node: &Node| node.mesh.shared.links.connections(None).len() == 1;
         timeout(TEST_TIMEOUT, async {
             while !alone(&a) || !alone(&b) {
                 tokio::time::sleep(Duration::from_millis(20)).await;
@@ -200,8 +202,8 @@ async fn of_several_links_one_stays_and_no_call_is_lost() {
         .await
         .unwrap();
     };
-    let (answer, ()) = tokio::join!(call, more);
-    assert_eq!(answer.unwrap(), "x");
+    let (response, ()) = tokio::join!(call, more);
+    assert_eq!(response.unwrap(), "x");
     assert!(a.mesh.linked(b.id) && b.mesh.linked(a.id));
     assert!(first.has_ended());
 }

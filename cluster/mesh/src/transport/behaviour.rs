@@ -1,9 +1,7 @@
 //! The protocols of a connection: calls on a stream per lane and direction, and gossip.
 //!
-//! Each side opens its four outbound streams as soon as the connection is
-//! admitted and accepts one inbound stream per lane; everything else is
-//! refused. Streams are handed to the task of their very connection, so that
-//! two connections to one peer are never mixed up.
+//! After admission, each side opens four outbound streams and accepts one inbound stream per lane. Further streams are
+//! rejected. Each stream goes to its own connection's task, so two connections to one peer are never mixed up.
 
 use std::collections::HashMap;
 use std::convert::Infallible;
@@ -27,18 +25,18 @@ use tokio::sync::mpsc;
 use crate::Lane;
 use crate::addresses::ip_of;
 
-/// Inbound connections that are not admitted yet: in all, and from one address.
+/// Limits of inbound connections that await admission: in total, and per IP address.
 const PENDING_MAX: usize = 128;
 const PENDING_PER_ADDRESS: usize = 32;
-/// Admitted connections. Far above the largest cluster; a bound all the same.
+/// The limit of admitted connections, far above the needs of the largest cluster.
 const CONNECTIONS_MAX: usize = 1024;
 
 /// Who opened a stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Direction {
-    /// The peer: it calls us on it.
+    /// The peer opened it for its calls.
     Inbound,
-    /// We: for calling the peer.
+    /// This node opened it for its calls.
     Outbound,
 }
 
@@ -47,7 +45,7 @@ pub enum Direction {
 pub enum Opened {
     Stream(Lane, Direction, Stream),
     /// The peer does not have this lane.
-    Refused(Lane),
+    Rejected(Lane),
 }
 
 fn protocol(lane: Lane) -> StreamProtocol {
@@ -70,39 +68,39 @@ pub struct MeshBehaviour {
 pub struct Lanes {
     pending: HashMap<ConnectionId, Option<IpAddr>>,
     /// Streams of connections that the swarm has not reported yet.
-    fresh: HashMap<ConnectionId, mpsc::Receiver<Opened>>,
+    unclaimed: HashMap<ConnectionId, mpsc::Receiver<Opened>>,
     connections: usize,
 }
 
 #[derive(Debug, thiserror::Error)]
 #[error("too many connections")]
-struct TooMany;
+struct TooManyConnections;
 
 impl Lanes {
     pub(super) fn new() -> Self {
         Self {
             pending: HashMap::new(),
-            fresh: HashMap::new(),
+            unclaimed: HashMap::new(),
             connections: 0,
         }
     }
 
     /// The streams of a connection that was established just now.
     pub fn streams(&mut self, connection: ConnectionId) -> Option<mpsc::Receiver<Opened>> {
-        self.fresh.remove(&connection)
+        self.unclaimed.remove(&connection)
     }
 
     fn handler(&mut self, connection: ConnectionId) -> Result<Opener, ConnectionDenied> {
         self.pending.remove(&connection);
         if self.connections >= CONNECTIONS_MAX {
-            return Err(ConnectionDenied::new(TooMany));
+            return Err(ConnectionDenied::new(TooManyConnections));
         }
-        // Each lane once per direction; what is more is refused, not queued.
+        // One stream per lane and direction. Further streams are rejected, not queued.
         let (opened, streams) = mpsc::channel(2 * Lane::ALL.len());
-        self.fresh.insert(connection, streams);
+        self.unclaimed.insert(connection, streams);
         Ok(Opener {
             opened,
-            asked: 0,
+            requested: 0,
             accepted: [false; 4],
         })
     }
@@ -121,7 +119,7 @@ impl NetworkBehaviour for Lanes {
         let from = ip_of(remote);
         let same = self.pending.values().filter(|other| **other == from);
         if self.pending.len() >= PENDING_MAX || same.count() >= PENDING_PER_ADDRESS {
-            return Err(ConnectionDenied::new(TooMany));
+            return Err(ConnectionDenied::new(TooManyConnections));
         }
         self.pending.insert(connection, from);
         Ok(())
@@ -153,14 +151,14 @@ impl NetworkBehaviour for Lanes {
             FromSwarm::ConnectionEstablished(_) => self.connections += 1,
             FromSwarm::ConnectionClosed(closed) => {
                 self.connections = self.connections.saturating_sub(1);
-                self.fresh.remove(&closed.connection_id);
+                self.unclaimed.remove(&closed.connection_id);
             }
             FromSwarm::ListenFailure(failure) => {
                 self.pending.remove(&failure.connection_id);
-                self.fresh.remove(&failure.connection_id);
+                self.unclaimed.remove(&failure.connection_id);
             }
             FromSwarm::DialFailure(failure) => {
-                self.fresh.remove(&failure.connection_id);
+                self.unclaimed.remove(&failure.connection_id);
             }
             _ => {}
         }
@@ -183,7 +181,7 @@ impl NetworkBehaviour for Lanes {
 /// Opens and accepts the lanes of one connection.
 pub struct Opener {
     opened: mpsc::Sender<Opened>,
-    asked: usize,
+    requested: usize,
     accepted: [bool; 4],
 }
 
@@ -203,10 +201,10 @@ impl ConnectionHandler for Opener {
         &mut self,
         _: &mut Context<'_>,
     ) -> Poll<ConnectionHandlerEvent<Negotiate, Lane, Infallible>> {
-        let Some(lane) = Lane::ALL.get(self.asked) else {
+        let Some(lane) = Lane::ALL.get(self.requested) else {
             return Poll::Pending;
         };
-        self.asked += 1;
+        self.requested += 1;
         Poll::Ready(ConnectionHandlerEvent::OutboundSubstreamRequest {
             protocol: SubstreamProtocol::new(Negotiate(vec![*lane]), *lane),
         })
@@ -233,16 +231,16 @@ impl ConnectionHandler for Opener {
                 ..
             }) => Opened::Stream(lane, Direction::Outbound, stream),
             ConnectionEvent::DialUpgradeError(DialUpgradeError { info, .. }) => {
-                Opened::Refused(info)
+                Opened::Rejected(info)
             }
             _ => return,
         };
-        // There is room for every lane once per direction; a closed one means the link has ended.
+        // The channel has capacity for every stream, so this fails only if the link has closed.
         let _ = self.opened.try_send(opened);
     }
 }
 
-/// Agrees on a lane.
+/// Negotiates the lane of a new stream.
 #[derive(Debug, Clone)]
 pub struct Negotiate(Vec<Lane>);
 

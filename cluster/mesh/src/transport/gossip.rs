@@ -12,11 +12,11 @@ use libp2p::gossipsub::{
 
 use crate::gossip::ID_BYTES;
 
-/// Frames that may wait for one peer: 4 MiB of full ones.
+/// The capacity of each peer's send queue, about 4 MiB of full frames.
 const QUEUE_FRAMES: usize = 64;
-/// How long a frame's id is remembered. One that comes later still is seen again.
+/// How long duplicates are suppressed. A later duplicate is delivered again.
 const DUPLICATE_CACHE_TIME: Duration = Duration::from_secs(10);
-/// The first round of upkeep of the topics' meshes.
+/// The delay before gossipsub first maintains the topic meshes.
 const FIRST_HEARTBEAT_DELAY: Duration = Duration::from_secs(1);
 
 /// Gossip with the settings that lost nothing at 20,000 frames a second.
@@ -28,7 +28,7 @@ pub(super) fn behaviour() -> Result<Behaviour, String> {
             MessageId::from(&message.data[..end])
         })
         .flood_publish(false)
-        // Nothing is offered a second time: missing frames are asked of their publisher.
+        // Disable gossipsub's retransmission, because subscribers request missing frames from the publisher.
         .history_length(0)
         .history_gossip(0)
         .duplicate_cache_time(DUPLICATE_CACHE_TIME)

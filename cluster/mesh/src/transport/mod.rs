@@ -17,7 +17,7 @@ use libp2p::{PeerId, Swarm, noise, tcp, yamux};
 use behaviour::Lanes;
 pub(super) use behaviour::{Direction, MeshBehaviour, Opened};
 pub(super) use swarm::{Command, Dialled, Driver};
-use watchdog::Watched;
+use watchdog::IdleTimeout;
 
 use super::admission::Admission;
 use super::metrics::Metrics;
@@ -25,12 +25,12 @@ use super::secrets::ClusterSecrets;
 
 /// How long a new connection may take until it is admitted and Yamux runs.
 pub(super) const ADMISSION_TIMEOUT: Duration = Duration::from_secs(5);
-/// Streams a peer may open: its four lanes, its gossip, and some that are being refused.
+/// The stream limit per connection: the lanes, gossip, and headroom for streams that are being rejected.
 const STREAMS_MAX: usize = 16;
-/// Lanes keep a connection; one that has none for this long is of no use.
+/// A connection without lanes is closed after this time.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The swarm, not yet listening.
+/// Builds the swarm, which is not yet listening.
 pub(super) fn build(
     pair: &Keypair,
     secrets: &ClusterSecrets,
@@ -62,7 +62,7 @@ fn boxed(
     muxer.set_max_num_streams(STREAMS_MAX);
     Ok(
         tcp::tokio::Transport::new(tcp::Config::default().nodelay(true))
-            .map(|socket, _| Watched::new(socket))
+            .map(|socket, _| IdleTimeout::new(socket))
             .upgrade(Version::V1)
             .authenticate(admission)
             .multiplex(muxer)
@@ -71,7 +71,7 @@ fn boxed(
     )
 }
 
-/// The innermost text of an error that libraries have wrapped.
+/// The message of an error's root cause.
 pub(super) fn cause(error: &(dyn std::error::Error + 'static)) -> String {
     let mut at = error;
     loop {

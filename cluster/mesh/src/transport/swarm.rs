@@ -20,29 +20,29 @@ use tokio::time::timeout;
 use super::behaviour::{MeshBehaviour, MeshBehaviourEvent};
 use super::cause;
 use crate::addresses::ip_of;
-use crate::gossip::{self, GossipWork, Heard};
+use crate::gossip::{self, GossipChannels, Heard};
 use crate::key::node_of;
-use crate::link::{End, Link};
+use crate::link::{CloseReason, Link};
 use crate::shared::Shared;
 use crate::{MeshError, link_task};
 use orama_proto::NodeId;
 
-/// An address is bound within this time or never.
+/// The timeout for binding the listen addresses.
 const BIND_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long to wait for further addresses after the first one of each listener.
 const MORE_ADDRESSES_TIMEOUT: Duration = Duration::from_millis(50);
 /// How long connections may take to close.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
-/// Connections of one node, dead ones that nobody noticed yet included. Beyond it the oldest goes.
+/// The limit of connections per node, including undetected dead connections. Beyond it, the oldest is closed.
 const LINKS_PER_NODE: usize = 6;
 
 /// A command for the swarm's task.
 pub enum Command {
-    /// Connects to an address. `expected` is who should be there.
+    /// Connects to an address. `expected` is the node that should be there.
     Dial {
         address: Multiaddr,
         expected: Option<NodeId>,
-        answer: oneshot::Sender<Result<Dialled, String>>,
+        response: oneshot::Sender<Result<Dialled, String>>,
     },
     Close(ConnectionId),
     /// Closes everything; the task ends.
@@ -51,24 +51,24 @@ pub enum Command {
 
 /// The result of a dial.
 pub enum Dialled {
-    /// A new connection, admitted; it introduces itself next.
+    /// A new connection that has passed admission. The hello exchange follows.
     Link(Arc<Link>),
-    /// Somebody to whom there is a link already. The new connection was closed.
+    /// The node was already connected, so the new connection was closed.
     Linked(NodeId),
     /// The address is this node's own.
     Itself,
 }
 
-type Waiting = (Option<NodeId>, oneshot::Sender<Result<Dialled, String>>);
+type PendingDial = (Option<NodeId>, oneshot::Sender<Result<Dialled, String>>);
 
 /// The task that owns and polls the swarm.
 pub struct Driver {
     swarm: Swarm<MeshBehaviour>,
     shared: Arc<Shared>,
     commands: mpsc::Receiver<Command>,
-    gossip: GossipWork,
-    dials: HashMap<ConnectionId, Waiting>,
-    quiet: LogLimiter<Option<IpAddr>>,
+    gossip: GossipChannels,
+    dials: HashMap<ConnectionId, PendingDial>,
+    log_limiter: LogLimiter<Option<IpAddr>>,
 }
 
 impl Driver {
@@ -76,7 +76,7 @@ impl Driver {
         swarm: Swarm<MeshBehaviour>,
         shared: Arc<Shared>,
         commands: mpsc::Receiver<Command>,
-        gossip: GossipWork,
+        gossip: GossipChannels,
     ) -> Self {
         Self {
             swarm,
@@ -84,7 +84,7 @@ impl Driver {
             commands,
             gossip,
             dials: HashMap::new(),
-            quiet: LogLimiter::every(crate::LOG_INTERVAL),
+            log_limiter: LogLimiter::every(crate::LOG_INTERVAL),
         }
     }
 
@@ -95,7 +95,7 @@ impl Driver {
             let id = self
                 .swarm
                 .listen_on(address.clone())
-                .map_err(|e| refused(address, &cause(&e)))?;
+                .map_err(|e| address_error(address, &cause(&e)))?;
             unbound.insert(id, address);
         }
         let bound = timeout(BIND_TIMEOUT, async {
@@ -111,7 +111,7 @@ impl Driver {
                                 Err(e) => cause(&e),
                                 Ok(()) => "the listener closed".to_owned(),
                             };
-                            return Err(refused(address, &why));
+                            return Err(address_error(address, &why));
                         }
                     }
                     event => {
@@ -141,14 +141,14 @@ impl Driver {
         Ok(())
     }
 
-    /// Runs until it is shut down or the mesh's last handle is gone.
+    /// Runs until shutdown, or until the mesh's last handle is dropped.
     pub async fn run(mut self) {
         let done = loop {
             tokio::select! {
                 event = self.swarm.select_next_some() => self.on_event(event),
                 command = self.commands.recv() => match command {
-                    Some(Command::Dial { address, expected, answer }) => {
-                        self.dial(address, expected, answer);
+                    Some(Command::Dial { address, expected, response }) => {
+                        self.dial(address, expected, response);
                     }
                     Some(Command::Close(connection)) => {
                         self.swarm.close_connection(connection);
@@ -157,7 +157,7 @@ impl Driver {
                     None => break None,
                 },
                 Some(command) = self.gossip.commands.recv() => {
-                    gossip::obey(&mut self.swarm.behaviour_mut().gossip, command);
+                    gossip::execute(&mut self.swarm.behaviour_mut().gossip, command);
                 }
             }
         };
@@ -182,9 +182,9 @@ impl Driver {
         &mut self,
         address: Multiaddr,
         expected: Option<NodeId>,
-        answer: oneshot::Sender<Result<Dialled, String>>,
+        response: oneshot::Sender<Result<Dialled, String>>,
     ) {
-        // A port of its own: with the listener's, two nodes that dial each other at once would collide.
+        // Use a new source port. With the listener's port, simultaneous dials between two nodes would collide.
         let opts = DialOpts::unknown_peer_id()
             .address(address)
             .allocate_new_port()
@@ -192,14 +192,14 @@ impl Driver {
         let connection = opts.connection_id();
         match self.swarm.dial(opts) {
             Ok(()) => {
-                self.dials.insert(connection, (expected, answer));
+                self.dials.insert(connection, (expected, response));
             }
             // The swarm leaves out addresses that it listens on itself.
             Err(DialError::NoAddresses) => {
-                let _ = answer.send(Ok(Dialled::Itself));
+                let _ = response.send(Ok(Dialled::Itself));
             }
             Err(error) => {
-                let _ = answer.send(Err(self.dial_failed(&error)));
+                let _ = response.send(Err(self.dial_failed(&error)));
             }
         }
     }
@@ -211,8 +211,8 @@ impl Driver {
                 message,
                 ..
             })) => {
-                // Without room it is lost, and asked for later.
-                let _ = self.gossip.heard.try_send(Heard {
+                // If the queue is full, the frame is dropped and requested again later.
+                let _ = self.gossip.received.try_send(Heard {
                     from: node_of(&propagation_source),
                     frame: message.data.into(),
                 });
@@ -230,8 +230,8 @@ impl Driver {
             } => {
                 if let Some(link) = self.shared.links.by_connection(connection_id) {
                     link.end(match why {
-                        Some(error) => End::broken(cause(&error)),
-                        None => End::closed(),
+                        Some(error) => CloseReason::broken(cause(&error)),
+                        None => CloseReason::closed(),
                     });
                 }
             }
@@ -240,10 +240,10 @@ impl Driver {
                 error,
                 ..
             } => {
-                let Some((_, answer)) = self.dials.remove(&connection_id) else {
+                let Some((_, response)) = self.dials.remove(&connection_id) else {
                     return;
                 };
-                let _ = answer.send(match error {
+                let _ = response.send(match error {
                     DialError::LocalPeerId { .. } | DialError::NoAddresses => Ok(Dialled::Itself),
                     error => Err(self.dial_failed(&error)),
                 });
@@ -252,7 +252,7 @@ impl Driver {
                 send_back_addr,
                 error,
                 ..
-            } => self.refused_inbound(&send_back_addr, &error),
+            } => self.on_inbound_failure(&send_back_addr, &error),
             SwarmEvent::NewListenAddr { address, .. } => self.shared.listening(address),
             SwarmEvent::ExpiredListenAddr { address, .. } => self.shared.not_listening(&address),
             SwarmEvent::ListenerClosed {
@@ -263,7 +263,7 @@ impl Driver {
                     self.shared.not_listening(&address);
                 }
             }
-            SwarmEvent::ListenerError { error, .. } if self.quiet.due_for(None).is_some() => {
+            SwarmEvent::ListenerError { error, .. } if self.log_limiter.due_for(None).is_some() => {
                 tracing::warn!(%error, "a connection could not be accepted");
             }
             _ => {}
@@ -280,23 +280,23 @@ impl Driver {
             return;
         };
         if node == self.shared.id {
-            // Another program with this node's key, or half the id's bits were guessed.
+            // Either another process has this node's key, or the node ids collide.
             tracing::warn!(address = %endpoint.get_remote_address(), "rejected a peer that has this node's identity");
             self.swarm.close_connection(connection);
-            if let Some((_, answer)) = dial {
-                let _ = answer.send(Ok(Dialled::Itself));
+            if let Some((_, response)) = dial {
+                let _ = response.send(Ok(Dialled::Itself));
             }
             return;
         }
         let dialled = dial.is_some();
-        if let Some((expected, answer)) = &dial {
-            // Whoever asked for it is gone, or it is no news: the address of a
-            // node that moved may be another's now.
+        if let Some((expected, response)) = &dial {
+            // Close the connection if the caller has given up, or if it reached a different node that is already
+            // connected. An address can pass from one node to another.
             let surplus = *expected != Some(node) && links.is_linked(node);
-            if answer.is_closed() || surplus {
+            if response.is_closed() || surplus {
                 self.swarm.close_connection(connection);
-                if let Some((_, answer)) = dial {
-                    let _ = answer.send(Ok(Dialled::Linked(node)));
+                if let Some((_, response)) = dial {
+                    let _ = response.send(Ok(Dialled::Linked(node)));
                 }
                 return;
             }
@@ -309,7 +309,7 @@ impl Driver {
             &self.shared.metrics,
         );
         for old in links.insert(Arc::clone(&link), LINKS_PER_NODE) {
-            old.end(End::surplus());
+            old.end(CloseReason::surplus());
         }
         tokio::spawn(link_task::run(
             Arc::clone(&link),
@@ -319,8 +319,8 @@ impl Driver {
         if dialled {
             self.shared.metrics.dial("connected");
         }
-        if let Some((_, answer)) = dial {
-            let _ = answer.send(Ok(Dialled::Link(link)));
+        if let Some((_, response)) = dial {
+            let _ = response.send(Ok(Dialled::Link(link)));
         }
     }
 
@@ -335,7 +335,7 @@ impl Driver {
         }
     }
 
-    fn refused_inbound(&self, from: &Multiaddr, error: &ListenError) {
+    fn on_inbound_failure(&self, from: &Multiaddr, error: &ListenError) {
         if matches!(error, ListenError::Aborted) {
             return;
         }
@@ -343,15 +343,15 @@ impl Driver {
             ListenError::Transport(error) => cause(error),
             other => cause(other),
         };
-        self.shared.metrics.refused();
-        // Ports change with every try; the machine does not.
-        if let Some(suppressed) = self.quiet.due_for(ip_of(from)) {
+        self.shared.metrics.rejected();
+        // Limit log lines by IP address, because the port changes with every attempt.
+        if let Some(suppressed) = self.log_limiter.due_for(ip_of(from)) {
             tracing::warn!(address = %from, %reason, suppressed, "a connection to the mesh was not admitted");
         }
     }
 }
 
-fn refused(address: &Multiaddr, problem: &str) -> MeshError {
+fn address_error(address: &Multiaddr, problem: &str) -> MeshError {
     MeshError::Address {
         address: address.to_string(),
         problem: problem.to_owned(),

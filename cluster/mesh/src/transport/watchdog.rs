@@ -12,17 +12,17 @@ use std::time::Duration;
 use futures::{AsyncRead, AsyncWrite};
 use tokio::time::{Instant, Sleep};
 
-/// Far beyond the silence after which a link is given up.
+/// Much longer than the silence after which a link is closed.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(15);
 
-pub(super) struct Watched<S> {
+pub(super) struct IdleTimeout<S> {
     socket: S,
     silence: Duration,
     read_at: Instant,
     timer: Pin<Box<Sleep>>,
 }
 
-impl<S> Watched<S> {
+impl<S> IdleTimeout<S> {
     pub(super) fn new(socket: S) -> Self {
         Self::with(socket, SILENCE_TIMEOUT)
     }
@@ -37,8 +37,7 @@ impl<S> Watched<S> {
         }
     }
 
-    /// Called when the socket makes no progress. The timer is moved only when
-    /// it fires, so that a busy socket pays for it once in a while.
+    /// Fails if the socket has been idle for too long. The timer is reset only when it fires, which keeps reads cheap.
     fn check<T>(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<T>> {
         while self.timer.as_mut().poll(cx).is_ready() {
             let until = self.read_at + self.silence;
@@ -54,7 +53,7 @@ impl<S> Watched<S> {
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Watched<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for IdleTimeout<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -70,7 +69,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Watched<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Watched<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for IdleTimeout<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -115,7 +114,7 @@ mod tests {
 
     use super::*;
 
-    /// A pipe in the shape the transport has.
+    /// Adapts a tokio pipe to the transport's I/O traits.
     struct Pipe(tokio::io::DuplexStream);
 
     impl AsyncRead for Pipe {
@@ -147,13 +146,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn silence_ends_reads_and_writes() {
+    async fn idle_timeout_fails_reads_and_writes() {
         let silence = Duration::from_millis(400);
         let (near, mut far) = tokio::io::duplex(8);
-        let mut near = Watched::with(Pipe(near), silence);
+        let mut near = IdleTimeout::with(Pipe(near), silence);
         let start = Instant::now();
         let mut byte = [0];
-        // What is heard now and then keeps it alive, longer than one silence.
+        // Occasional reads keep the socket alive for longer than one timeout.
         for _ in 0..8 {
             tokio::time::sleep(silence / 4).await;
             far.write_all(&[1]).await.unwrap();
@@ -162,7 +161,7 @@ mod tests {
         let error = near.read_exact(&mut byte).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
         assert!(start.elapsed() >= 3 * silence);
-        // Nobody reads: the pipe is full, and the write does not wait for ever either.
+        // A write to the full pipe times out too.
         let error = near.write_all(&[0; 64]).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
     }

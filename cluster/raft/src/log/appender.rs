@@ -1,7 +1,7 @@
-//! The writing side: one batch, one frame, one write, one sync.
+//! The write side of the log. Each batch becomes one frame, with one write and one fsync.
 //!
-//! After the first failure nothing is written any more (see `writer.rs`): what
-//! the file holds beyond the last acknowledged frame is not known.
+//! Writing stops after the first failure (see `writer.rs`), because the file's contents after the last acknowledged
+//! frame are then unknown.
 
 use std::io;
 use std::sync::Arc;
@@ -16,22 +16,22 @@ use super::files::{Files, SegmentFile};
 use super::frame::{self, FramePosition, SECTOR};
 use super::index::{Index, RecordLocation};
 use super::record::{self, Tag};
-use super::scan::{self, Found};
+use super::scan::{self, ScanResult};
 use super::segment::{Head, RESERVE, Sizes};
 use crate::fault::StorageFault;
 
-type Made = io::Result<(Arc<dyn SegmentFile>, u64)>;
+type CreatedSegment = io::Result<(Arc<dyn SegmentFile>, u64)>;
 
-/// The segment after this one.
-enum Next {
+/// The preallocation state of the next segment.
+enum NextSegment {
     Missing,
-    Making(JoinHandle<Made>),
+    Creating(JoinHandle<CreatedSegment>),
     Ready(Arc<dyn SegmentFile>, u64),
-    /// It could not be made ahead; it is tried again when it is needed.
+    /// Preallocation failed, and is retried when the segment is needed.
     Failed,
 }
 
-/// The end of the log, and what is needed to go on from there.
+/// Appends frames at the end of the log.
 pub(super) struct Appender {
     files: Arc<dyn Files>,
     sizes: Sizes,
@@ -44,19 +44,19 @@ pub(super) struct Appender {
     at: u64,
     seq: u64,
     chain: u64,
-    /// Segments below are not needed; said by every frame, so that a missing one is noticed.
+    /// Segments below this number are obsolete. Every frame records it, so that a missing segment is detected.
     floor: u32,
-    next: Next,
+    next: NextSegment,
     cleaner: Cleaner,
     frame: Vec<u8>,
     /// Where in the frame each operation begins.
     starts: Vec<usize>,
-    /// Removing a segment has failed: said once.
-    unremoved: bool,
+    /// Whether a failure to remove a segment has been logged.
+    removal_failure_logged: bool,
 }
 
 impl Appender {
-    /// Opens or begins the log, and makes sure that what was found is on the disk.
+    /// Opens or creates the log, and makes its existing contents durable.
     pub(super) fn open(
         files: Arc<dyn Files>,
         sizes: Sizes,
@@ -68,7 +68,7 @@ impl Appender {
             }
             // The files are private, so the id need not be hard to guess.
             let log = getrandom::u64().map_err(io::Error::other)?;
-            make(&*files, &sizes, 1, 0, log)?;
+            create_segment(&*files, &sizes, 1, 0, log)?;
             files.list()
         };
         let numbers = list().map_err(|e| StorageFault::io(files.path(1), e))?;
@@ -80,14 +80,14 @@ impl Appender {
         let path = files.path(found.number);
         let mut appender = Self::resume(files, sizes, &found);
         appender
-            .settle(&found)
+            .repair_tail(&found)
             .map_err(|e| StorageFault::io(path, e))?;
         let index = Arc::new(Mutex::new(found.index));
         appender.index = Arc::clone(&index);
         Ok((index, appender))
     }
 
-    fn resume(files: Arc<dyn Files>, sizes: Sizes, found: &Found) -> Self {
+    fn resume(files: Arc<dyn Files>, sizes: Sizes, found: &ScanResult) -> Self {
         Self {
             files,
             sizes,
@@ -101,20 +101,19 @@ impl Appender {
             chain: found.chain,
             floor: found.floor.max(found.index.base()),
             next: match &found.spare {
-                Some((file, size)) => Next::Ready(Arc::clone(file), *size),
-                None => Next::Missing,
+                Some((file, size)) => NextSegment::Ready(Arc::clone(file), *size),
+                None => NextSegment::Missing,
             },
             cleaner: Cleaner::default(),
             frame: Vec::new(),
             starts: Vec::new(),
-            unremoved: false,
+            removal_failure_logged: false,
         }
     }
 
-    /// What was found may be in the page cache only, left by a process that was
-    /// killed, or by a sync that failed: the last frame is written again. What a
-    /// power cut left of an unfinished write is made zero.
-    fn settle(&mut self, found: &Found) -> io::Result<()> {
+    /// Zeroes a torn write and rewrites the last frame. After a killed process or a failed fsync, that frame may exist
+    /// only in the page cache.
+    fn repair_tail(&mut self, found: &ScanResult) -> io::Result<()> {
         if let Some(torn) = &found.torn {
             tracing::warn!(
                 path = %self.files.path(self.number).display(),
@@ -140,8 +139,7 @@ impl Appender {
         Ok(())
     }
 
-    /// Makes all of `ops`, in order, durable.
-    /// Answers how many entries that were.
+    /// Makes `ops` durable, in order. Returns the number of appended entries.
     pub(super) fn commit(&mut self, ops: &[Op]) -> io::Result<usize> {
         for op in ops {
             if let Op::Vacate { below } = op {
@@ -160,24 +158,24 @@ impl Appender {
             op.encode(&mut frame);
         }
         let written = self.write(&mut frame);
-        // One exceptional batch does not hold its memory for ever.
+        // Release the memory of an unusually large batch.
         frame.shrink_to(self.sizes.largest as usize);
         self.frame = frame;
         let base = written?;
         let mut entries = 0;
         {
             let mut index = self.index.lock();
-            let place = |start: usize, length: usize| RecordLocation {
+            let locate = |start: usize, length: usize| RecordLocation {
                 segment: self.number,
                 offset: base + start as u32,
                 length: length as u32,
             };
-            self.cleaner.apply(&mut index, place);
+            self.cleaner.apply(&mut index, locate);
             for (op, &start) in ops.iter().zip(&self.starts) {
-                entries += op.apply(&mut index, start, place);
+                entries += op.apply(&mut index, start, locate);
             }
         }
-        self.retire();
+        self.remove_obsolete_segments();
         self.prepare_next();
         Ok(entries)
     }
@@ -189,15 +187,15 @@ impl Appender {
         if self.number >= below {
             return Ok(());
         }
-        self.next = match std::mem::replace(&mut self.next, Next::Missing) {
-            Next::Making(thread) if thread.is_finished() => match thread.join() {
-                Ok(Ok((file, size))) => Next::Ready(file, size),
-                _ => Next::Failed,
+        self.next = match std::mem::replace(&mut self.next, NextSegment::Missing) {
+            NextSegment::Creating(thread) if thread.is_finished() => match thread.join() {
+                Ok(Ok((file, size))) => NextSegment::Ready(file, size),
+                _ => NextSegment::Failed,
             },
-            Next::Failed => Next::Missing,
+            NextSegment::Failed => NextSegment::Missing,
             other => other,
         };
-        match !self.sizes.ahead || matches!(self.next, Next::Ready(..)) {
+        match !self.sizes.ahead || matches!(self.next, NextSegment::Ready(..)) {
             true => self.roll(0),
             false => Ok(()),
         }
@@ -208,30 +206,31 @@ impl Appender {
         i64::try_from(self.index.lock().disk()).unwrap_or(i64::MAX)
     }
 
-    /// Says that the log was closed, so that from now on its very end is verified.
-    /// Waits for what is made ahead.
-    /// Writes nothing when the log is not `sound`.
-    pub(super) fn close(&mut self, sound: bool) -> io::Result<()> {
-        if let Next::Making(thread) = std::mem::replace(&mut self.next, Next::Missing) {
-            // Whatever became of it, the next start finds it or makes it anew.
+    /// Waits for preallocation, and writes the close marker if the log is `healthy`. The marker lets the next scan
+    /// verify the last frame strictly.
+    pub(super) fn close(&mut self, healthy: bool) -> io::Result<()> {
+        if let NextSegment::Creating(thread) =
+            std::mem::replace(&mut self.next, NextSegment::Missing)
+        {
+            // The result does not matter: the next startup finds the segment or creates it again.
             drop(thread.join());
         }
-        // Without room for it the end is verified as after a kill.
-        if !sound || self.at + RESERVE > self.size {
+        // Without the marker, the end of the log is verified as after a crash.
+        if !healthy || self.at + RESERVE > self.size {
             return Ok(());
         }
         self.write_mark(Tag::Close)
     }
 
-    /// Writes a frame of one sector; there is always room for it.
+    /// Writes a marker frame of one sector, for which space is always reserved.
     fn write_mark(&mut self, tag: Tag) -> io::Result<()> {
         let mut frame = Vec::with_capacity(SECTOR);
         frame::begin(&mut frame);
         record::put_bare(&mut frame, tag, GroupId(0));
-        self.put(&mut frame)
+        self.write_and_sync(&mut frame)
     }
 
-    /// Writes the frame, into the next segment if need be. Answers its offset.
+    /// Writes the frame, in the next segment if necessary. Returns its offset.
     fn write(&mut self, frame: &mut Vec<u8>) -> io::Result<u32> {
         let length = frame::padded(frame.len()) as u64;
         if u32::try_from(length).is_err() {
@@ -241,19 +240,19 @@ impl Appender {
             self.roll(length)?;
         }
         let offset = self.at;
-        self.put(frame)?;
+        self.write_and_sync(frame)?;
         u32::try_from(offset).map_err(io::Error::other)
     }
 
-    fn put(&mut self, frame: &mut Vec<u8>) -> io::Result<()> {
-        let stand = FramePosition {
+    fn write_and_sync(&mut self, frame: &mut Vec<u8>) -> io::Result<()> {
+        let position = FramePosition {
             log: self.log,
             segment: self.number,
             floor: self.floor,
             seq: self.seq + 1,
             prev: self.chain,
         };
-        let chain = frame::finish(frame, stand);
+        let chain = frame::finish(frame, position);
         self.file.write_at(self.at, frame)?;
         self.file.sync()?;
         self.chain = chain;
@@ -262,18 +261,18 @@ impl Appender {
         Ok(())
     }
 
-    /// Goes on in the next segment: it is there before this one says so.
+    /// Switches to the next segment, which is created before the current segment is sealed.
     fn roll(&mut self, need: u64) -> io::Result<()> {
         let number = self.number.checked_add(1).ok_or(io::ErrorKind::Other)?;
-        let ahead = match std::mem::replace(&mut self.next, Next::Missing) {
-            Next::Ready(file, size) => Some((file, size)),
-            Next::Making(thread) => thread.join().ok().and_then(Result::ok),
-            Next::Missing | Next::Failed => None,
+        let ahead = match std::mem::replace(&mut self.next, NextSegment::Missing) {
+            NextSegment::Ready(file, size) => Some((file, size)),
+            NextSegment::Creating(thread) => thread.join().ok().and_then(Result::ok),
+            NextSegment::Missing | NextSegment::Failed => None,
         };
         let ahead = ahead.filter(|(_, size)| need + RESERVE + SECTOR as u64 <= *size);
         let (file, size) = match ahead {
             Some(ready) => ready,
-            None => make(&*self.files, &self.sizes, number, need, self.log)?,
+            None => create_segment(&*self.files, &self.sizes, number, need, self.log)?,
         };
         self.write_mark(Tag::Seal)?;
         self.index.lock().add_segment(Arc::clone(&file), size);
@@ -284,20 +283,20 @@ impl Appender {
         Ok(())
     }
 
-    /// Removes the segments that the last frame said are not needed, and looks for more.
-    fn retire(&mut self) {
-        let mut gone = Vec::new();
+    /// Removes the segments below the floor that the last frame recorded, and then advances the floor.
+    fn remove_obsolete_segments(&mut self) {
+        let mut obsolete = Vec::new();
         {
             let mut index = self.index.lock();
             while index.base() < self.floor {
-                gone.push(index.base());
+                obsolete.push(index.base());
                 index.drop_oldest();
             }
-            self.floor = self.floor.max(index.first_alive(self.number));
+            self.floor = self.floor.max(index.first_live_segment(self.number));
         }
-        for number in gone {
+        for number in obsolete {
             if let Err(error) = self.files.remove(number)
-                && !std::mem::replace(&mut self.unremoved, true)
+                && !std::mem::replace(&mut self.removal_failure_logged, true)
             {
                 let path = self.files.path(number);
                 tracing::warn!(path = %path.display(), %error, "cannot remove an old log segment; retrying at the next start");
@@ -305,10 +304,10 @@ impl Appender {
         }
     }
 
-    /// Begins to make the next segment when half of this one is full, or this one is to be deleted.
+    /// Starts preallocating the next segment when the current segment is half full or is to be deleted.
     fn prepare_next(&mut self) {
         let is_needed = self.at >= self.size / 2 || self.number < self.cleaner.vacate_below;
-        if !self.sizes.ahead || !is_needed || !matches!(self.next, Next::Missing) {
+        if !self.sizes.ahead || !is_needed || !matches!(self.next, NextSegment::Missing) {
             return;
         }
         let Some(number) = self.number.checked_add(1) else {
@@ -317,19 +316,25 @@ impl Appender {
         let (files, sizes, log) = (Arc::clone(&self.files), self.sizes, self.log);
         let thread = std::thread::Builder::new()
             .name("raft-log-ahead".into())
-            .spawn(move || make(&*files, &sizes, number, 0, log));
-        self.next = thread.map_or(Next::Failed, Next::Making);
+            .spawn(move || create_segment(&*files, &sizes, number, 0, log));
+        self.next = thread.map_or(NextSegment::Failed, NextSegment::Creating);
     }
 }
 
-fn make(files: &dyn Files, sizes: &Sizes, number: u32, need: u64, log: u64) -> Made {
-    let size = sizes.of(number, need);
+fn create_segment(
+    files: &dyn Files,
+    sizes: &Sizes,
+    number: u32,
+    need: u64,
+    log: u64,
+) -> CreatedSegment {
+    let size = sizes.segment_size(number, need);
     let head = Head { number, size, log };
     Ok((files.create(number, size, &head.encode())?, size))
 }
 
 impl Op {
-    /// About how many bytes it takes in a frame.
+    /// The operation's approximate size in a frame.
     pub(super) fn size(&self) -> usize {
         match self {
             Op::Append { records, .. } => records.len(),
@@ -355,9 +360,9 @@ impl Op {
         &self,
         index: &mut Index,
         start: usize,
-        place: impl Fn(usize, usize) -> RecordLocation,
+        locate: impl Fn(usize, usize) -> RecordLocation,
     ) -> usize {
-        let here = place(start, record::HEAD);
+        let location = locate(start, record::HEAD);
         match self {
             Op::Append {
                 group,
@@ -366,15 +371,15 @@ impl Op {
             } => {
                 let (mut at, mut entry) = (0, *first);
                 while let Some(length) = records.get(at..).and_then(record::length) {
-                    index.append(*group, entry, place(start + at, length));
+                    index.append(*group, entry, locate(start + at, length));
                     at += length;
                     entry += 1;
                 }
                 return (entry - first) as usize;
             }
-            Op::Vote { group, vote } => index.set_vote(*group, *vote, here),
-            Op::Committed { group, at } => index.set_committed(*group, *at, here),
-            Op::Purge { group, upto } => index.purge(*group, *upto, here),
+            Op::Vote { group, vote } => index.set_vote(*group, *vote, location),
+            Op::Committed { group, at } => index.set_committed(*group, *at, location),
+            Op::Purge { group, upto } => index.purge(*group, *upto, location),
             Op::Truncate { group, from } => index.truncate(*group, *from),
             Op::Erase { group } => index.erase(*group),
             Op::Vacate { .. } => {}

@@ -23,7 +23,7 @@ enum Item {
     Mark(GroupId, Mark),
 }
 
-/// A record that the frame holds again.
+/// A live record that was copied into the current frame.
 #[derive(Debug, Clone, Copy)]
 enum Moved {
     Entry(GroupId, u64, RecordLocation),
@@ -32,7 +32,7 @@ enum Moved {
     Committed(GroupId, Position),
 }
 
-/// What is being moved.
+/// The state of compaction.
 #[derive(Debug, Default)]
 pub(super) struct Cleaner {
     /// Segments below this number are emptied whatever the log's size.
@@ -40,14 +40,14 @@ pub(super) struct Cleaner {
     /// The segment that is being emptied.
     target: u32,
     work: VecDeque<Item>,
-    /// What the frame under way holds, and where in it.
+    /// The records copied into the current frame, with their offsets.
     moved: Vec<(usize, Moved)>,
     /// A live record could not be read: its segment stays, and the log grows.
     stopped: bool,
 }
 
 impl Cleaner {
-    /// Adds records to the front of a frame, `limit` bytes or little more.
+    /// Copies about `limit` bytes of live records to the front of a frame.
     pub(super) fn gather(
         &mut self,
         index: &Mutex<Index>,
@@ -67,28 +67,29 @@ impl Cleaner {
             if self.work.is_empty() {
                 self.plan(&index, current, sizes);
             }
-            let mut room = limit;
-            while room > 0
+            let mut remaining = limit;
+            while remaining > 0
                 && frame.len() < end
                 && let Some(item) = self.work.pop_front()
             {
                 match item {
                     Item::Mark(group, mark) => self.mark(&index, group, mark, frame),
                     Item::Entry(group, at) => {
-                        let place = index.groups.get(&group).and_then(|g| g.entry(at));
-                        let alive = place.filter(|p| p.segment == self.target);
-                        if let (Some(place), Some(segment)) = (alive, index.segment(self.target)) {
-                            room = room.saturating_sub(place.length as usize);
-                            reads.push((group, at, place, Arc::clone(&segment.file)));
+                        let location = index.groups.get(&group).and_then(|g| g.entry(at));
+                        let alive = location.filter(|p| p.segment == self.target);
+                        if let (Some(location), Some(segment)) = (alive, index.segment(self.target))
+                        {
+                            remaining = remaining.saturating_sub(location.length as usize);
+                            reads.push((group, at, location, Arc::clone(&segment.file)));
                         }
                     }
                 }
             }
         }
-        for (group, at, place, file) in reads {
-            match read(&*file, group, at, place) {
+        for (group, at, location, file) in reads {
+            match read(&*file, group, at, location) {
                 Ok(raw) => {
-                    let moved = Moved::Entry(group, at, place);
+                    let moved = Moved::Entry(group, at, location);
                     self.moved.push((frame.len(), moved));
                     record::put_moved(frame, &raw);
                 }
@@ -102,7 +103,7 @@ impl Cleaner {
     }
 
     fn plan(&mut self, index: &Index, current: u32, sizes: &Sizes) {
-        let oldest = index.first_alive(current);
+        let oldest = index.first_live_segment(current);
         let allowed = index.live().saturating_mul(2).saturating_add(sizes.slack);
         if oldest == current || (index.disk() <= allowed && oldest >= self.vacate_below) {
             return;
@@ -114,8 +115,8 @@ impl Cleaner {
                     self.work.push_back(Item::Mark(*group, mark));
                 }
             }
-            for (at, place) in (found.first..).zip(&found.entries) {
-                if place.segment == oldest {
+            for (at, location) in (found.first..).zip(&found.entries) {
+                if location.segment == oldest {
                     self.work.push_back(Item::Entry(*group, at));
                 }
             }
@@ -147,17 +148,17 @@ impl Cleaner {
         self.moved.extend(moved.map(|moved| (start, moved)));
     }
 
-    /// The frame is durable: what it holds again lies there now.
+    /// Points the index at the copied records, once the frame is durable.
     pub(super) fn apply(
         &mut self,
         index: &mut Index,
-        place: impl Fn(usize, usize) -> RecordLocation,
+        location: impl Fn(usize, usize) -> RecordLocation,
     ) {
         for (start, moved) in self.moved.drain(..) {
-            let here = place(start, record::HEAD);
+            let here = location(start, record::HEAD);
             match moved {
                 Moved::Entry(group, at, old) => {
-                    let to = place(start, old.length as usize);
+                    let to = location(start, old.length as usize);
                     index.move_entry(group, at, old, to);
                 }
                 Moved::Vote(group, vote) => index.set_vote(group, vote, here),
@@ -180,8 +181,8 @@ fn read(
     let (found, _) =
         record::parse(&raw).map_err(|e| io::Error::new(io::ErrorKind::InvalidData, e))?;
     if found.group != group || found.at.index != index {
-        let what = "found a different record at its offset";
-        return Err(io::Error::new(io::ErrorKind::InvalidData, what));
+        let message = "found a different record at its offset";
+        return Err(io::Error::new(io::ErrorKind::InvalidData, message));
     }
     Ok(raw)
 }

@@ -16,17 +16,17 @@ use super::tail::Tail;
 use crate::fault::StorageFault;
 use crate::types::{Position, RaftEntry, VoteRecord};
 
-/// Entries that lie side by side are read at once, up to this many bytes.
+/// Adjacent entries are fetched in one read of at most this many bytes.
 const READ_BYTES: usize = 1 << 20;
 
 /// One change of the log.
 #[derive(Debug)]
 pub(super) enum Op {
-    /// Adds entries with consecutive indices; those from the first on are gone.
+    /// Appends consecutive entries, replacing any entries from `first` on.
     Append {
         group: GroupId,
         first: u64,
-        /// Their records, encoded by whoever appends.
+        /// The records, already encoded by the caller.
         records: Vec<u8>,
     },
     Vote {
@@ -43,7 +43,7 @@ pub(super) enum Op {
         group: GroupId,
         from: u64,
     },
-    /// Removes every entry up to here and says so.
+    /// Removes every entry up to this position, and records the purge mark.
     Purge {
         group: GroupId,
         upto: Position,
@@ -66,7 +66,7 @@ pub(super) struct Engine {
     path: Arc<PathBuf>,
 }
 
-/// Entries side by side in one segment.
+/// Adjacent entries in one segment.
 struct Run {
     file: Arc<dyn SegmentFile>,
     segment: u32,
@@ -79,11 +79,11 @@ impl Engine {
     /// Opens or creates the directory and verifies all of it. Blocks.
     pub(super) fn open(path: &Path) -> Result<(Self, Appender), StorageFault> {
         let files = Directory::open(path)?;
-        Self::over(path, Arc::new(files), Sizes::default())
+        Self::with_files(path, Arc::new(files), Sizes::default())
     }
 
-    /// The same over files of the caller's choice.
-    pub(super) fn over(
+    /// Like [`Self::open`], with a custom file layer.
+    pub(super) fn with_files(
         path: &Path,
         files: Arc<dyn Files>,
         sizes: Sizes,
@@ -96,15 +96,15 @@ impl Engine {
         Ok((engine, appender))
     }
 
-    /// A log that is only read.
-    pub(super) fn reading(path: &Path, index: Arc<Mutex<Index>>) -> Self {
+    /// Creates a read-only engine.
+    pub(super) fn read_only(path: &Path, index: Arc<Mutex<Index>>) -> Self {
         Self {
             index,
             path: Arc::new(path.to_owned()),
         }
     }
 
-    /// Whether nothing is there of a group.
+    /// Whether the log has no vote, purge mark or entry of the group.
     pub(super) fn is_pristine(&self, group: GroupId) -> bool {
         let index = self.index.lock();
         index.groups.get(&group).is_none_or(|found| {
@@ -141,11 +141,10 @@ impl Engine {
                 true
             })?;
         }
-        Ok(Tail::found(vote, purged, committed, last))
+        Ok(Tail::loaded(vote, purged, committed, last))
     }
 
-    /// Visits what there is of a group's entries with `from <= index < to` in
-    /// order, each with the size of its record, until `visit` answers false. Blocks.
+    /// Calls `visit` with each existing entry in `from..to` and its record size, until it returns false. Blocks.
     pub(super) fn visit(
         &self,
         group: GroupId,

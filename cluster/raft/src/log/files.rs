@@ -12,8 +12,8 @@ use std::sync::Arc;
 use crate::fault::StorageFault;
 use orama_sql::disk::{make_dir, sync_dir};
 
-/// How many zeros are written and synced at once: few, so that the log's own syncs are not held up.
-const FILL: usize = 1 << 20;
+/// Bytes of zeros per write and fsync. It is small, so that preallocation does not delay the log's own fsyncs.
+const ZERO_FILL_BYTES: usize = 1 << 20;
 const SUFFIX: &str = ".log";
 const UNFINISHED: &str = ".new";
 
@@ -22,20 +22,20 @@ pub(super) trait SegmentFile: Send + Sync {
     fn size(&self) -> io::Result<u64>;
     fn read_at(&self, at: u64, out: &mut [u8]) -> io::Result<()>;
     fn write_at(&self, at: u64, bytes: &[u8]) -> io::Result<()>;
-    /// Afterwards everything written is on the disk.
+    /// Makes all earlier writes durable.
     fn sync(&self) -> io::Result<()>;
 }
 
-/// The place where segments are.
+/// The storage of segments.
 pub(super) trait Files: Send + Sync {
-    /// How a segment is called in messages.
+    /// A segment's path, for error messages.
     fn path(&self, number: u32) -> PathBuf;
-    /// The segments there are, in order.
+    /// Lists the segment numbers in ascending order.
     fn list(&self) -> io::Result<Vec<u32>>;
-    /// Makes a durable segment of `size` bytes: `head`, then zeros. Whole or not at all.
+    /// Atomically creates a durable segment of `size` bytes: `head`, then zeros.
     fn create(&self, number: u32, size: u64, head: &[u8]) -> io::Result<Arc<dyn SegmentFile>>;
     fn open(&self, number: u32) -> io::Result<Arc<dyn SegmentFile>>;
-    /// Need not be durable: whoever opens the log removes what is left.
+    /// Removes a segment. This need not be durable, because opening the log removes leftovers.
     fn remove(&self, number: u32) -> io::Result<()>;
 }
 
@@ -54,16 +54,16 @@ impl SegmentFile for File {
     }
 }
 
-/// A directory, locked as long as this lives.
+/// The log's directory, which is locked until this value is dropped.
 pub(super) struct Directory {
     path: PathBuf,
     _lock: File,
 }
 
 impl Directory {
-    /// Opens or makes it. What an interrupted creation left is removed.
+    /// Opens or creates the directory, and removes partially created segments.
     pub(super) fn open(path: &Path) -> Result<Self, StorageFault> {
-        refuse_old_layout(path)?;
+        reject_old_layout(path)?;
         make_dir(path).map_err(|e| StorageFault::io(path, e))?;
         if let Some(parent) = path.parent() {
             sync_dir(parent).map_err(|e| StorageFault::io(parent, e))?;
@@ -104,13 +104,13 @@ fn take_lock(dir: &Path) -> Result<File, StorageFault> {
     }
 }
 
-/// Whether somebody has the log open.
+/// Whether the log is open, in any process.
 pub(super) fn is_locked(dir: &Path) -> bool {
     matches!(take_lock(dir), Err(StorageFault::Busy { .. }))
 }
 
-/// A log of the layout before this one, which was never released, is not read over.
-pub fn refuse_old_layout(path: &Path) -> Result<(), StorageFault> {
+/// Fails if a log in the earlier, unreleased redb format exists, so that it is not silently ignored.
+pub fn reject_old_layout(path: &Path) -> Result<(), StorageFault> {
     let old = path.with_extension("redb");
     match old.try_exists() {
         Ok(false) => Ok(()),
@@ -155,7 +155,7 @@ impl Files for Directory {
     fn create(&self, number: u32, size: u64, head: &[u8]) -> io::Result<Arc<dyn SegmentFile>> {
         let name = self.path(number);
         let new = name.with_extension(&UNFINISHED[1..]);
-        let make = || -> io::Result<File> {
+        let create = || -> io::Result<File> {
             let mut file = OpenOptions::new()
                 .read(true)
                 .write(true)
@@ -164,10 +164,12 @@ impl Files for Directory {
                 .mode(0o600)
                 .open(&new)?;
             file.write_all(head)?;
-            let zeros = vec![0; FILL];
+            let zeros = vec![0; ZERO_FILL_BYTES];
             let mut left = size.saturating_sub(head.len() as u64);
             while left > 0 {
-                let step = usize::try_from(left).unwrap_or(FILL).min(FILL);
+                let step = usize::try_from(left)
+                    .unwrap_or(ZERO_FILL_BYTES)
+                    .min(ZERO_FILL_BYTES);
                 file.write_all(&zeros[..step])?;
                 file.sync_data()?;
                 left -= step as u64;
@@ -177,12 +179,12 @@ impl Files for Directory {
             sync_dir(&self.path)?;
             Ok(file)
         };
-        let made = make();
-        if made.is_err() {
-            // What it took of a full disk; the error is what counts.
+        let created = create();
+        if created.is_err() {
+            // Free the space if possible. The caller needs the original error.
             let _ = fs::remove_file(&new);
         }
-        Ok(Arc::new(made?))
+        Ok(Arc::new(created?))
     }
 
     fn open(&self, number: u32) -> io::Result<Arc<dyn SegmentFile>> {

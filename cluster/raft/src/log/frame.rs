@@ -1,4 +1,4 @@
-//! Frames: what one batch writes at once, in whole sectors of its own.
+//! The frame format. A frame holds one batch and occupies whole sectors.
 //!
 //! ```text
 //! 0  magic    u32   with the version of this layout
@@ -7,22 +7,21 @@
 //! 16 segment  u32   the segment it belongs to
 //! 20 floor    u32   segments below this one are not needed any more
 //! 24 prev     u64   `chain` of the frame before
-//! 32 zeros    u32   sectors of this frame that are all zero by nature
-//! 36 nothing  u32
+//! 32 zeros    u32   sectors of this frame that are legitimately all zero
+//! 36 unused   u32
 //! 40 sum      u128  xxh3-128 of everything after the head, padding included
 //! 56 chain    u64   xxh3-64 of the head before it, seeded with the log's id
 //! 64 records, zeros up to the end of the sector
 //! ```
 //!
-//! No sector is written twice, and before it is written it is zero. So a sector
-//! that never reached the disk shows itself, and the number of natural zero
-//! sectors in the head tells it from one that is meant to be zero.
+//! Each sector starts as zeros and is written once. A frame is therefore torn if it has more zero sectors than its
+//! header records.
 
 use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128};
 
 use super::record::{u32_at, u64_at};
 
-/// What a disk writes as a whole or not at all.
+/// The unit that a disk writes atomically.
 pub(super) const SECTOR: usize = 512;
 /// Bytes of a frame's head.
 pub(super) const HEAD: usize = 64;
@@ -30,7 +29,7 @@ pub(super) const HEAD: usize = 64;
 const MAGIC: u32 = u32::from_le_bytes(*b"OFR\x01");
 const ZEROS: [u8; SECTOR] = [0; SECTOR];
 
-/// Whether there is nothing but zeros, in whole sectors or the rest of one.
+/// Whether all bytes are zero.
 pub(super) fn is_zero(bytes: &[u8]) -> bool {
     bytes
         .chunks(SECTOR)
@@ -42,7 +41,7 @@ fn zero_sectors(bytes: &[u8]) -> u32 {
     u32::try_from(zero).unwrap_or(u32::MAX)
 }
 
-/// How many bytes a frame of this many takes.
+/// Rounds a length up to whole sectors.
 pub(super) fn padded(length: usize) -> usize {
     length.next_multiple_of(SECTOR)
 }
@@ -64,21 +63,21 @@ pub(super) fn begin(frame: &mut Vec<u8>) {
     frame.resize(HEAD, 0);
 }
 
-/// Fills in the head of what [`begin`] began. Answers its chain.
-pub(super) fn finish(frame: &mut Vec<u8>, stand: FramePosition) -> u64 {
+/// Pads the frame and fills in the header that [`begin`] reserved. Returns its chain hash.
+pub(super) fn finish(frame: &mut Vec<u8>, position: FramePosition) -> u64 {
     let length = u32::try_from(frame.len() - HEAD).unwrap_or(u32::MAX);
     frame.resize(padded(frame.len()), 0);
     let sum = xxh3_128(&frame[HEAD..]);
     let zeros = zero_sectors(frame);
     frame[0..4].copy_from_slice(&MAGIC.to_le_bytes());
     frame[4..8].copy_from_slice(&length.to_le_bytes());
-    frame[8..16].copy_from_slice(&stand.seq.to_le_bytes());
-    frame[16..20].copy_from_slice(&stand.segment.to_le_bytes());
-    frame[20..24].copy_from_slice(&stand.floor.to_le_bytes());
-    frame[24..32].copy_from_slice(&stand.prev.to_le_bytes());
+    frame[8..16].copy_from_slice(&position.seq.to_le_bytes());
+    frame[16..20].copy_from_slice(&position.segment.to_le_bytes());
+    frame[20..24].copy_from_slice(&position.floor.to_le_bytes());
+    frame[24..32].copy_from_slice(&position.prev.to_le_bytes());
     frame[32..36].copy_from_slice(&zeros.to_le_bytes());
     frame[40..56].copy_from_slice(&sum.to_le_bytes());
-    let chain = xxh3_64_with_seed(&frame[..56], stand.log);
+    let chain = xxh3_64_with_seed(&frame[..56], position.log);
     frame[56..64].copy_from_slice(&chain.to_le_bytes());
     chain
 }
@@ -97,7 +96,7 @@ pub(super) struct Head {
 }
 
 impl Head {
-    /// The head that begins here, if it is one of this log.
+    /// Parses a frame header. Returns `None` if it is invalid or belongs to another log.
     pub(super) fn parse(bytes: &[u8], log: u64) -> Option<Self> {
         let chain = u64_at(bytes, 56)?;
         if u32_at(bytes, 0)? != MAGIC || xxh3_64_with_seed(bytes.get(..56)?, log) != chain {
@@ -115,14 +114,14 @@ impl Head {
         })
     }
 
-    /// Whether the whole frame, padding included, is as it was written.
+    /// Whether the checksum of the frame, including its padding, matches.
     pub(super) fn verify(&self, frame: &[u8]) -> bool {
         frame
             .get(HEAD..)
             .is_some_and(|rest| xxh3_128(rest) == self.sum)
     }
 
-    /// Whether sectors of it were never written.
+    /// Whether some sectors of the frame were never written.
     pub(super) fn is_torn(&self, frame: &[u8]) -> bool {
         zero_sectors(frame) > self.zeros
     }
@@ -132,7 +131,7 @@ impl Head {
 mod tests {
     use super::*;
 
-    const STAND: FramePosition = FramePosition {
+    const POSITION: FramePosition = FramePosition {
         log: 77,
         segment: 3,
         floor: 2,
@@ -141,14 +140,14 @@ mod tests {
     };
 
     #[test]
-    fn damage_and_tearing_are_told_apart() {
+    fn corruption_is_distinguished_from_a_torn_write() {
         let mut frame = Vec::new();
         begin(&mut frame);
-        // One sector of it is zero by nature.
+        // The payload contains one all-zero sector.
         frame.extend_from_slice(&[7; 700]);
         frame.extend_from_slice(&[0; 1024]);
         frame.extend_from_slice(&[9; 300]);
-        let chain = finish(&mut frame, STAND);
+        let chain = finish(&mut frame, POSITION);
         assert_eq!(frame.len() % SECTOR, 0);
         let head = Head::parse(&frame, 77).unwrap();
         assert_eq!((head.chain, head.seq, head.zeros), (chain, 9, 1));

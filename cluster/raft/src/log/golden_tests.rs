@@ -1,4 +1,4 @@
-//! What the log's files are made of stays what it is.
+//! Golden tests for the log's file format.
 
 use orama_proto::GroupId;
 
@@ -11,8 +11,8 @@ use crate::types::{RaftEntry, VoteRecord};
 
 const GROUP: GroupId = GroupId(300);
 
-/// Writes what was read, by the record's own word for what it is.
-fn again(bytes: &[u8]) -> Vec<u8> {
+/// Decodes a record and encodes it again according to its tag.
+fn reencode(bytes: &[u8]) -> Vec<u8> {
     let (found, length) = record::parse(bytes).unwrap();
     assert_eq!((length, found.check()), (bytes.len(), Ok(())));
     let mut out = Vec::new();
@@ -40,37 +40,37 @@ fn again(bytes: &[u8]) -> Vec<u8> {
 #[test]
 fn golden_records_of_the_log() {
     let mut golden = Golden::open("log");
-    let mut hold = |sample: &str, put: &dyn Fn(&mut Vec<u8>)| {
+    let mut check = |sample: &str, put: &dyn Fn(&mut Vec<u8>)| {
         let mut written = Vec::new();
         put(&mut written);
-        golden.holds(sample, &written, again);
+        golden.holds(sample, &written, reencode);
     };
     for (sample, entry) in entries() {
         let entry = RaftEntry::from(entry);
-        hold(sample, &|out| {
+        check(sample, &|out| {
             record::put_entry(out, GROUP, &entry).unwrap()
         });
         let mut raw = Vec::new();
         record::put_entry(&mut raw, GROUP, &entry).unwrap();
-        hold(&format!("moved-{sample}"), &|out| {
+        check(&format!("moved-{sample}"), &|out| {
             record::put_moved(out, &raw)
         });
     }
     for (sample, committed) in [("vote", false), ("vote-committed", true)] {
         let vote = VoteRecord::new(3, 9, committed);
-        hold(sample, &|out| record::put_vote(out, GROUP, vote));
+        check(sample, &|out| record::put_vote(out, GROUP, vote));
     }
     for (sample, tag) in [("purged", Tag::Purged), ("committed", Tag::Committed)] {
-        hold(sample, &|out| record::put_position(out, tag, GROUP, AT));
+        check(sample, &|out| record::put_position(out, tag, GROUP, AT));
     }
-    hold("truncate", &|out| record::put_truncate(out, GROUP, 300));
+    check("truncate", &|out| record::put_truncate(out, GROUP, 300));
     for (sample, tag) in [
         ("erase", Tag::Erase),
         ("seal", Tag::Seal),
         ("close", Tag::Close),
         ("open", Tag::Open),
     ] {
-        hold(sample, &|out| record::put_bare(out, tag, GROUP));
+        check(sample, &|out| record::put_bare(out, tag, GROUP));
     }
 }
 
@@ -85,30 +85,30 @@ fn golden_sectors_of_the_log() {
     golden.holds("segment", &head.encode(), |bytes| {
         segment::Head::parse(bytes).unwrap().encode()
     });
-    let write = |stand, records: &[u8]| {
+    let write = |position, records: &[u8]| {
         let mut out = Vec::new();
         frame::begin(&mut out);
         out.extend_from_slice(records);
-        frame::finish(&mut out, stand);
+        frame::finish(&mut out, position);
         out
     };
-    let stand = frame::FramePosition {
+    let position = frame::FramePosition {
         log: 77,
         segment: 3,
         floor: 2,
         seq: 300,
         prev: 5,
     };
-    golden.holds("frame", &write(stand, b"records"), |bytes| {
+    golden.holds("frame", &write(position, b"records"), |bytes| {
         let found = frame::Head::parse(bytes, 77).unwrap();
         assert!(found.verify(bytes) && !found.is_torn(bytes));
-        let stand = frame::FramePosition {
+        let position = frame::FramePosition {
             log: 77,
             segment: found.segment,
             floor: found.floor,
             seq: found.seq,
             prev: found.prev,
         };
-        write(stand, &bytes[frame::HEAD..found.length])
+        write(position, &bytes[frame::HEAD..found.length])
     });
 }

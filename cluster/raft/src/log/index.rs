@@ -11,7 +11,7 @@ use orama_proto::GroupId;
 use super::files::SegmentFile;
 use crate::types::{Position, VoteRecord};
 
-/// Where a record lies.
+/// The location of a record in the segments.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct RecordLocation {
     pub(super) segment: u32,
@@ -27,7 +27,7 @@ pub(super) enum Mark {
     Committed,
 }
 
-/// What is alive of a group.
+/// The live entries and marks of a group.
 #[derive(Debug, Default)]
 pub(super) struct GroupIndex {
     pub(super) vote: Option<(VoteRecord, RecordLocation)>,
@@ -51,29 +51,29 @@ impl GroupIndex {
 
     pub(super) fn mark(&self, mark: Mark) -> Option<RecordLocation> {
         match mark {
-            Mark::Vote => self.vote.map(|(_, place)| place),
-            Mark::Purged => self.purged.map(|(_, place)| place),
-            Mark::Committed => self.committed.map(|(_, place)| place),
+            Mark::Vote => self.vote.map(|(_, location)| location),
+            Mark::Purged => self.purged.map(|(_, location)| location),
+            Mark::Committed => self.committed.map(|(_, location)| location),
         }
     }
 
-    /// Every place of it.
-    pub(super) fn places(&self) -> impl Iterator<Item = RecordLocation> + '_ {
+    /// The locations of all live records of the group.
+    pub(super) fn locations(&self) -> impl Iterator<Item = RecordLocation> + '_ {
         let marks = [Mark::Vote, Mark::Purged, Mark::Committed];
         let marks = marks.into_iter().filter_map(|mark| self.mark(mark));
         marks.chain(self.entries.iter().copied())
     }
 }
 
-/// A segment that is there.
+/// An open segment.
 pub(super) struct Segment {
     pub(super) file: Arc<dyn SegmentFile>,
     pub(super) size: u64,
-    /// Bytes of records in it that are alive.
+    /// Bytes of live records in the segment.
     pub(super) live: u64,
 }
 
-/// Everything of all groups.
+/// The segments, and the live records of all groups.
 pub(super) struct Index {
     /// Number of the first of `segments`.
     base: u32,
@@ -101,7 +101,7 @@ impl Index {
     pub(super) fn end(&self) -> u32 {
         self.base.saturating_add(self.segments.len() as u32)
     }
-    /// Bytes of records that are alive.
+    /// Bytes of live records.
     pub(super) fn live(&self) -> u64 {
         self.live
     }
@@ -127,29 +127,29 @@ impl Index {
 
     /// Forgets the oldest segment.
     pub(super) fn drop_oldest(&mut self) {
-        if let Some(gone) = self.segments.pop_front() {
-            self.disk -= gone.size;
+        if let Some(removed) = self.segments.pop_front() {
+            self.disk -= removed.size;
             self.base += 1;
         }
     }
 
-    /// The oldest segment that holds something alive, or `until`.
-    pub(super) fn first_alive(&self, until: u32) -> u32 {
+    /// The oldest segment with a live record, but at most `until`.
+    pub(super) fn first_live_segment(&self, until: u32) -> u32 {
         let dead = self.segments.iter().take_while(|s| s.live == 0).count();
         self.base.saturating_add(dead as u32).min(until)
     }
 
-    /// Takes over a group as it was found, counting its places.
+    /// Adds a replayed group and counts its live bytes.
     pub(super) fn adopt(&mut self, group: GroupId, found: GroupIndex) {
-        for place in found.places() {
-            count(&mut self.segments, self.base, place, true);
-            self.live += u64::from(place.length);
+        for location in found.locations() {
+            count(&mut self.segments, self.base, location, true);
+            self.live += u64::from(location.length);
         }
         self.groups.insert(group, found);
     }
 
-    fn edit(&mut self, group: GroupId) -> (&mut GroupIndex, Counter<'_>) {
-        let counter = Counter {
+    fn edit(&mut self, group: GroupId) -> (&mut GroupIndex, LiveBytes<'_>) {
+        let counter = LiveBytes {
             base: self.base,
             segments: &mut self.segments,
             live: &mut self.live,
@@ -157,20 +157,20 @@ impl Index {
         (self.groups.entry(group).or_default(), counter)
     }
 
-    /// Adds an entry; those from its index on are gone.
-    pub(super) fn append(&mut self, group: GroupId, index: u64, place: RecordLocation) {
+    /// Appends an entry, replacing any entries from its index on.
+    pub(super) fn append(&mut self, group: GroupId, index: u64, location: RecordLocation) {
         let (state, mut counter) = self.edit(group);
         if index < state.end() {
-            cut(state, &mut counter, index);
+            truncate_entries(state, &mut counter, index);
         }
         if state.entries.is_empty() {
             state.first = index;
         }
-        counter.add(place);
-        state.entries.push_back(place);
+        counter.add(location);
+        state.entries.push_back(location);
     }
 
-    /// An entry or mark lies elsewhere now, if it has not changed since.
+    /// Updates an entry's location, unless the entry has been replaced or removed.
     pub(super) fn move_entry(
         &mut self,
         group: GroupId,
@@ -181,68 +181,68 @@ impl Index {
         let (state, mut counter) = self.edit(group);
         let nth = index.checked_sub(state.first).unwrap_or(u64::MAX);
         let nth = usize::try_from(nth).unwrap_or(usize::MAX);
-        if let Some(place) = state.entries.get_mut(nth)
-            && *place == from
+        if let Some(location) = state.entries.get_mut(nth)
+            && *location == from
         {
-            *place = to;
+            *location = to;
             counter.replace(Some(from), to);
         }
     }
 
-    pub(super) fn set_vote(&mut self, group: GroupId, vote: VoteRecord, place: RecordLocation) {
+    pub(super) fn set_vote(&mut self, group: GroupId, vote: VoteRecord, location: RecordLocation) {
         let (state, mut counter) = self.edit(group);
-        let old = state.vote.replace((vote, place));
-        counter.replace(old.map(|(_, place)| place), place);
+        let old = state.vote.replace((vote, location));
+        counter.replace(old.map(|(_, location)| location), location);
     }
 
-    pub(super) fn set_committed(&mut self, group: GroupId, at: Position, place: RecordLocation) {
+    pub(super) fn set_committed(&mut self, group: GroupId, at: Position, location: RecordLocation) {
         let (state, mut counter) = self.edit(group);
-        let old = state.committed.replace((at, place));
-        counter.replace(old.map(|(_, place)| place), place);
+        let old = state.committed.replace((at, location));
+        counter.replace(old.map(|(_, location)| location), location);
     }
 
-    /// Everything up to `upto` is gone.
-    pub(super) fn purge(&mut self, group: GroupId, upto: Position, place: RecordLocation) {
+    /// Removes the entries up to and including `upto`.
+    pub(super) fn purge(&mut self, group: GroupId, upto: Position, location: RecordLocation) {
         let (state, mut counter) = self.edit(group);
-        let old = state.purged.replace((upto, place));
-        counter.replace(old.map(|(_, place)| place), place);
+        let old = state.purged.replace((upto, location));
+        counter.replace(old.map(|(_, location)| location), location);
         while state.first <= upto.index
-            && let Some(gone) = state.entries.pop_front()
+            && let Some(removed) = state.entries.pop_front()
         {
-            counter.remove(gone);
+            counter.remove(removed);
             state.first += 1;
         }
     }
 
-    /// Everything from `from` on is gone.
+    /// Removes the entries from `from` on.
     pub(super) fn truncate(&mut self, group: GroupId, from: u64) {
         let (state, mut counter) = self.edit(group);
-        cut(state, &mut counter, from);
+        truncate_entries(state, &mut counter, from);
     }
 
-    /// Nothing of the group remains.
+    /// Removes all entries and marks of the group.
     pub(super) fn erase(&mut self, group: GroupId) {
-        if let Some(gone) = self.groups.remove(&group) {
-            for place in gone.places() {
-                count(&mut self.segments, self.base, place, false);
-                self.live -= u64::from(place.length);
+        if let Some(removed) = self.groups.remove(&group) {
+            for location in removed.locations() {
+                count(&mut self.segments, self.base, location, false);
+                self.live -= u64::from(location.length);
             }
         }
     }
 }
 
-fn cut(state: &mut GroupIndex, counter: &mut Counter<'_>, from: u64) {
+fn truncate_entries(state: &mut GroupIndex, counter: &mut LiveBytes<'_>, from: u64) {
     while state.end() > from
-        && let Some(gone) = state.entries.pop_back()
+        && let Some(removed) = state.entries.pop_back()
     {
-        counter.remove(gone);
+        counter.remove(removed);
     }
 }
 
-fn count(segments: &mut VecDeque<Segment>, base: u32, place: RecordLocation, add: bool) {
-    let nth = place.segment.checked_sub(base).unwrap_or(u32::MAX);
+fn count(segments: &mut VecDeque<Segment>, base: u32, location: RecordLocation, add: bool) {
+    let nth = location.segment.checked_sub(base).unwrap_or(u32::MAX);
     if let Some(segment) = segments.get_mut(nth as usize) {
-        let length = u64::from(place.length);
+        let length = u64::from(location.length);
         segment.live = match add {
             true => segment.live + length,
             false => segment.live.saturating_sub(length),
@@ -250,21 +250,21 @@ fn count(segments: &mut VecDeque<Segment>, base: u32, place: RecordLocation, add
     }
 }
 
-/// Keeps the books while a group is changed.
-struct Counter<'a> {
+/// Updates the counts of live bytes while a group is edited.
+struct LiveBytes<'a> {
     base: u32,
     segments: &'a mut VecDeque<Segment>,
     live: &'a mut u64,
 }
 
-impl Counter<'_> {
-    fn add(&mut self, place: RecordLocation) {
-        count(self.segments, self.base, place, true);
-        *self.live += u64::from(place.length);
+impl LiveBytes<'_> {
+    fn add(&mut self, location: RecordLocation) {
+        count(self.segments, self.base, location, true);
+        *self.live += u64::from(location.length);
     }
-    fn remove(&mut self, place: RecordLocation) {
-        count(self.segments, self.base, place, false);
-        *self.live = self.live.saturating_sub(u64::from(place.length));
+    fn remove(&mut self, location: RecordLocation) {
+        count(self.segments, self.base, location, false);
+        *self.live = self.live.saturating_sub(u64::from(location.length));
     }
     fn replace(&mut self, old: Option<RecordLocation>, new: RecordLocation) {
         if let Some(old) = old {

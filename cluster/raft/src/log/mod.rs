@@ -37,7 +37,7 @@ use super::fault::{HaltReason, StorageFault};
 use super::metrics::Metrics;
 use super::types::{Position, VoteRecord};
 
-pub use self::files::{refuse_old_layout, segments};
+pub use self::files::{reject_old_layout, segments};
 pub use self::probe::LogProbe;
 pub use self::storage::GroupLog;
 pub use self::view::LogView;
@@ -48,10 +48,10 @@ const REWRITE_PAUSE: Duration = Duration::from_millis(10);
 /// How far a group's log may be purged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PurgeLimit {
-    /// As far as openraft asks.
+    /// As far as openraft requests.
     Unlimited,
-    /// Up to the older of the kept snapshots, so that a damaged newest one
-    /// still leaves a way; nothing while there is none.
+    /// Up to the older retained snapshot, so that the state can be rebuilt if the newest is corrupt. With `None`,
+    /// nothing is purged.
     Snapshot(Option<Position>),
 }
 
@@ -71,7 +71,7 @@ impl RaftLog {
         Self::start(engine, appender, metrics)
     }
 
-    /// Whether nobody has the log open any more; then all of it is written.
+    /// Whether the log is closed, and therefore fully written.
     pub fn is_closed(path: &Path) -> bool {
         !files::is_locked(path)
     }
@@ -114,8 +114,8 @@ impl RaftLog {
         })
     }
 
-    /// Durably forgets everything of a group. Handles of it that are still
-    /// held take nothing more; [`RaftLog::group`] begins a new log afterwards.
+    /// Durably erases a group. Its existing handles reject further writes, and [`RaftLog::group`] then starts a new
+    /// log.
     pub async fn erase(&self, group: GroupId) -> io::Result<()> {
         let held = self.groups.lock().get(&group).cloned();
         if let Some(log) = held {
@@ -149,35 +149,38 @@ impl RaftLog {
     }
 
     async fn write(&self, op: Op) -> io::Result<()> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         let request = Request::Write {
             op,
             done: Done::Reply(reply),
         };
         let ended = || io::Error::from(io::ErrorKind::BrokenPipe);
         self.queue.send(request).await.map_err(|_| ended())?;
-        answer.await.map_err(|_| ended())?
+        response.await.map_err(|_| ended())?
     }
 
-    /// Writes what is still lazy and the mark of an orderly end, ends the
-    /// writer and waits for it. Afterwards the directory can be opened again.
+    /// Writes deferred records and the close marker, and waits for the writer to stop. The directory can then be opened
+    /// again.
     pub async fn close(&self) -> io::Result<()> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         if self.queue.send(Request::Close(reply)).await.is_err() {
             return Ok(());
         }
-        answer.await.unwrap_or(Ok(()))
+        response.await.unwrap_or(Ok(()))
     }
 }
 
-/// Has groups go on after places that their logs never reached: everything before is in
-/// snapshots. All of them do, or after a crash none. Nobody may have the log open. Blocks.
-pub fn restart_logs_after(path: &Path, places: &[(GroupId, Position)]) -> Result<(), StorageFault> {
+/// Restarts the groups' logs after positions beyond their ends, which snapshots must cover. The change is atomic across
+/// all groups. The log must be closed. Blocks.
+pub fn restart_logs_after(
+    path: &Path,
+    positions: &[(GroupId, Position)],
+) -> Result<(), StorageFault> {
     let (_, mut appender) = Engine::open(path)?;
-    let ops: Vec<Op> = places
+    let ops: Vec<Op> = positions
         .iter()
         .flat_map(|&(group, upto)| {
-            // Whoever has an entry of a term has a vote of it.
+            // A node with an entry of a term must also have a vote of that term.
             let vote = VoteRecord::new(upto.term, upto.leader, true);
             [Op::Vote { group, vote }, Op::Purge { group, upto }]
         })

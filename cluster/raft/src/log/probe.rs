@@ -50,7 +50,7 @@ impl LogProbe {
 
 impl Drop for LogProbe {
     fn drop(&mut self) {
-        // The segment that is made ahead must not outlive the directory.
+        // Wait for preallocation, which must not outlive the directory.
         drop(self.0.close(true));
     }
 }

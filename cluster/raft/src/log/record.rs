@@ -1,4 +1,4 @@
-//! The records of the log: what a frame is made of.
+//! The format of the records inside a frame.
 //!
 //! ```text
 //! 0  sum      u64   xxh3-64 of everything after it
@@ -12,9 +12,8 @@
 //! 44 payload
 //! ```
 //!
-//! All little endian. The checksum covers group and index, so a record is never
-//! taken for another one's. A command's bytes go in as they are; only
-//! memberships, which are rare, are serialised.
+//! All fields are little-endian. The checksum covers the group and index, so a record cannot be mistaken for another.
+//! Commands are stored verbatim. Only memberships, which are rare, are serialized.
 
 use openraft::EntryPayload;
 use orama_proto::GroupId;
@@ -40,29 +39,29 @@ const MEMBERS: u8 = 2;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(super) enum Tag {
-    /// A new entry; those from its index on are gone.
+    /// A new entry, which replaces any entries from its index on.
     Entry = 1,
     /// A live entry, written again so that its old segment can be deleted.
     Moved = 2,
     Vote = 3,
-    /// Everything up to here is gone.
+    /// The entries up to this position are purged.
     Purged = 4,
-    /// Everything up to here was known to be committed; may lag.
+    /// The entries up to this position are committed. The mark may lag.
     Committed = 5,
-    /// Everything from this index on is gone.
+    /// The entries from this index on are removed.
     Truncate = 6,
-    /// Nothing of the group remains.
+    /// All records of the group are removed.
     Erase = 7,
-    /// The segment ends here, the next one goes on.
+    /// The segment ends here, and the log continues in the next segment.
     Seal = 8,
-    /// The log was closed in order.
+    /// The log was closed cleanly.
     Close = 9,
-    /// The log was opened after that.
+    /// The log was reopened after a clean close.
     Open = 10,
 }
 
 impl Tag {
-    fn of(byte: u8) -> Option<Self> {
+    fn from_byte(byte: u8) -> Option<Self> {
         Some(match byte {
             1 => Self::Entry,
             2 => Self::Moved,
@@ -79,19 +78,19 @@ impl Tag {
     }
 }
 
-/// Bytes that are no record of ours.
+/// Why bytes are not a valid record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(super) enum RecordFault {
     /// The record ends too early.
     #[error("it is truncated")]
-    Cut,
-    /// The bytes are not what was written.
+    Truncated,
+    /// The record is corrupt.
     #[error("its checksum does not match")]
     Checksum,
-    /// Written by a version of this program that is not known here.
+    /// The record was written by an unknown release.
     #[error("unknown record version or kind")]
     Unknown,
-    /// The checksum matches and the contents make no sense.
+    /// The checksum matches, but the payload is invalid.
     #[error("its contents cannot be decoded")]
     Contents,
 }
@@ -117,7 +116,7 @@ pub(super) fn u64_at(bytes: &[u8], at: usize) -> Option<u64> {
 
 fn put(out: &mut Vec<u8>, tag: Tag, kind: u8, group: GroupId, at: Position, payload: &[u8]) {
     let start = out.len();
-    // An append refuses longer ones before it gets here.
+    // `append` has already rejected longer payloads.
     let length = u32::try_from(payload.len()).unwrap_or(u32::MAX);
     let mut head = [0; HEAD];
     head[8..12].copy_from_slice(&length.to_le_bytes());
@@ -156,7 +155,7 @@ pub(super) fn put_entry(
     Ok(())
 }
 
-/// Adds a verified entry again, as a moved one.
+/// Copies a verified entry to `out`, with the tag `Moved`.
 pub(super) fn put_moved(out: &mut Vec<u8>, raw: &[u8]) {
     let start = out.len();
     out.extend_from_slice(raw);
@@ -179,7 +178,7 @@ pub(super) fn put_position(out: &mut Vec<u8>, tag: Tag, group: GroupId, at: Posi
     put(out, tag, 0, group, at, &[]);
 }
 
-/// Adds a truncation: `from` and everything after it is gone.
+/// Adds a record that removes the entries from `from` on.
 pub(super) fn put_truncate(out: &mut Vec<u8>, group: GroupId, from: u64) {
     let at = Position {
         index: from,
@@ -191,26 +190,26 @@ pub(super) fn put_truncate(out: &mut Vec<u8>, group: GroupId, from: u64) {
 
 /// Adds a record that has nothing but a tag and a group.
 pub(super) fn put_bare(out: &mut Vec<u8>, tag: Tag, group: GroupId) {
-    let nowhere = Position {
+    let unused = Position {
         index: 0,
         term: 0,
         leader: 0,
     };
-    put(out, tag, 0, group, nowhere, &[]);
+    put(out, tag, 0, group, unused, &[]);
 }
 
-/// How long the record that begins here says it is.
+/// The declared length of the record at the start of `bytes`.
 pub(super) fn length(bytes: &[u8]) -> Option<usize> {
     let payload = u32_at(bytes, 8)?;
     HEAD.checked_add(usize::try_from(payload).ok()?)
 }
 
-/// Verifies the record that begins here. Answers its length too.
+/// Verifies the record at the start of `bytes`, and returns it with its length.
 pub(super) fn parse(bytes: &[u8]) -> Result<(Record<'_>, usize), RecordFault> {
-    let length = length(bytes).ok_or(RecordFault::Cut)?;
-    let bytes = bytes.get(..length).ok_or(RecordFault::Cut)?;
-    let word = |at| u64_at(bytes, at).ok_or(RecordFault::Cut);
-    let rest = bytes.get(8..).ok_or(RecordFault::Cut)?;
+    let length = length(bytes).ok_or(RecordFault::Truncated)?;
+    let bytes = bytes.get(..length).ok_or(RecordFault::Truncated)?;
+    let word = |at| u64_at(bytes, at).ok_or(RecordFault::Truncated);
+    let rest = bytes.get(8..).ok_or(RecordFault::Truncated)?;
     if word(0)? != xxh3_64(rest) {
         return Err(RecordFault::Checksum);
     }
@@ -218,10 +217,10 @@ pub(super) fn parse(bytes: &[u8]) -> Result<(Record<'_>, usize), RecordFault> {
         bytes
             .get(12..)
             .and_then(<[u8]>::first_chunk)
-            .ok_or(RecordFault::Cut)?,
-        u32_at(bytes, 16).ok_or(RecordFault::Cut)?,
+            .ok_or(RecordFault::Truncated)?,
+        u32_at(bytes, 16).ok_or(RecordFault::Truncated)?,
     );
-    let (Some(tag), VERSION, 0) = (Tag::of(tag), version, zero) else {
+    let (Some(tag), VERSION, 0) = (Tag::from_byte(tag), version, zero) else {
         return Err(RecordFault::Unknown);
     };
     let record = Record {
@@ -263,7 +262,7 @@ impl Record<'_> {
         VoteRecord::from(&vote)
     }
 
-    /// Whether it can be used, without making a copy of a command.
+    /// Checks that the record can be decoded, without copying a command.
     pub(super) fn check(&self) -> Result<(), RecordFault> {
         match (self.tag, self.kind) {
             (Tag::Entry | Tag::Moved, COMMAND) => Ok(()),
@@ -284,7 +283,7 @@ mod tests {
     };
 
     #[test]
-    fn every_flipped_bit_is_noticed() {
+    fn every_flipped_bit_is_detected() {
         let entry = RaftEntry {
             log_id: AT.into(),
             payload: EntryPayload::Normal(Command(b"a change".to_vec())),
@@ -305,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn marks_and_moved_entries_keep_what_they_say() {
+    fn votes_and_moved_entries_round_trip() {
         for committed in [false, true] {
             let mut vote = RaftVote::new(8, 2);
             vote.committed = committed;

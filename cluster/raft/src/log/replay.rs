@@ -8,27 +8,27 @@ use super::index::{GroupIndex, RecordLocation};
 use super::record::{Record, Tag};
 use crate::fault::StorageFault;
 
-/// Groups as far as the records were seen.
+/// The state of all groups after the records replayed so far.
 #[derive(Debug, Default)]
 pub(super) struct Replay {
-    groups: HashMap<GroupId, Seen>,
+    groups: HashMap<GroupId, GroupReplay>,
 }
 
-/// A group; moved entries may be seen after newer ones, so its entries are sparse for a while.
+/// One group during replay. Moved entries can follow newer entries, so there may be temporary gaps.
 #[derive(Debug, Default)]
-struct Seen {
+struct GroupReplay {
     marks: GroupIndex,
     entries: BTreeMap<u64, RecordLocation>,
 }
 
 impl Replay {
-    /// Forgets everything: the segments before this one are leftovers.
+    /// Discards the state, because the segments replayed so far are obsolete.
     pub(super) fn clear(&mut self) {
         self.groups.clear();
     }
 
-    /// Takes a verified record that lies at `place`.
-    pub(super) fn take(&mut self, record: &Record<'_>, place: RecordLocation) {
+    /// Replays a verified record.
+    pub(super) fn apply(&mut self, record: &Record<'_>, location: RecordLocation) {
         match record.tag {
             Tag::Seal | Tag::Close | Tag::Open => return,
             Tag::Erase => {
@@ -37,42 +37,42 @@ impl Replay {
             }
             _ => {}
         }
-        let seen = self.groups.entry(record.group).or_default();
+        let state = self.groups.entry(record.group).or_default();
         let index = record.at.index;
         match record.tag {
             Tag::Entry => {
-                if seen
+                if state
                     .entries
                     .last_key_value()
                     .is_some_and(|(i, _)| *i >= index)
                 {
-                    drop(seen.entries.split_off(&index));
+                    drop(state.entries.split_off(&index));
                 }
-                seen.entries.insert(index, place);
+                state.entries.insert(index, location);
             }
             Tag::Moved => {
-                seen.entries.insert(index, place);
+                state.entries.insert(index, location);
             }
-            Tag::Vote => seen.marks.vote = Some((record.vote(), place)),
-            Tag::Committed => seen.marks.committed = Some((record.at, place)),
-            Tag::Truncate => drop(seen.entries.split_off(&index)),
+            Tag::Vote => state.marks.vote = Some((record.vote(), location)),
+            Tag::Committed => state.marks.committed = Some((record.at, location)),
+            Tag::Truncate => drop(state.entries.split_off(&index)),
             Tag::Purged => {
-                seen.marks.purged = Some((record.at, place));
-                seen.entries = seen.entries.split_off(&index.saturating_add(1));
+                state.marks.purged = Some((record.at, location));
+                state.entries = state.entries.split_off(&index.saturating_add(1));
             }
             Tag::Erase | Tag::Seal | Tag::Close | Tag::Open => {}
         }
     }
 
-    /// The groups, none of which misses an entry.
+    /// Returns the index of each group. Fails if an entry is missing.
     pub(super) fn finish(self) -> Result<Vec<(GroupId, GroupIndex)>, StorageFault> {
         let mut out = Vec::with_capacity(self.groups.len());
-        for (group, Seen { mut marks, entries }) in self.groups {
+        for (group, GroupReplay { mut marks, entries }) in self.groups {
             let purged = marks.purged.map(|(at, _)| at.index.saturating_add(1));
             let first = entries.first_key_value().map(|(index, _)| *index);
             // A log that was never purged begins with entry 0; a test's may begin anywhere.
             marks.first = purged.or(first).unwrap_or(0);
-            for (index, place) in entries {
+            for (index, location) in entries {
                 let expected = marks.end();
                 if index != expected {
                     return Err(StorageFault::LogRecord {
@@ -81,7 +81,7 @@ impl Replay {
                         what: format!("it is missing, but entry {index} exists"),
                     });
                 }
-                marks.entries.push_back(place);
+                marks.entries.push_back(location);
             }
             out.push((group, marks));
         }

@@ -14,7 +14,7 @@ use super::replay::Replay;
 use super::segment::Head;
 use crate::fault::StorageFault;
 
-/// The last frame, where it lies.
+/// The last frame and its location.
 #[derive(Debug, Clone)]
 pub(super) struct LastFrame {
     pub(super) segment: u32,
@@ -22,8 +22,8 @@ pub(super) struct LastFrame {
     pub(super) bytes: Vec<u8>,
 }
 
-/// A log as it was found.
-pub(super) struct Found {
+/// The result of scanning the log.
+pub(super) struct ScanResult {
     pub(super) log: u64,
     pub(super) index: Index,
     /// The segment that is written next, and where.
@@ -35,23 +35,23 @@ pub(super) struct Found {
     pub(super) chain: u64,
     pub(super) floor: u32,
     pub(super) last: Option<LastFrame>,
-    /// Whether the last frame says that the log was closed.
+    /// Whether the last frame is the close marker.
     pub(super) closed: bool,
-    /// What a write that was cut short left, in the segment that is written next.
+    /// The byte range of a torn write in the current segment.
     pub(super) torn: Option<std::ops::Range<u64>>,
-    /// A segment that was made ahead.
+    /// A preallocated segment.
     pub(super) spare: Option<(Arc<dyn SegmentFile>, u64)>,
     /// Segments below the floor, to be removed.
     pub(super) leftovers: Vec<u32>,
 }
 
-/// What the scan has learned so far.
+/// The state of a scan in progress.
 struct Scan<'a> {
     files: &'a dyn Files,
     replay: Replay,
     log: Option<u64>,
     /// `seq` and `chain` of the last frame of this run of segments.
-    before: Option<(u64, u64)>,
+    previous: Option<(u64, u64)>,
     floor: u32,
     sealed: bool,
     closed: bool,
@@ -59,7 +59,7 @@ struct Scan<'a> {
 }
 
 /// A segment after its scan.
-struct Scanned {
+struct ScannedSegment {
     number: u32,
     file: Arc<dyn SegmentFile>,
     size: u64,
@@ -70,27 +70,27 @@ struct Scanned {
 }
 
 /// Verifies the segments `numbers`, of which there is at least one.
-pub(super) fn scan(files: &dyn Files, numbers: &[u32]) -> Result<Found, StorageFault> {
+pub(super) fn scan(files: &dyn Files, numbers: &[u32]) -> Result<ScanResult, StorageFault> {
     let mut scan = Scan {
         files,
         replay: Replay::default(),
         log: None,
-        before: (numbers.first() == Some(&1)).then_some((0, 0)),
+        previous: (numbers.first() == Some(&1)).then_some((0, 0)),
         floor: 0,
         sealed: false,
         closed: false,
         last: None,
     };
-    let mut segments: Vec<Scanned> = Vec::new();
+    let mut segments: Vec<ScannedSegment> = Vec::new();
     for &number in numbers {
-        if let Some(before) = segments.last() {
-            if before.number.checked_add(1) != Some(number) {
-                // What is before a hole must turn out to be needed no more.
+        if let Some(previous) = segments.last() {
+            if previous.number.checked_add(1) != Some(number) {
+                // Segments before a gap must be obsolete, which `finish` checks.
                 scan.replay.clear();
-                scan.before = None;
+                scan.previous = None;
                 segments.clear();
-            } else if !before.sealed {
-                scan.only_spare(number)?;
+            } else if !previous.sealed {
+                scan.check_is_spare(number)?;
             }
         }
         let scanned = scan.segment(number, segments.last())?;
@@ -99,8 +99,8 @@ pub(super) fn scan(files: &dyn Files, numbers: &[u32]) -> Result<Found, StorageF
     scan.finish(segments, numbers)
 }
 
-/// What is to be made zero again, up to the last sector that is not.
-fn garbage(start: u64, rest: &[u8]) -> std::ops::Range<u64> {
+/// The range to zero after a torn write, up to the last non-zero sector.
+fn torn_range(start: u64, rest: &[u8]) -> std::ops::Range<u64> {
     let written = rest.chunks(SECTOR).rposition(|s| !frame::is_zero(s));
     start..start + written.map_or(0, |nth| (nth + 1) * SECTOR) as u64
 }
@@ -117,8 +117,8 @@ impl Scan<'_> {
         self.fault(number, format!("at byte {offset}: {what}"))
     }
 
-    /// The segment before is not sealed: this one may only be a spare, and the last.
-    fn only_spare(&self, number: u32) -> Result<(), StorageFault> {
+    /// Checks that a segment after an unsealed segment is an unused spare.
+    fn check_is_spare(&self, number: u32) -> Result<(), StorageFault> {
         let bytes = self.read(number)?.1;
         match frame::is_zero(bytes.get(SECTOR..).unwrap_or_default()) {
             true => Ok(()),
@@ -140,7 +140,11 @@ impl Scan<'_> {
         read().map_err(|e| StorageFault::io(self.files.path(number), e))
     }
 
-    fn segment(&mut self, number: u32, before: Option<&Scanned>) -> Result<Scanned, StorageFault> {
+    fn segment(
+        &mut self,
+        number: u32,
+        previous: Option<&ScannedSegment>,
+    ) -> Result<ScannedSegment, StorageFault> {
         let (file, bytes) = self.read(number)?;
         let head = Head::parse(&bytes).map_err(|what| self.fault(number, what))?;
         let size = bytes.len() as u64;
@@ -153,8 +157,8 @@ impl Scan<'_> {
             };
             return Err(self.fault(number, what));
         }
-        let spare = before.is_some_and(|s| !s.sealed);
-        let mut scanned = Scanned {
+        let spare = previous.is_some_and(|s| !s.sealed);
+        let mut scanned = ScannedSegment {
             number,
             file,
             size,
@@ -178,7 +182,7 @@ impl Scan<'_> {
                     return Err(self.at(number, scanned.end, "unexpected data after the end"));
                 }
                 self.torn(number, scanned.end, rest, rest.len(), log)?;
-                scanned.torn = Some(garbage(scanned.end, rest));
+                scanned.torn = Some(torn_range(scanned.end, rest));
                 break;
             }
             match self.frame(number, scanned.end, rest, log)? {
@@ -186,14 +190,14 @@ impl Scan<'_> {
                     scanned.end += length as u64;
                     scanned.frames += 1;
                 }
-                None => scanned.torn = Some(garbage(scanned.end, rest)),
+                None => scanned.torn = Some(torn_range(scanned.end, rest)),
             }
         }
         scanned.sealed = self.sealed;
         Ok(scanned)
     }
 
-    /// Takes the frame that begins here. Answers its length; `None` when it is torn.
+    /// Replays the frame at the start of `rest`. Returns its length, or `None` if it is torn.
     fn frame(
         &mut self,
         number: u32,
@@ -205,7 +209,7 @@ impl Scan<'_> {
             return Err(self.at(number, offset, "a frame header is corrupt"));
         };
         let follows = self
-            .before
+            .previous
             .is_none_or(|(seq, chain)| head.seq == seq + 1 && head.prev == chain);
         if head.segment != number || !follows {
             return Err(self.at(
@@ -226,7 +230,7 @@ impl Scan<'_> {
             return Ok(None);
         }
         self.records(number, offset, bytes.get(..head.length).unwrap_or_default())?;
-        self.before = Some((head.seq, head.chain));
+        self.previous = Some((head.seq, head.chain));
         self.floor = head.floor;
         self.last = Some(LastFrame {
             segment: number,
@@ -240,25 +244,25 @@ impl Scan<'_> {
         let mut at = frame::HEAD;
         self.closed = false;
         while at < frame.len() {
-            let place = offset + at as u64;
+            let location = offset + at as u64;
             let found = record::parse(frame.get(at..).unwrap_or_default());
             let (record, length) = found
                 .and_then(|found| found.0.check().map(|()| found))
-                .map_err(|e| self.at(number, place, &format!("a record: {e}")))?;
+                .map_err(|e| self.at(number, location, &format!("a record: {e}")))?;
             self.sealed |= record.tag == Tag::Seal;
             self.closed |= record.tag == Tag::Close;
-            let place = RecordLocation {
+            let location = RecordLocation {
                 segment: number,
-                offset: u32::try_from(place).unwrap_or(u32::MAX),
+                offset: u32::try_from(location).unwrap_or(u32::MAX),
                 length: u32::try_from(length).unwrap_or(u32::MAX),
             };
-            self.replay.take(&record, place);
+            self.replay.apply(&record, location);
             at += length;
         }
         Ok(())
     }
 
-    /// Whether what begins here, `extent` bytes at most, may be a write that was cut short.
+    /// Checks that the first `extent` bytes of `rest` can be a torn write rather than corruption.
     fn torn(
         &self,
         number: u32,
@@ -267,32 +271,36 @@ impl Scan<'_> {
         extent: usize,
         log: u64,
     ) -> Result<(), StorageFault> {
-        let refuse = |what| Err(self.at(number, offset, what));
-        // What opens a closed log is one sector: it is there or not.
+        let reject = |what| Err(self.at(number, offset, what));
+        // The frame that reopens a closed log has one sector, so it cannot be torn.
         if self.closed {
-            return refuse("unexpected data after the log's close marker");
+            return reject("unexpected data after the log's close marker");
         }
         let (inside, after) = rest.split_at(extent.min(rest.len()));
         if !frame::is_zero(after) {
-            return refuse("a frame's checksum does not match, and more data follows");
+            return reject("a frame's checksum does not match, and more data follows");
         }
         let mut sectors = inside.chunks(SECTOR).skip(1);
         let later = |head: frame::Head| {
-            head.segment == number && self.before.is_none_or(|(seq, _)| head.seq > seq + 1)
+            head.segment == number && self.previous.is_none_or(|(seq, _)| head.seq > seq + 1)
         };
         if sectors.any(|sector| frame::Head::parse(sector, log).is_some_and(later)) {
-            return refuse("a frame is missing, and more data follows");
+            return reject("a frame is missing, and more data follows");
         }
         Ok(())
     }
 
-    fn finish(self, mut segments: Vec<Scanned>, numbers: &[u32]) -> Result<Found, StorageFault> {
+    fn finish(
+        self,
+        mut segments: Vec<ScannedSegment>,
+        numbers: &[u32],
+    ) -> Result<ScanResult, StorageFault> {
         let newest = numbers.last().copied().unwrap_or(0);
-        let nothing = || StorageFault::LogFile {
+        let empty_error = || StorageFault::LogFile {
             path: self.files.path(newest),
             what: "it is empty".into(),
         };
-        // The last segment is a spare unless the one before says that it goes on there.
+        // The last segment is a spare unless the previous segment is sealed.
         let with_frames = segments.iter().rposition(|s| s.frames > 0);
         let current = match with_frames {
             None => 0,
@@ -322,13 +330,13 @@ impl Scan<'_> {
         for segment in &segments {
             index.add_segment(Arc::clone(&segment.file), segment.size);
         }
-        let written = segments.pop().ok_or_else(nothing)?;
+        let written = segments.pop().ok_or_else(empty_error)?;
         for (group, found) in self.replay.finish()? {
             index.adopt(group, found);
         }
-        let (seq, chain) = self.before.unwrap_or((0, 0));
-        Ok(Found {
-            log: self.log.ok_or_else(nothing)?,
+        let (seq, chain) = self.previous.unwrap_or((0, 0));
+        Ok(ScanResult {
+            log: self.log.ok_or_else(empty_error)?,
             index,
             number: written.number,
             file: written.file,

@@ -13,19 +13,19 @@ use super::record::{u32_at, u64_at};
 
 const MAGIC: &[u8; 8] = b"ORAMALOG";
 const VERSION: u32 = 1;
-const SUM: usize = SECTOR - 8;
+const CHECKSUM_OFFSET: usize = SECTOR - 8;
 
 /// The sizes of segments, and how much dead data the log may contain.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Sizes {
-    /// The first segment; each next one has twice as many bytes, up to `largest`.
+    /// The size of the first segment. Sizes then double, up to `largest`.
     pub(super) first: u64,
     pub(super) largest: u64,
-    /// Live records are moved when the log takes more than twice what is live and this.
+    /// Compaction starts when the log exceeds twice its live bytes plus this slack.
     pub(super) slack: u64,
-    /// At most so much is moved by a batch, or as much as the batch itself has.
+    /// The bytes that compaction copies per batch. A larger batch may copy as much as its own size.
     pub(super) step: usize,
-    /// Whether the next segment is made by a thread of its own.
+    /// Whether a background thread preallocates the next segment.
     pub(super) ahead: bool,
 }
 
@@ -43,14 +43,14 @@ impl Default for Sizes {
 
 impl Sizes {
     /// The size of a segment that must hold `need` bytes of frames.
-    pub(super) fn of(&self, number: u32, need: u64) -> u64 {
+    pub(super) fn segment_size(&self, number: u32, need: u64) -> u64 {
         let doubled = number.saturating_sub(1).min(32);
         let usual = self.first.saturating_mul(1 << doubled).min(self.largest);
         usual.max(need + RESERVE + SECTOR as u64)
     }
 }
 
-/// Room at the end of a segment for what closes, opens and seals it.
+/// Space reserved at the end of a segment for the close, open and seal markers.
 pub(super) const RESERVE: u64 = 3 * SECTOR as u64;
 
 /// The contents of a segment's first sector.
@@ -69,13 +69,18 @@ impl Head {
         out[12..16].copy_from_slice(&self.number.to_le_bytes());
         out[16..24].copy_from_slice(&self.size.to_le_bytes());
         out[24..32].copy_from_slice(&self.log.to_le_bytes());
-        let sum = xxh3_64(&out[..SUM]);
-        out[SUM..].copy_from_slice(&sum.to_le_bytes());
+        let sum = xxh3_64(&out[..CHECKSUM_OFFSET]);
+        out[CHECKSUM_OFFSET..].copy_from_slice(&sum.to_le_bytes());
         out
     }
 
     pub(super) fn parse(bytes: &[u8]) -> Result<Self, &'static str> {
-        let words = || Some((bytes.get(..SUM)?, u64_at(bytes, SUM)?));
+        let words = || {
+            Some((
+                bytes.get(..CHECKSUM_OFFSET)?,
+                u64_at(bytes, CHECKSUM_OFFSET)?,
+            ))
+        };
         let (covered, sum) = words().ok_or("it is shorter than a segment header")?;
         if !covered.starts_with(MAGIC) || xxh3_64(covered) != sum {
             return Err("the segment header is corrupt");

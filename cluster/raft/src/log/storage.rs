@@ -21,7 +21,7 @@ use super::writer::{Done, Request};
 use crate::fault::StorageFault;
 use crate::types::{Leader, Position, RaftEntry, RaftLogId, RaftVote, Types, VoteRecord};
 
-/// A batch of entries that is read at once has no more bytes than this, one entry at least.
+/// The size limit of one read. A read returns at least one entry.
 const READ_BYTES: usize = 1 << 20;
 
 /// Longest payload of an entry; far more than may be proposed, so that lengths fit their fields.
@@ -68,13 +68,13 @@ impl GroupLog {
         }
     }
 
-    /// The position up to which entries are gone, and that of the last entry.
+    /// The last purged position, and the position of the last entry.
     pub fn ends(&self) -> (Option<Position>, Option<Position>) {
         let tail = self.tail.lock();
         (tail.purged, tail.last)
     }
 
-    /// What was known to be committed when that was written last.
+    /// The last saved commit position, which may lag.
     pub fn committed(&self) -> Option<Position> {
         self.tail.lock().committed
     }
@@ -85,7 +85,7 @@ impl GroupLog {
         tail.vote.is_none() && tail.last.is_none()
     }
 
-    /// Where the entry with this index stands; `None` when it is not in the log. Blocks.
+    /// The position of the entry with this index, or `None` if it is not in the log. Blocks.
     pub fn position(&self, index: u64) -> Result<Option<Position>, StorageFault> {
         if let Some(purged) = self.tail.lock().purged
             && purged.index == index
@@ -113,9 +113,8 @@ impl GroupLog {
         self
     }
 
-    /// Entries with `from <= index < to`, at most `bytes` of them but one at
-    /// least, and the index after the last one that was looked at. Blocks when
-    /// they are not in memory.
+    /// Returns the entries in `from..to` that fit in `bytes` (at least one), and the index at which to continue. Blocks
+    /// if they are not cached.
     pub fn read(
         &self,
         from: u64,
@@ -124,7 +123,7 @@ impl GroupLog {
     ) -> Result<(Vec<RaftEntry>, u64), StorageFault> {
         let slice = self.tail.lock().slice(from, to);
         let mut out = Vec::new();
-        let mut sum = 0;
+        let mut total_bytes = 0;
         let mut gap = None;
         let mut full = false;
         let disk = slice.disk.clone();
@@ -136,23 +135,23 @@ impl GroupLog {
                     gap = Some(last + 1);
                     return false;
                 }
-                if !out.is_empty() && sum + size > bytes {
+                if !out.is_empty() && total_bytes + size > bytes {
                     full = true;
                     return false;
                 }
-                sum += size;
+                total_bytes += size;
                 out.push(entry);
                 true
             })?;
-        // What was read must begin where it was asked for and meet what is in
-        // memory, but for what was purged or truncated meanwhile.
+        // The entries from disk must start at the requested index and reach the cached entries, unless the log was
+        // purged or truncated meanwhile.
         if gap.is_none() {
-            let due = self.tail.lock().slice(disk.start, disk.end).disk;
-            let first = out.first().map_or(due.end, |e| e.log_id.index);
-            let next = out.last().map_or(due.start, |e| e.log_id.index + 1);
-            if first > due.start {
-                gap = Some(due.start);
-            } else if !full && next < due.end {
+            let expected = self.tail.lock().slice(disk.start, disk.end).disk;
+            let first = out.first().map_or(expected.end, |e| e.log_id.index);
+            let next = out.last().map_or(expected.start, |e| e.log_id.index + 1);
+            if first > expected.start {
+                gap = Some(expected.start);
+            } else if !full && next < expected.end {
                 gap = Some(next);
             }
         }
@@ -165,10 +164,10 @@ impl GroupLog {
         }
         if !full {
             for (entry, size) in slice.recent {
-                if !out.is_empty() && sum + size > bytes {
+                if !out.is_empty() && total_bytes + size > bytes {
                     break;
                 }
-                sum += size;
+                total_bytes += size;
                 out.push(entry);
             }
         }
@@ -188,12 +187,12 @@ impl GroupLog {
             .map_err(invalid)
     }
 
-    /// Takes nothing more: the group is about to be erased.
+    /// Rejects further writes, because the group is about to be erased.
     pub(super) fn retire(&self) {
         self.tail.lock().erased = true;
     }
 
-    fn check_alive(&self) -> io::Result<()> {
+    fn check_not_erased(&self) -> io::Result<()> {
         match self.tail.lock().erased {
             true => Err(stopped()),
             false => Ok(()),
@@ -201,13 +200,13 @@ impl GroupLog {
     }
 
     async fn write(&self, op: Op) -> io::Result<()> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         let done = Done::Reply(reply);
         self.queue
             .send(Request::Write { op, done })
             .await
             .map_err(|_| stopped())?;
-        answer.await.map_err(|_| stopped())?
+        response.await.map_err(|_| stopped())?
     }
 }
 
@@ -226,7 +225,7 @@ fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
 }
 
 impl RaftLogReader<Types> for GroupLog {
-    // The caller wants the whole range: it asks for few entries, or is openraft starting up.
+    // There is no size limit, because the caller needs the whole range. It is short except at openraft's startup.
     async fn try_get_log_entries<RB>(&mut self, range: RB) -> io::Result<Vec<RaftEntry>>
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
@@ -329,7 +328,7 @@ impl RaftLogStorage<Types> for GroupLog {
     }
 
     async fn save_vote(&mut self, vote: &RaftVote) -> io::Result<()> {
-        self.check_alive()?;
+        self.check_not_erased()?;
         let vote = VoteRecord::from(vote);
         let group = self.group;
         self.write(Op::Vote { group, vote }).await?;
@@ -337,13 +336,13 @@ impl RaftLogStorage<Types> for GroupLog {
         Ok(())
     }
 
-    // Not a promise to anybody: it rides on the next commit. What is lost of it
-    // is found again by the next leader's first entry.
+    // The commit mark need not be durable, so it is written with the next batch. If it is lost, the next leader's first
+    // entry restores it.
     async fn save_committed(&mut self, committed: Option<RaftLogId>) -> io::Result<()> {
         let Some(at) = committed.map(Position::from) else {
             return Ok(());
         };
-        self.check_alive()?;
+        self.check_not_erased()?;
         self.tail.lock().committed = Some(at);
         let group = self.group;
         let request = Request::Write {
@@ -355,7 +354,7 @@ impl RaftLogStorage<Types> for GroupLog {
 
     async fn read_committed(&mut self) -> io::Result<Option<RaftLogId>> {
         let tail = self.tail.lock();
-        // After a power cut the mark may be ahead of nothing: entries and mark share commits.
+        // The mark is never ahead of the entries after a power loss, because both are written in the same batches.
         Ok(tail.committed.map(Into::into))
     }
 
@@ -403,7 +402,7 @@ impl RaftLogStorage<Types> for GroupLog {
     }
 
     async fn truncate_after(&mut self, keep: Option<RaftLogId>) -> io::Result<()> {
-        self.check_alive()?;
+        self.check_not_erased()?;
         let from = self.tail.lock().truncate(keep.map(Into::into));
         match from {
             None => Ok(()),
@@ -415,15 +414,19 @@ impl RaftLogStorage<Types> for GroupLog {
     }
 
     async fn purge(&mut self, upto: RaftLogId) -> io::Result<()> {
-        let asked = Position::from(upto);
+        let requested = Position::from(upto);
         let upto = match *self.limit.lock() {
-            PurgeLimit::Unlimited => Some(asked),
-            PurgeLimit::Snapshot(kept) => {
-                kept.map(|at| if at.index < asked.index { at } else { asked })
-            }
+            PurgeLimit::Unlimited => Some(requested),
+            PurgeLimit::Snapshot(kept) => kept.map(|at| {
+                if at.index < requested.index {
+                    at
+                } else {
+                    requested
+                }
+            }),
         };
         let Some(upto) = upto else { return Ok(()) };
-        self.check_alive()?;
+        self.check_not_erased()?;
         if !self.tail.lock().purge(upto) {
             return Ok(());
         }

@@ -19,28 +19,28 @@ pub(super) struct Tail {
     pub(super) purged: Option<Position>,
     pub(super) committed: Option<Position>,
     pub(super) last: Option<Position>,
-    /// Where the log began when nothing was purged; 0 but in openraft's own tests.
+    /// The first index of a log that was never purged. It is 0 except in openraft's test suite.
     first: u64,
-    /// A contiguous end of the log, each entry with the size of its cell.
+    /// The newest entries, without gaps, and the size of each record.
     recent: BTreeMap<u64, (RaftEntry, usize)>,
     bytes: usize,
     /// Entries below this index are on disk.
     durable: u64,
-    /// The group was erased: this is a log of the past, nothing may be added.
+    /// The group was erased, so this handle rejects writes.
     pub(super) erased: bool,
 }
 
-/// A range as a reader finds it.
+/// A range of entries, split into the part on disk and the cached part.
 pub(super) struct Slice {
-    /// Where the part that is only on disk ends; it begins where the range does.
+    /// The leading indexes, which must be read from disk.
     pub(super) disk: std::ops::Range<u64>,
     /// The entries after that, with their sizes.
     pub(super) recent: Vec<(RaftEntry, usize)>,
 }
 
 impl Tail {
-    /// A log as it was found on disk.
-    pub(super) fn found(
+    /// Creates the state of a log that was loaded from disk.
+    pub(super) fn loaded(
         vote: Option<VoteRecord>,
         purged: Option<Position>,
         committed: Option<Position>,
@@ -57,7 +57,7 @@ impl Tail {
         }
     }
 
-    /// Where the next entry must stand, unless the log is new or some are to be replaced.
+    /// The index after the last entry, or `None` for a new log.
     pub(super) fn next(&self) -> Option<u64> {
         self.last.map(|last| last.index + 1)
     }
@@ -76,7 +76,7 @@ impl Tail {
         self.last = Some(at);
     }
 
-    /// Everything up to `index` is on disk: makes room.
+    /// Marks the entries up to `index` as durable, and evicts durable entries while the cache is too large.
     pub(super) fn durable_through(&mut self, index: u64) {
         self.durable = self.durable.max(index + 1);
         while self.bytes > RECENT_BYTES {
@@ -89,20 +89,20 @@ impl Tail {
         }
     }
 
-    /// Drops every entry after `keep`. Answers the first dropped index.
+    /// Drops every entry after `keep`. Returns the first dropped index.
     pub(super) fn truncate(&mut self, keep: Option<Position>) -> Option<u64> {
         let from = keep.map_or(0, |at| at.index + 1);
         if self.last.is_none_or(|last| last.index < from) {
             return None;
         }
-        let gone = self.recent.split_off(&from);
-        self.bytes -= gone.values().map(|(_, size)| size).sum::<usize>();
+        let removed = self.recent.split_off(&from);
+        self.bytes -= removed.values().map(|(_, size)| size).sum::<usize>();
         self.durable = self.durable.min(from);
         self.last = keep.or(self.purged);
         Some(from)
     }
 
-    /// Drops every entry up to `upto`. Answers false when they are gone already.
+    /// Drops every entry up to `upto`. Returns false if they were already purged.
     pub(super) fn purge(&mut self, upto: Position) -> bool {
         if self.purged.is_some_and(|p| p.index >= upto.index) {
             return false;
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn only_durable_entries_make_room() {
+    fn only_durable_entries_are_evicted() {
         let mut tail = Tail::default();
         let size = RECENT_BYTES / 4;
         for index in 0..8 {
@@ -170,14 +170,18 @@ mod tests {
         }
         assert_eq!(tail.slice(0, 100).recent.len(), 8, "nothing is durable yet");
         tail.durable_through(1);
-        assert_eq!(tail.slice(0, 100).disk, 0..2, "only what is durable went");
+        assert_eq!(
+            tail.slice(0, 100).disk,
+            0..2,
+            "only durable entries are evicted"
+        );
         tail.durable_through(7);
         let slice = tail.slice(0, 100);
         assert_eq!((slice.disk, slice.recent.len()), (0..4, 4));
     }
 
     #[test]
-    fn truncating_and_purging_move_the_ends() {
+    fn truncate_and_purge_update_the_log_bounds() {
         let mut tail = Tail::default();
         for index in 0..6 {
             tail.append(entry(index), 10);

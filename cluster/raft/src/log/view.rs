@@ -17,11 +17,11 @@ use crate::types::{Position, RaftEntry};
 /// How many entries are read at once in search of the newest command.
 const STEP: u64 = 64;
 
-/// A log that nobody writes to.
+/// A read-only log.
 pub struct LogView(Engine);
 
 impl LogView {
-    /// Verifies all of it. Blocks.
+    /// Opens the log and verifies every segment. Blocks.
     pub fn open(path: &Path) -> Result<Self, StorageFault> {
         let files = Directory::open(path)?;
         let numbers = files.list().map_err(|e| StorageFault::io(path, e))?;
@@ -29,10 +29,10 @@ impl LogView {
             true => Index::new(1),
             false => scan::scan(&files, &numbers)?.index,
         };
-        Ok(Self(Engine::reading(path, Arc::new(Mutex::new(index)))))
+        Ok(Self(Engine::read_only(path, Arc::new(Mutex::new(index)))))
     }
 
-    /// The place up to which a group's entries are gone, and that of its last one.
+    /// A group's last purged position, and the position of its last entry.
     pub fn ends(
         &self,
         group: GroupId,
@@ -41,7 +41,7 @@ impl LogView {
         Ok((tail.purged, tail.last))
     }
 
-    /// Visits a group's entries from this index on, until `visit` answers false. Blocks.
+    /// Visits a group's entries from this index on, until `visit` returns false. Blocks.
     pub fn visit(
         &self,
         group: GroupId,

@@ -19,22 +19,21 @@ use crate::fault::HaltReason;
 use crate::metrics::Metrics;
 use crate::types::Types;
 
-/// Operations that may wait; appending waits while the queue is full.
-pub(super) const QUEUE: usize = 1024;
-/// A batch takes no more than this many bytes of records, one append at least.
+/// The capacity of the operation queue. Appends wait while it is full.
+pub(super) const QUEUE_LEN: usize = 1024;
+/// The size limit of a batch's records. A batch has at least one append.
 const BATCH_BYTES: usize = 8 << 20;
 
 /// How long a commit waits for further entries while several writers are active, so that one sync,
 /// and the messages that follow from it, serve all of them.
 const GATHER_DELAY: Duration = Duration::from_micros(250);
-/// Several writers count as active when a commit has at least this many entries on average that
-/// callers wait for. Commit marks do not count, because nobody waits for them: a lone writer with
-/// peers would otherwise be delayed at every write.
-const COMPANY: f64 = 1.5;
+/// The average number of awaited entries per commit from which several writers are assumed to be active. Commit marks
+/// are not awaited and do not count, or a single writer in a cluster would be delayed on every write.
+const CONCURRENT_WRITERS_THRESHOLD: f64 = 1.5;
 
 /// Who is notified when an operation is durable.
 pub(super) enum Done {
-    /// openraft, which is told that the entries up to this index are durable.
+    /// openraft is notified that the entries up to `last` are durable.
     Appended {
         callback: IOFlushed<Types>,
         tail: Arc<Mutex<Tail>>,
@@ -42,13 +41,13 @@ pub(super) enum Done {
     },
     /// The caller.
     Reply(oneshot::Sender<io::Result<()>>),
-    /// Nobody. The operation may wait for the next commit that a caller needs.
+    /// There is no waiter, so the operation is deferred until the next awaited commit.
     Lazy,
 }
 
 impl Done {
-    /// How many somebody waits for: openraft gathers entries that come at one moment in
-    /// one append, so they are counted, not their operations.
+    /// The number of awaited items in an operation. An append counts each entry, because openraft merges concurrent
+    /// proposals into one append.
     fn awaited(&self, op: &Op) -> u64 {
         match (self, op) {
             (Self::Lazy, _) => 0,
@@ -64,7 +63,7 @@ impl Done {
 pub(super) enum Request {
     /// A change of the file.
     Write { op: Op, done: Done },
-    /// Writes what is lazy and ends the thread.
+    /// Writes the deferred operations and stops the thread.
     Close(oneshot::Sender<io::Result<()>>),
 }
 
@@ -76,12 +75,12 @@ fn linger() {
     std::thread::sleep(GATHER_DELAY);
 }
 
-fn copy(error: &io::Error) -> io::Error {
+fn clone_error(error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), error.to_string())
 }
 
-/// A panic must be an answer too: without one everybody who waits would wait for ever.
-fn guarded<T>(work: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+/// Converts a panic into an error, because the waiters would otherwise wait for ever.
+fn catch_panic<T>(work: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
     catch_unwind(AssertUnwindSafe(work))
         .unwrap_or_else(|_| Err(io::Error::other("the writer of the Raft log panicked")))
 }
@@ -90,15 +89,15 @@ struct Writer {
     appender: Appender,
     halt: HaltReason,
     metrics: Metrics,
-    /// After the first failure nothing is written any more: what the file
-    /// holds beyond the last acknowledged commit is not known.
+    /// The first failure. Writing stops then, because the file's contents after the last acknowledged commit are
+    /// unknown.
     broken: Option<io::Error>,
     ops: Vec<Op>,
     waiting: Vec<Done>,
     /// How many of the gathered entries callers wait for.
     awaited: u64,
-    /// The same per commit, the last few counting most.
-    usual: f64,
+    /// The exponential moving average of `awaited` per commit.
+    average_awaited: f64,
 }
 
 impl Writer {
@@ -112,10 +111,10 @@ impl Writer {
 
     fn commit(&mut self) -> io::Result<()> {
         let result = match &self.broken {
-            Some(error) => Err(copy(error)),
+            Some(error) => Err(clone_error(error)),
             None => {
                 let start = Instant::now();
-                let result = guarded(|| self.appender.commit(&self.ops));
+                let result = catch_panic(|| self.appender.commit(&self.ops));
                 let metrics = &self.metrics;
                 metrics.sync_seconds.observe(start.elapsed().as_secs_f64());
                 metrics.batch_operations.observe(self.ops.len() as f64);
@@ -130,13 +129,13 @@ impl Writer {
         {
             tracing::error!(error = %error, "the Raft log cannot be written; stopping all Raft groups on this node");
             self.halt.set_io(error);
-            self.broken = Some(copy(error));
+            self.broken = Some(clone_error(error));
         }
-        self.usual += (self.awaited as f64 - self.usual) / 8.0;
+        self.average_awaited += (self.awaited as f64 - self.average_awaited) / 8.0;
         self.ops.clear();
         self.awaited = 0;
         for done in self.waiting.drain(..) {
-            let result = result.as_ref().copied().map_err(copy);
+            let result = result.as_ref().copied().map_err(clone_error);
             match done {
                 Done::Appended {
                     callback,
@@ -148,7 +147,7 @@ impl Writer {
                     }
                     callback.io_completed(result);
                 }
-                // A waiter that has gone away needs no answer.
+                // The waiter may have been dropped.
                 Done::Reply(reply) => drop(reply.send(result)),
                 Done::Lazy => {}
             }
@@ -158,7 +157,7 @@ impl Writer {
 
     fn run(mut self, mut queue: mpsc::Receiver<Request>) {
         while let Some(first) = queue.blocking_recv() {
-            if self.usual >= COMPANY {
+            if self.average_awaited >= CONCURRENT_WRITERS_THRESHOLD {
                 linger();
             }
             let mut next = Some(first);
@@ -168,42 +167,42 @@ impl Writer {
                     Request::Write { op, done } => bytes += self.gather(op, done),
                     Request::Close(reply) => {
                         let result = self.finish();
-                        // Whoever closed the log may have gone away.
+                        // The caller may have stopped waiting.
                         drop(reply.send(result));
                         return;
                     }
                 }
-                if self.ops.len() < QUEUE && bytes < BATCH_BYTES {
+                if self.ops.len() < QUEUE_LEN && bytes < BATCH_BYTES {
                     next = queue.try_recv().ok();
                 }
             }
-            // Lazy marks alone are worth no sync, as long as they are few.
-            if self.awaited > 0 || self.ops.len() >= QUEUE {
+            // A few deferred marks do not justify an fsync.
+            if self.awaited > 0 || self.ops.len() >= QUEUE_LEN {
                 drop(self.commit());
             }
         }
-        // Nobody is left to be told; the reason was logged.
+        // There is no caller left to notify, and a failure has been logged.
         drop(self.finish());
     }
 
-    /// Writes what is lazy and the mark of an orderly end, and lets go of the files.
+    /// Writes the deferred operations and the close marker, and releases the files.
     fn finish(mut self) -> io::Result<()> {
         let written = match self.ops.is_empty() {
             true => Ok(()),
             false => self.commit(),
         };
-        let sound = self.broken.is_none();
-        written.and(guarded(|| self.appender.close(sound)))
+        let healthy = self.broken.is_none();
+        written.and(catch_panic(|| self.appender.close(healthy)))
     }
 }
 
-/// Starts the thread. It ends when it is closed or every sender is gone.
+/// Starts the thread, which runs until the log is closed or every sender is dropped.
 pub(super) fn start(
     appender: Appender,
     halt: HaltReason,
     metrics: Metrics,
 ) -> io::Result<mpsc::Sender<Request>> {
-    let (sender, queue) = mpsc::channel(QUEUE);
+    let (sender, queue) = mpsc::channel(QUEUE_LEN);
     let writer = Writer {
         appender,
         halt,
@@ -212,7 +211,7 @@ pub(super) fn start(
         ops: Vec::new(),
         waiting: Vec::new(),
         awaited: 0,
-        usual: 1.0,
+        average_awaited: 1.0,
     };
     std::thread::Builder::new()
         .name("raft-log".into())
@@ -227,7 +226,7 @@ mod tests {
     use orama_proto::GroupId;
 
     #[test]
-    fn only_what_somebody_waits_for_is_company() {
+    fn awaited_counts_entries_and_replies_but_not_commit_marks() {
         let group = GroupId(1);
         let at = Position {
             term: 1,
@@ -235,7 +234,7 @@ mod tests {
             index: 7,
         };
         assert_eq!(Done::Lazy.awaited(&Op::Committed { group, at }), 0);
-        let (reply, _answer) = oneshot::channel();
+        let (reply, _response) = oneshot::channel();
         assert_eq!(Done::Reply(reply).awaited(&Op::Erase { group }), 1);
         let append = Op::Append {
             group,

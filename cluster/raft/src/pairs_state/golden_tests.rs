@@ -1,4 +1,4 @@
-//! What lies beside the data of a group's state stays what it is.
+//! Golden tests for the applied record and the owner record.
 
 use super::*;
 use crate::golden::Golden;

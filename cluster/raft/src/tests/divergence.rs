@@ -4,7 +4,7 @@ use super::*;
 use crate::types::{Position, VoteRecord};
 
 #[tokio::test]
-async fn a_late_message_of_an_earlier_leader_of_the_same_term_is_no_divergence() {
+async fn divergence_check_ignores_a_deposed_leader_of_the_same_term() {
     let net = Arc::<FakeNetwork>::default();
     let node = Node::start(&net, 2, Begin::Found, 1000).await;
     let index = node.set("a", "b").await.unwrap().index;

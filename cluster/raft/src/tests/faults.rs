@@ -1,5 +1,5 @@
-//! Dead leaders, cut links, lost answers: what is acknowledged stays, what is
-//! unknown is said to be, and no confirmed read is stale.
+//! Tests with dead leaders, partitions and lost responses. Acknowledged writes must survive, uncertain outcomes must be
+//! reported as unknown, and confirmed reads must not be stale.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -7,26 +7,26 @@ use super::*;
 use crate::ReadFault;
 use crate::wire::GroupResponse;
 
-/// A write that was on its way to a leader which fell silent is not known; then again.
-async fn set_at_last(node: &Node, key: &str, value: &str) {
-    let deadline = soon(PATIENCE_SECS);
+/// Retries a write while there is no leader or the outcome is unknown.
+async fn set_with_retries(node: &Node, key: &str, value: &str) {
+    let deadline = deadline_in(TIMEOUT_SECS);
     while let Err(error) = node.set(key, value).await {
-        let again = matches!(error, ProposeFault::Unknown(_) | ProposeFault::NoLeader);
-        assert!(again && Instant::now() < deadline, "{error}");
+        let retryable = matches!(error, ProposeFault::Unknown(_) | ProposeFault::NoLeader);
+        assert!(retryable && Instant::now() < deadline, "{error}");
     }
 }
 
-/// A write that reached no leader is known to have failed, however long the election takes.
+/// Retries a write during an election. It must fail with `NoLeader`, never with an unknown outcome.
 async fn set_after_election(node: &Node, key: &str, value: &str) {
-    let deadline = soon(PATIENCE_SECS);
+    let deadline = deadline_in(TIMEOUT_SECS);
     while let Err(error) = node.set(key, value).await {
-        let again = matches!(error, ProposeFault::NoLeader);
-        assert!(again && Instant::now() < deadline, "{error}");
+        let retryable = matches!(error, ProposeFault::NoLeader);
+        assert!(retryable && Instant::now() < deadline, "{error}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn writes_go_on_when_the_leader_dies() {
+async fn writes_continue_after_the_leader_dies() {
     let net = Arc::<FakeNetwork>::default();
     let mut nodes = cluster(&net, 3, 1000).await;
     for n in 0..20 {
@@ -40,23 +40,22 @@ async fn writes_go_on_when_the_leader_dies() {
         assert_eq!(node.get("after").await.unwrap(), b"1");
         assert_eq!(node.registers.len(), 21);
     }
-    let back = Node::start_in(dir, &net, NodeId(1), Begin::Wait, 1000).await;
-    assert_eq!(back.get("after").await.unwrap(), b"1");
-    nodes.push(back);
+    let restarted = Node::start_in(dir, &net, NodeId(1), Begin::Wait, 1000).await;
+    assert_eq!(restarted.get("after").await.unwrap(), b"1");
+    nodes.push(restarted);
     same_state(&nodes).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_is_cut_off_confirms_nothing_and_says_what_it_does_not_know() {
+async fn isolated_leader_fails_reads_and_reports_writes_as_unknown() {
     let net = Arc::<FakeNetwork>::default();
     let nodes = cluster(&net, 3, 1000).await;
     nodes[0].set("a", "old").await.unwrap();
     net.isolate(NodeId(1));
     // Accepted by the old leader while its lease lasts, never committed by it.
-    let caught = nodes[0].group.clone();
-    let caught = tokio::spawn(async move { caught.propose(set("a", "lost")).await });
-    // No confirmation may succeed once somebody else can have written; the reader
-    // keeps asking all the while.
+    let pending_write = nodes[0].group.clone();
+    let pending_write = tokio::spawn(async move { pending_write.propose(set("a", "lost")).await });
+    // The old leader must not confirm any read, because a new leader may have accepted writes.
     let stop = Arc::new(AtomicBool::new(false));
     let reader = {
         let (group, stop) = (nodes[0].group.clone(), Arc::clone(&stop));
@@ -69,47 +68,47 @@ async fn a_leader_that_is_cut_off_confirms_nothing_and_says_what_it_does_not_kno
             }
         })
     };
-    set_at_last(&nodes[1], "a", "new").await;
+    set_with_retries(&nodes[1], "a", "new").await;
     assert_eq!(nodes[2].get("a").await.unwrap(), b"new");
-    let refused = nodes[0].set("a", "late").await;
+    let rejected = nodes[0].set("a", "late").await;
     assert!(
         matches!(
-            refused,
+            rejected,
             Err(ProposeFault::NoLeader | ProposeFault::Unknown(_))
         ),
-        "{refused:?}"
+        "{rejected:?}"
     );
     stop.store(true, Ordering::Release);
     reader.await.unwrap();
     net.heal();
     assert_eq!(nodes[0].get("a").await.unwrap(), b"new");
-    let caught = caught.await.unwrap();
+    let pending_write = pending_write.await.unwrap();
     assert!(
-        matches!(caught, Err(ProposeFault::Unknown(_))),
-        "{caught:?}"
+        matches!(pending_write, Err(ProposeFault::Unknown(_))),
+        "{pending_write:?}"
     );
     same_state(&nodes).await;
 }
 
-/// Two of three are a majority: a voter's own question needs no round of heartbeats, and is worth nothing once
-/// it has voted for another leader.
+/// A voter and the leader are a quorum of three, so the voter's read needs no heartbeat round. This no longer holds
+/// once it has voted for another leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_voter_that_asks_vouches_for_its_leader() {
+async fn follower_read_in_a_group_of_three_needs_no_heartbeat_round() {
     let net = Arc::<FakeNetwork>::default();
     let nodes = cluster(&net, 3, 1000).await;
     nodes[0].set("a", "old").await.unwrap();
     assert_eq!(nodes[1].get("a").await.unwrap(), b"old");
-    // An older leader does not know the question, and is asked the one that it knows.
+    // A leader of an older release declines the request, so the follower falls back to a plain read index.
     let mut first = true;
     net.rule(move |packet| match packet.service {
         Service::Group if std::mem::take(&mut first) => Fate::Declined,
         _ => Fate::Arrives,
     });
-    let rounds = || nodes[1].counted("orama_raft_read_rounds_total", "");
+    let rounds = || nodes[1].counter_value("orama_raft_read_rounds_total", "");
     let before = rounds();
     assert_eq!(nodes[1].get("a").await.unwrap(), b"old");
     assert!(rounds() - before < 1.5, "it took another round");
-    // The leader hears nothing of anybody's votes.
+    // Drop all Raft messages, so that heartbeat rounds fail.
     net.rule(|packet| match packet.service {
         Service::Raft => Fate::Lost,
         _ => Fate::Arrives,
@@ -124,17 +123,17 @@ async fn a_voter_that_asks_vouches_for_its_leader() {
 
     let before = nodes[1].group.vouch(NodeId(1)).await;
     assert!(before.is_some());
-    // It hears of no election either, and still answers questions.
+    // The old leader does not learn of the election, and still handles read requests.
     net.rule(|packet| match (packet.service, packet.from) {
         (Service::Raft, NodeId(1)) => Fate::Lost,
         _ => Fate::Arrives,
     });
     net.cut(NodeId(2), NodeId(1));
     net.cut(NodeId(3), NodeId(1));
-    set_at_last(&nodes[2], "a", "new").await;
+    set_with_retries(&nodes[2], "a", "new").await;
     assert_eq!(nodes[1].group.vouch(NodeId(1)).await, None);
     // Either of the others may lead now, and the one that does not may hear of it a moment later.
-    let deadline = soon(10);
+    let deadline = deadline_in(10);
     let (from, now) = loop {
         let pairs = [(&nodes[1], &nodes[2]), (&nodes[2], &nodes[1])];
         if let Some((leader, follower)) = pairs.into_iter().find(|(a, _)| leader_of([*a]).is_some())
@@ -142,14 +141,14 @@ async fn a_voter_that_asks_vouches_for_its_leader() {
         {
             break (follower.id, vote);
         }
-        assert!(Instant::now() < deadline, "nobody follows a new leader");
+        assert!(Instant::now() < deadline, "no node follows a new leader");
         tokio::time::sleep(Duration::from_millis(10)).await;
     };
-    let asked = nodes[0].group.serve_vouched_index(from, now);
-    let asked = tokio::time::timeout(Duration::from_secs(1), asked).await;
+    let response = nodes[0].group.serve_vouched_index(from, now);
+    let response = tokio::time::timeout(Duration::from_secs(1), response).await;
     assert!(
-        !matches!(asked, Ok(GroupResponse::ReadIndex(_))),
-        "a leader of the past has no read index: {asked:?}"
+        !matches!(response, Ok(GroupResponse::ReadIndex(_))),
+        "a deposed leader has no read index: {response:?}"
     );
     net.no_rule();
     net.heal();
@@ -159,11 +158,11 @@ async fn a_voter_that_asks_vouches_for_its_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lost_answer_is_unknown_and_never_repeated() {
+async fn proposal_with_a_lost_response_is_not_retried() {
     let net = Arc::<FakeNetwork>::default();
     let nodes = cluster(&net, 3, 1000).await;
-    let asked = Arc::new(AtomicU64::new(0));
-    let counter = Arc::clone(&asked);
+    let requests = Arc::new(AtomicU64::new(0));
+    let counter = Arc::clone(&requests);
     net.rule(move |packet| match packet.service {
         Service::Group => {
             counter.fetch_add(1, Ordering::AcqRel);
@@ -176,30 +175,30 @@ async fn a_lost_answer_is_unknown_and_never_repeated() {
         matches!(unknown, Err(ProposeFault::Unknown(_))),
         "{unknown:?}"
     );
-    assert_eq!(asked.load(Ordering::Acquire), 1);
+    assert_eq!(requests.load(Ordering::Acquire), 1);
     net.no_rule();
     assert_eq!(nodes[2].get("a").await.unwrap(), b"1", "it had happened");
 
-    // A leader that cannot be reached was not asked: that is no leader, not a riddle.
+    // A request that was never sent fails with `NoLeader`, not with an unknown outcome.
     net.stop(NodeId(1));
     set_after_election(&nodes[1], "b", "1").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_way_cuts_do_not_lose_or_invent_anything() {
+async fn replicas_stay_consistent_under_asymmetric_partitions() {
     let net = Arc::<FakeNetwork>::default();
     let nodes = cluster(&net, 3, 1000).await;
-    // The leader hears the others, and they do not hear it.
+    // The leader can receive but not send.
     net.cut(NodeId(1), NodeId(2));
     net.cut(NodeId(1), NodeId(3));
-    set_at_last(&nodes[1], "a", "1").await;
+    set_with_retries(&nodes[1], "a", "1").await;
     assert_eq!(nodes[2].get("a").await.unwrap(), b"1");
     net.heal();
     nodes[0].set("a", "2").await.unwrap();
-    // The leader is heard, and hears one of them only.
+    // The leader can send, but receives from only one follower.
     let leader = leader_of(&nodes).unwrap().id;
-    let deaf = nodes.iter().find(|n| n.id != leader).unwrap().id;
-    net.cut(deaf, leader);
+    let muted = nodes.iter().find(|n| n.id != leader).unwrap().id;
+    net.cut(muted, leader);
     for n in 0..20 {
         nodes[(leader.0 - 1) as usize]
             .set(&format!("k{n}"), "x")
@@ -211,20 +210,20 @@ async fn one_way_cuts_do_not_lose_or_invent_anything() {
         assert_eq!(node.get("k19").await.unwrap(), b"x");
     }
     same_state(&nodes).await;
-    // The leader is heard, and hears nobody: it falls silent for others to lead.
+    // The leader can send but not receive. It pauses its heartbeats, so that the followers elect a new leader.
     let leader = leader_of(&nodes).unwrap().id;
     let others: Vec<&Node> = nodes.iter().filter(|n| n.id != leader).collect();
     for other in &others {
         net.cut(other.id, leader);
     }
-    set_at_last(others[0], "b", "1").await;
+    set_with_retries(others[0], "b", "1").await;
     assert_eq!(others[1].get("b").await.unwrap(), b"1");
     net.heal();
     same_state(&nodes).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_fifth_of_all_messages_may_be_lost() {
+async fn acknowledged_writes_survive_20_percent_message_loss() {
     let net = Arc::<FakeNetwork>::default();
     let nodes = cluster(&net, 3, 1000).await;
     let mut seed = 7u64;
@@ -256,7 +255,7 @@ async fn a_fifth_of_all_messages_may_be_lost() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nobody_speaks_for_another_node_and_nonsense_is_declined() {
+async fn spoofed_and_malformed_messages_are_declined() {
     use crate::types::VoteRecord;
     use crate::wire::{self, Ballot, RaftRequest};
     use orama_mesh::Incoming;
@@ -272,13 +271,13 @@ async fn nobody_speaks_for_another_node_and_nonsense_is_declined() {
     let call = |body: bytes::Bytes| {
         raft.call(Incoming {
             from: NodeId(2),
-            deadline: soon(5),
+            deadline: deadline_in(5),
             body,
         })
     };
     let body = wire::request(GROUP, &message).unwrap();
-    let refused = call(body).await.unwrap_err();
-    assert!(refused.0.contains("a different node"), "{refused}");
+    let rejected = call(body).await.unwrap_err();
+    assert!(rejected.0.contains("a different node"), "{rejected}");
     for body in [&b""[..], b"\x01", b"\x09abc", &[255; 64]] {
         call(bytes::Bytes::copy_from_slice(body)).await.unwrap_err();
     }
@@ -288,8 +287,8 @@ async fn nobody_speaks_for_another_node_and_nonsense_is_declined() {
         transfer: false,
     });
     let body = wire::request(GroupId(99), &message).unwrap();
-    let refused = call(body).await.unwrap_err();
-    assert!(refused.0.contains("does not run"), "{refused}");
+    let rejected = call(body).await.unwrap_err();
+    assert!(rejected.0.contains("does not run"), "{rejected}");
     assert_eq!(nodes[0].group.view().term, term);
 }
 

@@ -1,9 +1,9 @@
-//! The same groups over the mesh as it is: keys, admission, streams on loopback.
+//! Tests of Raft over the real mesh on loopback.
 
 use super::*;
 use orama_mesh::{ClusterSecrets, Mesh, MeshOptions, NodeKey};
 
-struct Meshed {
+struct MeshNode {
     mesh: Mesh,
     groups: Groups,
     group: Group,
@@ -12,7 +12,7 @@ struct Meshed {
     _dir: TempDir,
 }
 
-async fn start(name: &str, begin: Begin) -> Meshed {
+async fn start(name: &str, begin: Begin) -> MeshNode {
     let registry = prometheus::Registry::new();
     let options = MeshOptions {
         key: NodeKey::generate().unwrap(),
@@ -31,10 +31,10 @@ async fn start(name: &str, begin: Begin) -> Meshed {
         .unwrap();
     let registers = Arc::<Registers>::default();
     let group = groups
-        .start(GROUP, pairs(&registers), &options_of_tests(), begin)
+        .start(GROUP, pairs(&registers), &group_options(), begin)
         .await
         .unwrap();
-    Meshed {
+    MeshNode {
         mesh,
         groups,
         group,
@@ -44,7 +44,7 @@ async fn start(name: &str, begin: Begin) -> Meshed {
     }
 }
 
-fn options_of_tests() -> GroupOptions {
+fn group_options() -> GroupOptions {
     super::options(5000)
 }
 
@@ -56,7 +56,7 @@ fn histogram(registry: &prometheus::Registry, name: &str) -> (f64, u64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn three_nodes_on_loopback_share_syncs_and_outlive_their_leader() {
+async fn three_nodes_on_loopback_batch_fsyncs_and_fail_over() {
     let mut nodes = vec![start("a", Begin::Found).await];
     for name in ["b", "c"] {
         nodes.push(start(name, Begin::Wait).await);
@@ -102,7 +102,7 @@ async fn three_nodes_on_loopback_share_syncs_and_outlive_their_leader() {
     println!("1024 writes of 256 clients in {took:?}, {share:.1} entries per sync");
     assert!(share > 5.0, "{share} entries per sync");
     for node in &nodes {
-        node.group.confirm(soon(10)).await.unwrap();
+        node.group.confirm(deadline_in(10)).await.unwrap();
         assert_eq!(node.registers.len(), 1024);
     }
     let dead = nodes.remove(0);
@@ -112,9 +112,9 @@ async fn three_nodes_on_loopback_share_syncs_and_outlive_their_leader() {
     while let Err(error) = nodes[0].group.propose(set("after", "1")).await {
         assert!(start.elapsed() < Duration::from_secs(10), "{error}");
     }
-    println!("writes went on after {:?}", start.elapsed());
+    println!("writes resumed after {:?}", start.elapsed());
     for node in &nodes {
-        node.group.confirm(soon(10)).await.unwrap();
+        node.group.confirm(deadline_in(10)).await.unwrap();
         assert_eq!(node.registers.get("after").unwrap(), b"1");
     }
     for node in &nodes {

@@ -1,13 +1,12 @@
-//! Several nodes in one process, each with its own directory, over links that
-//! are cut and lossy at will.
+//! The test harness: several nodes in one process, each with its own directory, on a network that injects faults.
 
-// It takes the mesh's types from the imports below.
+// `fake_network` uses the mesh types that are imported below.
 mod disk_machines;
 mod divergence;
 #[path = "../../../mesh/src/fake_network.rs"]
 mod fake_network;
 mod faults;
-mod folder;
+mod file_machine;
 mod mesh;
 mod replicas;
 mod single_node;
@@ -35,7 +34,7 @@ use orama_mesh::{BoxFuture, CallError, Declined, Handler, Incoming, Lane, Servic
 
 const GROUP: GroupId = GroupId(5);
 
-/// Keys with values; a command replaces a value and answers the old one.
+/// A key-value store. A command replaces a value and returns the old value.
 #[derive(Default)]
 pub(super) struct Registers(Mutex<BTreeMap<Vec<u8>, Vec<u8>>>);
 
@@ -67,7 +66,7 @@ impl Machine for Registers {
     }
 }
 
-/// One node's way to the others.
+/// One node's connection to the fake network.
 struct Port {
     net: Arc<FakeNetwork>,
     me: NodeId,
@@ -101,15 +100,15 @@ fn pairs(registers: &Arc<Registers>) -> Backend {
 fn options(snapshot_every: u64) -> GroupOptions {
     GroupOptions {
         snapshot_every,
-        ready_within: Duration::from_secs(PATIENCE_SECS),
+        ready_within: Duration::from_secs(TIMEOUT_SECS),
         heartbeat: crate::HEARTBEAT_DEFAULT,
     }
 }
 
 /// How long a test waits for a condition, such as an election. It only ends a test that would hang.
-const PATIENCE_SECS: u64 = 240;
+const TIMEOUT_SECS: u64 = 240;
 
-fn soon(seconds: u64) -> Instant {
+fn deadline_in(seconds: u64) -> Instant {
     Instant::now() + Duration::from_secs(seconds)
 }
 
@@ -137,9 +136,9 @@ impl Node {
         }
     }
 
-    async fn start(net: &Arc<FakeNetwork>, id: u64, begin: Begin, every: u64) -> Self {
+    async fn start(net: &Arc<FakeNetwork>, id: u64, begin: Begin, snapshot_every: u64) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        Self::start_in(dir, net, NodeId(id), begin, every).await
+        Self::start_in(dir, net, NodeId(id), begin, snapshot_every).await
     }
 
     async fn start_in(
@@ -147,7 +146,7 @@ impl Node {
         net: &Arc<FakeNetwork>,
         id: NodeId,
         begin: Begin,
-        every: u64,
+        snapshot_every: u64,
     ) -> Self {
         let registry = prometheus::Registry::new();
         let metrics = Metrics::register(&registry).unwrap();
@@ -157,11 +156,13 @@ impl Node {
         };
         let links = Some(Arc::new(port) as Arc<dyn Link>);
         let paths = Self::paths(&dir);
-        let groups = Groups::over(&paths, id, links, metrics).await.unwrap();
+        let groups = Groups::with_links(&paths, id, links, metrics)
+            .await
+            .unwrap();
         serve(net, id, &groups);
         let registers = Arc::<Registers>::default();
         let group = groups
-            .start(GROUP, pairs(&registers), &options(every), begin)
+            .start(GROUP, pairs(&registers), &options(snapshot_every), begin)
             .await
             .unwrap();
         Self {
@@ -175,7 +176,7 @@ impl Node {
         }
     }
 
-    /// Stops at once, as a kill would for the others; what is on disk stays.
+    /// Stops the node and returns its directory. To its peers this looks like a crash.
     async fn stop(self) -> TempDir {
         self.net.stop(self.id);
         self.groups.shutdown().await;
@@ -188,11 +189,11 @@ impl Node {
 
     /// Reads a register, linearizably.
     async fn get(&self, key: &str) -> Option<Vec<u8>> {
-        self.group.confirm(soon(PATIENCE_SECS)).await.unwrap();
+        self.group.confirm(deadline_in(TIMEOUT_SECS)).await.unwrap();
         self.registers.get(key)
     }
 
-    fn counted(&self, name: &str, label: &str) -> f64 {
+    fn counter_value(&self, name: &str, label: &str) -> f64 {
         let families = self.registry.gather();
         let Some(family) = families.iter().find(|f| f.name() == name) else {
             return 0.0;
@@ -207,18 +208,18 @@ impl Node {
 
 /// Waits for a condition.
 async fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let deadline = soon(PATIENCE_SECS);
+    let deadline = deadline_in(TIMEOUT_SECS);
     while !holds() {
         assert!(Instant::now() < deadline, "{what}");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
 
-/// So many nodes, all of them voters; the first one leads.
-async fn cluster(net: &Arc<FakeNetwork>, count: u64, every: u64) -> Vec<Node> {
-    let mut nodes = vec![Node::start(net, 1, Begin::Found, every).await];
+/// Starts `count` voters, with the first as the leader.
+async fn cluster(net: &Arc<FakeNetwork>, count: u64, snapshot_every: u64) -> Vec<Node> {
+    let mut nodes = vec![Node::start(net, 1, Begin::Found, snapshot_every).await];
     for id in 2..=count {
-        nodes.push(Node::start(net, id, Begin::Wait, every).await);
+        nodes.push(Node::start(net, id, Begin::Wait, snapshot_every).await);
         admit(&nodes[0], NodeId(id)).await;
     }
     let voters = (1..=count).map(NodeId).collect();

@@ -1,4 +1,4 @@
-//! Three replicas that are well: writing, reading, changing members and leaders, restarting.
+//! Tests of healthy replicas: writes, reads, membership changes, leadership transfers and restarts.
 
 use openraft::async_runtime::watch::WatchReceiver;
 
@@ -19,25 +19,25 @@ async fn every_node_writes_and_reads_its_own_writes() {
             assert_eq!(other.get(&key).await.unwrap(), b"2");
         }
     }
-    assert!(nodes[1].counted("orama_raft_forwarded_total", "ok") >= 2.0);
+    assert!(nodes[1].counter_value("orama_raft_forwarded_total", "ok") >= 2.0);
     let large = vec![b'='; 1 + (1 << 20)];
-    let refused = nodes[1].group.propose(large).await;
-    assert!(matches!(refused, Err(ProposeFault::TooLarge(_))));
+    let rejected = nodes[1].group.propose(large).await;
+    assert!(matches!(rejected, Err(ProposeFault::TooLarge(_))));
     same_state(&nodes).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn readers_of_a_moment_share_one_question() {
+async fn concurrent_reads_share_read_index_requests() {
     let net = Arc::<FakeNetwork>::default();
     let nodes = cluster(&net, 3, 1000).await;
-    let before = nodes[1].counted("orama_raft_read_rounds_total", "");
-    let reads = (0..200).map(|_| nodes[1].group.confirm(soon(10)));
+    let before = nodes[1].counter_value("orama_raft_read_rounds_total", "");
+    let reads = (0..200).map(|_| nodes[1].group.confirm(deadline_in(10)));
     for read in futures::future::join_all(reads).await {
         read.unwrap();
     }
-    let rounds = nodes[1].counted("orama_raft_read_rounds_total", "") - before;
+    let rounds = nodes[1].counter_value("orama_raft_read_rounds_total", "") - before;
     assert!((1.0..20.0).contains(&rounds), "{rounds} rounds");
-    assert!(nodes[1].counted("orama_raft_reads_total", "ok") >= 200.0);
+    assert!(nodes[1].counter_value("orama_raft_reads_total", "ok") >= 200.0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -46,21 +46,26 @@ async fn leadership_moves_on_request_and_writes_follow() {
     let nodes = cluster(&net, 3, 1000).await;
     let mut views = nodes[0].group.views();
     views.borrow_and_update();
-    nodes[0].group.transfer(NodeId(2), soon(10)).await.unwrap();
-    let announced = tokio::time::timeout_at(soon(PATIENCE_SECS).into(), views.changed()).await;
+    nodes[0]
+        .group
+        .transfer(NodeId(2), deadline_in(10))
+        .await
+        .unwrap();
+    let announced =
+        tokio::time::timeout_at(deadline_in(TIMEOUT_SECS).into(), views.changed()).await;
     assert!(matches!(announced, Ok(Ok(()))), "views announce the leader");
     for node in &nodes {
         node.set("a", "1").await.unwrap();
     }
     assert_eq!(leader_of(&nodes).unwrap().id, NodeId(2));
-    let refused = nodes[0].group.transfer(NodeId(3), soon(1)).await;
-    assert!(matches!(refused, Err(ProposeFault::NoLeader)));
-    let refused = nodes[0].group.add_learner(NodeId(9)).await;
-    assert!(matches!(refused, Err(ProposeFault::NoLeader)));
+    let rejected = nodes[0].group.transfer(NodeId(3), deadline_in(1)).await;
+    assert!(matches!(rejected, Err(ProposeFault::NoLeader)));
+    let rejected = nodes[0].group.add_learner(NodeId(9)).await;
+    assert!(matches!(rejected, Err(ProposeFault::NoLeader)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_voter_is_replaced_and_what_it_had_is_deleted() {
+async fn replaced_voter_can_delete_its_data_and_rejoin() {
     let net = Arc::<FakeNetwork>::default();
     let mut nodes = cluster(&net, 3, 1000).await;
     for n in 0..50 {
@@ -83,14 +88,14 @@ async fn a_voter_is_replaced_and_what_it_had_is_deleted() {
     assert!(leader.view().learners.is_empty());
 
     // The node that was removed starts again: its directory is still its own.
-    let gone = nodes.remove(2);
-    let dir = gone.stop().await;
-    let gone = Node::start_in(dir, &net, NodeId(3), Begin::Wait, 1000).await;
-    assert!(!gone.groups.is_pristine(GROUP).unwrap());
-    gone.groups.remove(GROUP).await.unwrap();
-    assert!(gone.groups.get(GROUP).is_none());
-    assert!(gone.groups.is_pristine(GROUP).unwrap());
-    let dir = gone.stop().await;
+    let removed = nodes.remove(2);
+    let dir = removed.stop().await;
+    let removed = Node::start_in(dir, &net, NodeId(3), Begin::Wait, 1000).await;
+    assert!(!removed.groups.is_pristine(GROUP).unwrap());
+    removed.groups.remove(GROUP).await.unwrap();
+    assert!(removed.groups.get(GROUP).is_none());
+    assert!(removed.groups.is_pristine(GROUP).unwrap());
+    let dir = removed.stop().await;
     let again = Node::start_in(dir, &net, NodeId(3), Begin::Wait, 1000).await;
     assert_eq!(again.registers.len(), 0);
     admit(&nodes[0], NodeId(3)).await;
@@ -123,10 +128,10 @@ async fn all_nodes_restart_and_nothing_is_lost() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_group_of_one_confirms_without_asking_and_several_share_a_node() {
+async fn groups_on_a_single_node_are_independent() {
     let net = Arc::<FakeNetwork>::default();
     let node = Node::start(&net, 1, Begin::Found, 1000).await;
-    node.group.confirm(soon(1)).await.unwrap();
+    node.group.confirm(deadline_in(1)).await.unwrap();
     let mut others = Vec::new();
     for id in 6..12 {
         let registers = Arc::<Registers>::default();
@@ -147,12 +152,12 @@ async fn a_group_of_one_confirms_without_asking_and_several_share_a_node() {
     assert!(!node.groups.is_pristine(GroupId(8)).unwrap());
     let id = node.id;
     let dir = node.stop().await;
-    // Erasing another one is cut off when only its log is gone.
+    // Simulate a removal that is interrupted after erasing the log.
     let metrics = || Metrics::register(&prometheus::Registry::new()).unwrap();
     let log = RaftLog::open(&Node::paths(&dir).log, &metrics()).unwrap();
     log.erase(GroupId(9)).await.unwrap();
     log.close().await.unwrap();
-    let groups = Groups::over(&Node::paths(&dir), id, None, metrics())
+    let groups = Groups::with_links(&Node::paths(&dir), id, None, metrics())
         .await
         .unwrap();
     for (id, value) in [(8, Some("8")), (9, None)] {
@@ -167,28 +172,28 @@ async fn a_group_of_one_confirms_without_asking_and_several_share_a_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_change_of_voters_that_was_left_half_done_is_ended() {
+async fn leader_completes_an_interrupted_membership_change() {
     let net = Arc::<FakeNetwork>::default();
     let nodes = cluster(&net, 3, 1000).await;
     let leader = &nodes[0].group;
-    let is_half = || {
+    let is_joint = || {
         let members = leader.inner.raft.metrics();
         let members = members.borrow_watched();
         members.membership_config.get_joint_config().len() > 1
     };
     let mut fewer = true;
-    // Whoever asks for a change takes its second step, too: here somebody goes away between the two.
-    while !is_half() {
+    // The caller drives both steps of a joint consensus, so cancel it between them.
+    while !is_joint() {
         let voters = (1..=if fewer { 2 } else { 3 }).map(NodeId).collect();
         fewer = !fewer;
         let group = leader.clone();
         let change = tokio::spawn(async move { group.set_voters(voters).await });
-        while !is_half() && !change.is_finished() {
+        while !is_joint() && !change.is_finished() {
             tokio::task::yield_now().await;
         }
         change.abort();
         let _ = change.await;
-        // A second step that was asked for already is still taken.
+        // A second step that was already submitted still completes.
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     until("the change is ended", || !leader.view().changing).await;

@@ -1,4 +1,4 @@
-//! Linearizable reads of a group that has one member, which ask nobody.
+//! Tests of the fast path for linearizable reads in a group with one member.
 
 use futures::FutureExt;
 use openraft::ServerState;
@@ -9,11 +9,14 @@ use crate::read::leads_alone;
 
 /// With one thread, openraft's task cannot run during a poll.
 fn confirms_at_once(node: &Node) -> bool {
-    matches!(node.group.confirm(soon(1)).now_or_never(), Some(Ok(())))
+    matches!(
+        node.group.confirm(deadline_in(1)).now_or_never(),
+        Some(Ok(()))
+    )
 }
 
 #[tokio::test]
-async fn the_shortcut_ends_before_another_member_is_proposed() {
+async fn read_fast_path_is_disabled_before_a_member_is_added() {
     let net = Arc::<FakeNetwork>::default();
     let mut nodes = vec![Node::start(&net, 1, Begin::Found, 1000).await];
     for id in [2, 3] {
@@ -45,7 +48,7 @@ async fn the_shortcut_ends_before_another_member_is_proposed() {
 }
 
 #[tokio::test]
-async fn the_shortcut_needs_a_running_leader_that_has_applied_its_log() {
+async fn read_fast_path_needs_a_running_leader_that_has_applied_its_log() {
     let net = Arc::<FakeNetwork>::default();
     let node = Node::start(&net, 1, Begin::Found, 1000).await;
     node.set("a", "1").await.unwrap();
@@ -53,7 +56,7 @@ async fn the_shortcut_needs_a_running_leader_that_has_applied_its_log() {
     assert!(leads_alone(&before));
     let stopped = node.group.clone();
     let dir = node.stop().await;
-    assert!(stopped.confirm(soon(1)).await.is_err());
+    assert!(stopped.confirm(deadline_in(1)).await.is_err());
     drop(stopped);
 
     let node = Node::start_in(dir, &net, NodeId(1), Begin::Found, 1000).await;

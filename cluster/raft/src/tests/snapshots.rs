@@ -6,8 +6,8 @@ use openraft::async_runtime::watch::WatchReceiver;
 
 use super::*;
 
-/// Fills the group until its log no longer begins at the beginning.
-async fn outgrow_log(leader: &Node, value: &str) {
+/// Writes until the start of the log is purged.
+async fn write_until_purged(leader: &Node, value: &str) {
     for n in 0..60 {
         leader.set(&format!("k{}", n % 12), value).await.unwrap();
     }
@@ -23,10 +23,10 @@ async fn outgrow_log(leader: &Node, value: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_snapshot_survives_lost_and_damaged_chunks_and_goes_on_where_it_stopped() {
+async fn snapshot_transfer_resumes_after_lost_and_corrupt_chunks() {
     let net = Arc::<FakeNetwork>::default();
     let mut nodes = cluster(&net, 1, 15).await;
-    outgrow_log(&nodes[0], &"v".repeat(700_000)).await;
+    write_until_purged(&nodes[0], &"v".repeat(700_000)).await;
     let bulk = Arc::new(AtomicU64::new(0));
     let counter = Arc::clone(&bulk);
     net.rule(move |packet| {
@@ -45,15 +45,15 @@ async fn a_snapshot_survives_lost_and_damaged_chunks_and_goes_on_where_it_stoppe
     net.no_rule();
     same_state(&nodes).await;
     assert!(bulk.load(Ordering::Acquire) > 10);
-    let received = nodes[1].counted("orama_raft_snapshot_bytes_total", "received");
-    let sent = nodes[0].counted("orama_raft_snapshot_bytes_total", "sent");
+    let received = nodes[1].counter_value("orama_raft_snapshot_bytes_total", "received");
+    let sent = nodes[0].counter_value("orama_raft_snapshot_bytes_total", "sent");
     let size = 13.0 * 700_000.0;
     assert!(
         received > size * 0.9 && sent < size * 2.5,
         "{sent} sent, {received} received"
     );
 
-    // What was installed is a snapshot like any other: the node starts from it.
+    // The node can restart from the installed snapshot.
     let node = nodes.remove(1);
     let dir = node.stop().await;
     let left = std::fs::read_dir(dir.path().join("snapshots")).unwrap();
@@ -72,12 +72,12 @@ async fn a_follower_that_was_away_too_long_gets_a_snapshot() {
     let mut nodes = cluster(&net, 3, 15).await;
     nodes[0].set("a", "1").await.unwrap();
     let dir = nodes.remove(2).stop().await;
-    outgrow_log(&nodes[0], "away").await;
-    let back = Node::start_in(dir, &net, NodeId(3), Begin::Wait, 15).await;
-    assert_eq!(back.get("k3").await.unwrap(), b"away");
-    nodes.push(back);
+    write_until_purged(&nodes[0], "away").await;
+    let restarted = Node::start_in(dir, &net, NodeId(3), Begin::Wait, 15).await;
+    assert_eq!(restarted.get("k3").await.unwrap(), b"away");
+    nodes.push(restarted);
     same_state(&nodes).await;
-    // And once more over a restart: state, snapshot and log fit together.
+    // The state, snapshot and log are still consistent after a restart.
     let dir = nodes.remove(2).stop().await;
     nodes.push(Node::start_in(dir, &net, NodeId(3), Begin::Wait, 15).await);
     nodes[2].set("b", "1").await.unwrap();
@@ -85,26 +85,26 @@ async fn a_follower_that_was_away_too_long_gets_a_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_that_was_away_for_one_snapshot_gets_entries() {
+async fn follower_one_snapshot_behind_catches_up_from_the_log() {
     let net = Arc::<FakeNetwork>::default();
     let mut nodes = cluster(&net, 3, 15).await;
-    while nodes[0].counted("orama_raft_snapshots_total", "built") < 1.0 {
+    while nodes[0].counter_value("orama_raft_snapshots_total", "built") < 1.0 {
         nodes[0].set("a", "1").await.unwrap();
     }
     same_state(&nodes).await;
     let away = nodes.pop().unwrap();
     let dir = away.stop().await;
     nodes[0].set("b", "2").await.unwrap();
-    while nodes[0].counted("orama_raft_snapshots_total", "built") < 2.0 {
+    while nodes[0].counter_value("orama_raft_snapshots_total", "built") < 2.0 {
         nodes[0].set("a", "2").await.unwrap();
     }
-    let back = Node::start_in(dir, &net, NodeId(3), Begin::Wait, 15).await;
-    assert_eq!(back.get("b").await.unwrap(), b"2");
+    let restarted = Node::start_in(dir, &net, NodeId(3), Begin::Wait, 15).await;
+    assert_eq!(restarted.get("b").await.unwrap(), b"2");
     assert_eq!(
-        back.counted("orama_raft_snapshot_bytes_total", "received"),
+        restarted.counter_value("orama_raft_snapshot_bytes_total", "received"),
         0.0
     );
-    nodes.push(back);
+    nodes.push(restarted);
     same_state(&nodes).await;
 }
 
@@ -119,14 +119,14 @@ async fn a_snapshot_that_cannot_be_written_does_not_stop_the_group() {
         nodes[0].set(&format!("k{n}"), "x").await.unwrap();
     }
     until("a snapshot fails", || {
-        nodes[0].counted("orama_raft_snapshots_total", "failed") >= 1.0
+        nodes[0].counter_value("orama_raft_snapshots_total", "failed") >= 1.0
     })
     .await;
     assert!(!nodes[0].group.view().stopped);
     std::fs::remove_file(&dir).unwrap();
     std::fs::create_dir(&dir).unwrap();
     let mut n = 0;
-    while nodes[0].counted("orama_raft_snapshots_total", "built") < 1.0 {
+    while nodes[0].counter_value("orama_raft_snapshots_total", "built") < 1.0 {
         n += 1;
         assert!(n < 500, "no snapshot is made again");
         nodes[0].set("more", "x").await.unwrap();
@@ -144,13 +144,13 @@ async fn a_node_that_died_between_installing_and_purging_starts_again() {
         .flatten()
         .map(|file| (file.path(), std::fs::read(file.path()).unwrap()))
         .collect();
-    outgrow_log(&nodes[0], "away").await;
-    let back = Node::start_in(dir, &net, NodeId(3), Begin::Wait, 15).await;
-    back.get("k3").await.unwrap();
-    let dir = back.stop().await;
-    // One that died there had acknowledged nothing that came after the snapshot.
+    write_until_purged(&nodes[0], "away").await;
+    let restarted = Node::start_in(dir, &net, NodeId(3), Begin::Wait, 15).await;
+    restarted.get("k3").await.unwrap();
+    let dir = restarted.stop().await;
+    // A node that crashed at that point would not have acknowledged any later entry.
     for node in &nodes {
-        node.group.inner.promises.forget();
+        node.group.inner.acks.clear();
     }
     // State and snapshot are the new ones, the log is from before.
     std::fs::remove_dir_all(&log).unwrap();
@@ -158,15 +158,15 @@ async fn a_node_that_died_between_installing_and_purging_starts_again() {
     for (path, bytes) in old {
         std::fs::write(path, bytes).unwrap();
     }
-    let back = Node::start_in(dir, &net, NodeId(3), Begin::Wait, 15).await;
-    nodes.push(back);
+    let restarted = Node::start_in(dir, &net, NodeId(3), Begin::Wait, 15).await;
+    nodes.push(restarted);
     for n in 0..20 {
         nodes[n % 3].set(&format!("n{n}"), "x").await.unwrap();
     }
     same_state(&nodes).await;
     let dir = nodes.remove(2).stop().await;
-    let back = Node::start_in(dir, &net, NodeId(3), Begin::Wait, 15).await;
-    assert_eq!(back.get("n19").await.unwrap(), b"x");
+    let restarted = Node::start_in(dir, &net, NodeId(3), Begin::Wait, 15).await;
+    assert_eq!(restarted.get("n19").await.unwrap(), b"x");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -189,10 +189,10 @@ async fn an_erasure_keeps_the_entries_after_its_first_snapshot_for_a_lagging_fol
     let dir = nodes.remove(1).stop().await;
 
     let Node { group, groups, .. } = &nodes[0];
-    let first = group.snapshot_through(index, &no_op, soon(60));
+    let first = group.snapshot_through(index, &no_op, deadline_in(60));
     first.await.unwrap();
     nodes[0].set("b", "missed").await.unwrap();
-    let purged = groups.purge_through(group, index, &no_op, soon(60));
+    let purged = groups.purge_through(group, index, &no_op, deadline_in(60));
     purged.await.unwrap();
     let has_value = || {
         let files = std::fs::read_dir(Node::paths(&nodes[0].dir).log).unwrap();
@@ -200,11 +200,11 @@ async fn an_erasure_keeps_the_entries_after_its_first_snapshot_for_a_lagging_fol
         contents.any(|bytes| String::from_utf8_lossy(&bytes).contains("deletedvalue"))
     };
     assert!(has_value());
-    groups.rewrite_log(soon(60)).await.unwrap();
+    groups.rewrite_log(deadline_in(60)).await.unwrap();
     assert!(!has_value());
 
     nodes.push(Node::start_in(dir, &net, NodeId(2), Begin::Wait, 1000).await);
     same_state(&nodes).await;
-    let received = nodes[1].counted("orama_raft_snapshot_bytes_total", "received");
+    let received = nodes[1].counter_value("orama_raft_snapshot_bytes_total", "received");
     assert!(received < 1.0, "it was sent a snapshot");
 }

@@ -1,4 +1,4 @@
-//! The log against rot: whatever changes in the files is noticed or changes nothing.
+//! Corruption tests: every change to the log's files is either detected or harmless.
 
 use super::*;
 use crate::log::engine::Op;
@@ -36,7 +36,7 @@ fn append_op(group: GroupId, entries: &[RaftEntry]) -> Op {
 }
 
 /// Several segments with all kinds of records, and the offset where the last frame begins.
-fn written() -> (Backend, Engine, Appender, usize) {
+fn sample_log() -> (Backend, Engine, Appender, usize) {
     let backend = Backend::default();
     let (engine, mut appender) = engine(&backend, SMALL).unwrap();
     let mut vote = RaftVote::new(3, 1);
@@ -66,7 +66,7 @@ fn written() -> (Backend, Engine, Appender, usize) {
         },
     ];
     appender.commit(&more).unwrap();
-    // The last frame has sectors that are zero by nature.
+    // The last frame's payload contains all-zero sectors.
     let mut zeros = entry(1, 12, 1200);
     zeros.payload = EntryPayload::Normal(Command(vec![0; 1200]));
     let last = [zeros, entry(1, 13, 1000)];
@@ -84,8 +84,8 @@ fn end_of(file: &[u8]) -> usize {
 }
 
 #[test]
-fn every_flipped_byte_is_noticed_or_changes_nothing() {
-    let (backend, first, mut appender, _) = written();
+fn every_flipped_byte_is_detected_or_harmless() {
+    let (backend, first, mut appender, _) = sample_log();
     let expected = contents(&first).unwrap();
     let killed = backend.synced();
     appender.close(true).unwrap();
@@ -98,12 +98,12 @@ fn every_flipped_byte_is_noticed_or_changes_nothing() {
             for at in 0..good.len() {
                 let mut bad = image.clone();
                 bad.get_mut(&number).unwrap()[at] ^= 1 << (at % 8);
-                match engine(&Backend::over(bad), SMALL) {
+                match engine(&Backend::from_image(bad), SMALL) {
                     Err(e) => assert!(e.to_string().contains("damaged"), "{e}"),
                     Ok((found, _)) => {
-                        let what = format!("closed {closed}: byte {at} of segment {number}");
-                        assert!(at >= end && number == newest && !closed, "{what}");
-                        assert_eq!(contents(&found).unwrap(), expected, "{what}");
+                        let case = format!("closed {closed}: byte {at} of segment {number}");
+                        assert!(at >= end && number == newest && !closed, "{case}");
+                        assert_eq!(contents(&found).unwrap(), expected, "{case}");
                         harmless += 1;
                     }
                 }
@@ -119,7 +119,7 @@ fn every_flipped_byte_is_noticed_or_changes_nothing() {
 
 #[test]
 fn only_the_last_frame_may_be_torn_and_only_by_whole_sectors() {
-    let (backend, _, mut appender, begins) = written();
+    let (backend, _, mut appender, begins) = sample_log();
     let killed = backend.synced();
     appender.close(true).unwrap();
     let closed = backend.synced();
@@ -127,7 +127,7 @@ fn only_the_last_frame_may_be_torn_and_only_by_whole_sectors() {
     let end = end_of(&killed[&newest]);
     let sectors = (end - begins) / SECTOR;
     assert!(sectors >= 4);
-    let (all, _) = engine(&Backend::over(killed.clone()), SMALL).unwrap();
+    let (all, _) = engine(&Backend::from_image(killed.clone()), SMALL).unwrap();
     let all = contents(&all).unwrap();
     let mut without = all.clone();
     without[0].0.retain(|i, _| *i < 12);
@@ -140,32 +140,32 @@ fn only_the_last_frame_may_be_torn_and_only_by_whole_sectors() {
             }
             (*file != killed[&newest] || image == closed).then_some(image)
         };
-        // Losing what is zero by nature loses nothing.
+        // Losing an all-zero sector changes nothing.
         let Some(torn) = tear(&killed) else { continue };
-        let torn = Backend::over(torn);
+        let torn = Backend::from_image(torn);
         let (found, mut appender) = engine(&torn, SMALL).unwrap();
         assert_eq!(contents(&found).unwrap(), without, "lost {lost:b}");
-        // What was dropped never comes back, and the log goes on in its place.
+        // The torn frame is erased, and the next frame takes its offset.
         assert_eq!(end_of(&torn.synced()[&newest]), begins);
         let next = append_op(GROUPS[0], &[entry(7, 12, 3)]);
         appender.commit(&[next]).unwrap();
-        let (found, _) = engine(&Backend::over(torn.synced()), SMALL).unwrap();
+        let (found, _) = engine(&Backend::from_image(torn.synced()), SMALL).unwrap();
         let found = contents(&found).unwrap();
         assert_eq!(found[0].0[&12], entry(7, 12, 3));
-        // The same after an orderly end is damage.
+        // After a clean close, the same missing sectors are corruption.
         if let Some(torn) = tear(&closed).filter(|t| *t != closed) {
-            let error = engine(&Backend::over(torn), SMALL).err();
+            let error = engine(&Backend::from_image(torn), SMALL).err();
             let error = error.unwrap_or_else(|| panic!("lost {lost:b}"));
             assert!(error.to_string().contains("damaged"), "{error}");
         }
     }
-    // An earlier frame is never torn: there is another one after it.
+    // An earlier frame cannot be torn, because another frame follows it.
     for at in (SECTOR..begins).step_by(SECTOR) {
         let mut bad = killed.clone();
         bad.get_mut(&newest).unwrap()[at..at + SECTOR].fill(0);
         if bad != killed {
             assert!(
-                engine(&Backend::over(bad), SMALL).is_err(),
+                engine(&Backend::from_image(bad), SMALL).is_err(),
                 "sector at {at}"
             );
         }
@@ -173,22 +173,22 @@ fn only_the_last_frame_may_be_torn_and_only_by_whole_sectors() {
 }
 
 #[test]
-fn a_file_that_is_missing_cut_or_misplaced_is_named() {
-    let (backend, ..) = written();
+fn error_names_a_missing_truncated_or_swapped_segment() {
+    let (backend, ..) = sample_log();
     let good = backend.synced();
     let numbers: Vec<_> = good.keys().copied().collect();
-    let refused = |image: Image, what: &str| {
-        let error = engine(&Backend::over(image), SMALL).err();
-        let error = error.unwrap_or_else(|| panic!("{what}")).to_string();
+    let assert_rejected = |image: Image, case: &str| {
+        let error = engine(&Backend::from_image(image), SMALL).err();
+        let error = error.unwrap_or_else(|| panic!("{case}")).to_string();
         assert!(
             error.contains(".log") && error.contains("damaged"),
-            "{what}: {error}"
+            "{case}: {error}"
         );
     };
     for &number in &numbers {
         let mut image = good.clone();
         image.remove(&number);
-        refused(image, &format!("without segment {number}"));
+        assert_rejected(image, &format!("without segment {number}"));
         for keep in [
             0,
             100,
@@ -198,28 +198,28 @@ fn a_file_that_is_missing_cut_or_misplaced_is_named() {
         ] {
             let mut image = good.clone();
             image.get_mut(&number).unwrap().truncate(keep);
-            refused(image, &format!("segment {number} cut to {keep}"));
+            assert_rejected(image, &format!("segment {number} cut to {keep}"));
         }
         let mut image = good.clone();
         let other = good[&numbers[usize::from(number == numbers[0])]].clone();
         image.insert(number, other);
-        refused(image, &format!("another one in place of {number}"));
+        assert_rejected(image, &format!("another one in place of {number}"));
     }
     // A segment of another log with the same number.
-    let (stranger, ..) = written();
+    let (other_log, ..) = sample_log();
     let mut image = good.clone();
-    image.insert(numbers[0], stranger.synced()[&numbers[0]].clone());
-    refused(image, "a segment of another log");
+    image.insert(numbers[0], other_log.synced()[&numbers[0]].clone());
+    assert_rejected(image, "a segment of another log");
 }
 
 #[tokio::test]
-async fn rot_since_the_start_is_noticed_by_whoever_reads() {
+async fn corruption_after_opening_is_detected_on_read() {
     let backend = Backend::default();
     let (engine, mut appender) = engine(&backend, SMALL).unwrap();
     let entries: Vec<_> = (0..4).map(|i| entry(1, i, 100)).collect();
     appender.commit(&[append_op(GROUPS[0], &entries)]).unwrap();
-    let place = engine.index.lock().groups[&GROUPS[0]].entry(2).unwrap();
-    backend.0.lock().now.get_mut(&1).unwrap()[place.offset as usize + 60] ^= 4;
+    let location = engine.index.lock().groups[&GROUPS[0]].entry(2).unwrap();
+    backend.0.lock().now.get_mut(&1).unwrap()[location.offset as usize + 60] ^= 4;
     let error = engine.visit(GROUPS[0], 0, 9, |_, _| true).unwrap_err();
     assert!(error.to_string().contains("entry 2"), "{error}");
     engine.visit(GROUPS[0], 0, 2, |_, _| true).unwrap();

@@ -1,4 +1,4 @@
-//! A disk in memory that forgets what was not synced.
+//! An in-memory disk that can lose unsynced writes.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -13,13 +13,12 @@ use crate::log::files::{Files, SegmentFile};
 /// Segments by number.
 pub(super) type Image = BTreeMap<u32, Vec<u8>>;
 
-/// A disk whose power can be cut: writes since the last sync may be lost, each
-/// sector on its own, and removals may be lost, each on its own.
+/// A disk that simulates power loss. Each unsynced sector and each removal may be lost independently.
 #[derive(Debug, Default)]
 pub(super) struct Disk {
     pub(super) now: Image,
     pub(super) synced: Image,
-    /// What happened to each segment since its last sync.
+    /// The writes to each segment since its last sync.
     pending: BTreeMap<u32, Vec<(usize, Vec<u8>)>>,
     removed: Vec<u32>,
     pub(super) syncs: u64,
@@ -29,17 +28,17 @@ pub(super) struct Disk {
     pub(super) full: bool,
     /// Writing panics.
     pub(super) panic: bool,
-    camera: Option<Camera>,
+    recorder: Option<CrashRecorder>,
 }
 
-/// How many operations were acknowledged, and what the disk then holds.
-pub(super) type Picture = (u64, Image);
+/// The number of acknowledged operations, and the disk's contents after a power loss at that point.
+pub(super) type CrashImage = (u64, Image);
 
-/// Takes a picture of what a power cut would leave, at random calls.
+/// Records crash images at random I/O calls.
 #[derive(Debug)]
-struct Camera {
+struct CrashRecorder {
     random: Random,
-    taken: Vec<Picture>,
+    images: Vec<CrashImage>,
     acknowledged: Arc<AtomicU64>,
 }
 
@@ -67,7 +66,7 @@ fn put(image: &mut Image, number: u32, at: usize, bytes: &[u8]) {
 }
 
 impl Disk {
-    /// What is left when the power goes now.
+    /// The disk's contents if power were lost now.
     pub(super) fn cut(&self, random: &mut Random) -> Image {
         let mut image = self.synced.clone();
         for (number, writes) in &self.pending {
@@ -90,26 +89,26 @@ impl Disk {
         image
     }
 
-    fn picture(&mut self) {
-        let Some(mut camera) = self.camera.take() else {
+    fn record_crash_image(&mut self) {
+        let Some(mut recorder) = self.recorder.take() else {
             return;
         };
-        if camera.random.below(3) == 0 {
-            let image = self.cut(&mut camera.random);
-            let count = camera.acknowledged.load(Ordering::SeqCst);
-            camera.taken.push((count, image));
+        if recorder.random.below(3) == 0 {
+            let image = self.cut(&mut recorder.random);
+            let count = recorder.acknowledged.load(Ordering::SeqCst);
+            recorder.images.push((count, image));
         }
-        self.camera = Some(camera);
+        self.recorder = Some(recorder);
     }
 
     fn check(&self) -> io::Result<()> {
         self.fail.map_or(Ok(()), |kind| Err(kind.into()))
     }
 
-    pub(super) fn pictures(&mut self) -> Vec<Picture> {
-        let camera = self.camera.as_mut();
-        camera
-            .map(|c| std::mem::take(&mut c.taken))
+    pub(super) fn crash_images(&mut self) -> Vec<CrashImage> {
+        let recorder = self.recorder.as_mut();
+        recorder
+            .map(|c| std::mem::take(&mut c.images))
             .unwrap_or_default()
     }
 }
@@ -118,7 +117,7 @@ impl Disk {
 pub(super) struct Backend(pub(super) Arc<Mutex<Disk>>);
 
 impl Backend {
-    pub(super) fn over(image: Image) -> Self {
+    pub(super) fn from_image(image: Image) -> Self {
         let backend = Self::default();
         {
             let mut disk = backend.0.lock();
@@ -130,9 +129,9 @@ impl Backend {
 
     pub(super) fn watched(seed: u64, acknowledged: &Arc<AtomicU64>) -> Self {
         let backend = Self::default();
-        backend.0.lock().camera = Some(Camera {
+        backend.0.lock().recorder = Some(CrashRecorder {
             random: Random(seed),
-            taken: Vec::new(),
+            images: Vec::new(),
             acknowledged: Arc::clone(acknowledged),
         });
         backend
@@ -168,20 +167,20 @@ impl SegmentFile for Segment {
         put(&mut disk.now, self.number, at as usize, bytes);
         let pending = disk.pending.entry(self.number).or_default();
         pending.push((at as usize, bytes.to_vec()));
-        disk.picture();
+        disk.record_crash_image();
         Ok(())
     }
     fn sync(&self) -> io::Result<()> {
         let mut disk = self.disk.0.lock();
-        // The power may go before the sync has done anything.
-        disk.picture();
+        // Power may fail before the sync takes effect.
+        disk.record_crash_image();
         disk.check()?;
         disk.syncs += 1;
         if let Some(file) = disk.now.get(&self.number).cloned() {
             disk.synced.insert(self.number, file);
         }
         disk.pending.remove(&self.number);
-        disk.picture();
+        disk.record_crash_image();
         Ok(())
     }
 }
@@ -199,13 +198,13 @@ impl Files for Backend {
         if disk.full {
             return Err(io::ErrorKind::StorageFull.into());
         }
-        disk.picture();
+        disk.record_crash_image();
         let mut file = head.to_vec();
         file.resize(size as usize, 0);
         disk.now.insert(number, file.clone());
         disk.synced.insert(number, file);
         disk.creations += 1;
-        disk.picture();
+        disk.record_crash_image();
         drop(disk);
         self.open(number)
     }
@@ -219,7 +218,7 @@ impl Files for Backend {
         let mut disk = self.0.lock();
         disk.now.remove(&number);
         disk.removed.push(number);
-        disk.picture();
+        disk.record_crash_image();
         Ok(())
     }
 }

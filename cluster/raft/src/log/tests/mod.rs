@@ -1,4 +1,4 @@
-//! The log against power cuts, full and broken disks, and rot.
+//! Tests of the log under power loss, full and failing disks, and corruption.
 
 mod damage;
 mod disk;
@@ -39,7 +39,7 @@ const SMALL: Sizes = Sizes {
 };
 
 fn engine(backend: &Backend, sizes: Sizes) -> Result<(Engine, Appender), StorageFault> {
-    Engine::over("(memory)".as_ref(), Arc::new(backend.clone()), sizes)
+    Engine::with_files("(memory)".as_ref(), Arc::new(backend.clone()), sizes)
 }
 
 fn open_with(backend: &Backend, sizes: Sizes) -> Result<RaftLog, StorageFault> {
@@ -96,12 +96,12 @@ async fn a_full_disk_acknowledges_nothing_and_stops_the_log() {
             Some(halt) => assert_eq!(log.halt().get(), Some(&halt)),
             None => assert!(matches!(log.halt().get(), Some(Halt::Broken(_)))),
         }
-        // Room again: still nothing is taken, what the file holds is not known.
+        // Writes still fail after the disk recovers, because the file's contents are unknown.
         backend.0.lock().fail = None;
         assert!(append(&mut group, vec![entry(1, 2, 1)]).await.is_err());
         assert!(group.save_vote(&RaftVote::new(3, 1)).await.is_err());
-        let again = open(&Backend::over(backend.synced())).unwrap();
-        let found = read_all(&mut again.group(GROUP).unwrap()).await;
+        let reopened = open(&Backend::from_image(backend.synced())).unwrap();
+        let found = read_all(&mut reopened.group(GROUP).unwrap()).await;
         assert!(found.contains_key(&0) && !found.contains_key(&2));
     }
 }
@@ -123,7 +123,7 @@ async fn groups_do_not_see_each_other() {
     a.purge(position(1, 5).into()).await.unwrap();
     b.truncate_after(Some(position(7, 1).into())).await.unwrap();
     log.close().await.unwrap();
-    let log = open(&Backend::over(backend.synced())).unwrap();
+    let log = open(&Backend::from_image(backend.synced())).unwrap();
     let (mut a, mut b) = (
         log.group(GroupId(1)).unwrap(),
         log.group(GroupId(2)).unwrap(),
@@ -179,7 +179,7 @@ async fn many_appends_share_a_sync() {
     let gate = Arc::clone(&backend.0);
     let (closed, is_closed) = std::sync::mpsc::channel();
     let (open_it, opened) = std::sync::mpsc::channel::<()>();
-    let keeper = std::thread::spawn(move || {
+    let blocker = std::thread::spawn(move || {
         let held = gate.lock();
         closed.send(()).unwrap();
         opened.recv().unwrap();
@@ -196,7 +196,7 @@ async fn many_appends_share_a_sync() {
         waiting.push(rx);
     }
     open_it.send(()).unwrap();
-    keeper.join().unwrap();
+    blocker.join().unwrap();
     for rx in waiting {
         rx.await.unwrap().unwrap();
     }
@@ -205,13 +205,13 @@ async fn many_appends_share_a_sync() {
 }
 
 #[tokio::test]
-async fn a_panic_of_the_writer_is_an_answer_and_stops_the_log() {
+async fn writer_panic_fails_the_append_and_stops_the_log() {
     let backend = Backend::default();
     let log = open(&backend).unwrap();
     let mut group = log.group(GROUP).unwrap();
     append(&mut group, vec![entry(1, 0, 100)]).await.unwrap();
     backend.0.lock().panic = true;
-    // Whoever waits is told: without an answer openraft would wait for ever.
+    // The pending append must fail, or openraft would wait for ever.
     assert!(append(&mut group, vec![entry(1, 1, 100)]).await.is_err());
     assert!(matches!(log.halt().get(), Some(Halt::Broken(_))));
     assert!(group.save_vote(&RaftVote::new(3, 1)).await.is_err());
@@ -219,7 +219,7 @@ async fn a_panic_of_the_writer_is_an_answer_and_stops_the_log() {
 }
 
 #[tokio::test]
-async fn a_purged_entry_is_not_missed_and_one_out_of_order_is_refused() {
+async fn reads_skip_purged_entries_and_appends_reject_gaps() {
     let log = open(&Backend::default()).unwrap();
     let mut group = log.group(GROUP).unwrap();
     append(&mut group, (0..9).map(|i| entry(1, i, 10)).collect())
@@ -229,14 +229,14 @@ async fn a_purged_entry_is_not_missed_and_one_out_of_order_is_refused() {
     assert!(group.try_get_log_entries(0..7).await.unwrap().is_empty());
     assert!(append(&mut group, vec![entry(1, 10, 1)]).await.is_err());
     append(&mut group, vec![entry(1, 9, 1)]).await.unwrap();
-    // A snapshot of somebody else reaches farther than the log.
+    // A snapshot from the leader is ahead of the log.
     group.purge(position(2, 50).into()).await.unwrap();
     append(&mut group, vec![entry(2, 51, 1)]).await.unwrap();
     assert_eq!(read_all(&mut group).await.len(), 1);
 }
 
 #[tokio::test]
-async fn an_erased_group_begins_anew_and_old_handles_are_dead() {
+async fn erasing_a_group_empties_it_and_invalidates_old_handles() {
     let backend = Backend::default();
     let log = open(&backend).unwrap();
     assert!(log.is_pristine(GROUP).unwrap());
@@ -254,27 +254,29 @@ async fn an_erased_group_begins_anew_and_old_handles_are_dead() {
     assert!(append(&mut group, vec![entry(1, 3, 1)]).await.is_err());
     assert!(group.save_vote(&RaftVote::new(5, 2)).await.is_err());
     assert!(group.purge(position(1, 1).into()).await.is_err());
-    let mut anew = log.group(GROUP).unwrap();
-    assert!(anew.is_pristine() && read_all(&mut anew).await.is_empty());
-    append(&mut anew, vec![entry(9, 0, 10)]).await.unwrap();
+    let mut recreated = log.group(GROUP).unwrap();
+    assert!(recreated.is_pristine() && read_all(&mut recreated).await.is_empty());
+    append(&mut recreated, vec![entry(9, 0, 10)]).await.unwrap();
     log.erase(GroupId(77)).await.unwrap();
-    let again = open(&Backend::over(backend.synced())).unwrap();
-    let found = read_all(&mut again.group(GROUP).unwrap()).await;
+    let reopened = open(&Backend::from_image(backend.synced())).unwrap();
+    let found = read_all(&mut reopened.group(GROUP).unwrap()).await;
     assert_eq!(found, BTreeMap::from([(0, entry(9, 0, 10))]));
     assert_eq!(
-        read_all(&mut again.group(GroupId(6)).unwrap()).await.len(),
+        read_all(&mut reopened.group(GroupId(6)).unwrap())
+            .await
+            .len(),
         3
     );
-    again.erase(GROUP).await.unwrap();
-    again.close().await.unwrap();
+    reopened.erase(GROUP).await.unwrap();
+    reopened.close().await.unwrap();
 }
 
 #[tokio::test]
-async fn a_directory_is_opened_once_at_a_time() {
+async fn open_log_locks_its_directory() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("raft").join("log");
     std::fs::create_dir_all(&path).unwrap();
-    // What an interrupted creation left is no log.
+    // A partially created segment is ignored.
     std::fs::write(path.join("00000001.new"), [0; 4096]).unwrap();
     let log = RaftLog::open(&path, &metrics()).unwrap();
     let busy = RaftLog::open(&path, &metrics()).err();
@@ -294,7 +296,7 @@ async fn a_directory_is_opened_once_at_a_time() {
 }
 
 #[test]
-fn a_log_of_the_unreleased_layout_is_refused() {
+fn unreleased_log_format_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("log");
     std::fs::write(dir.path().join("log.redb"), "old").unwrap();

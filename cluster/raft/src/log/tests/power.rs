@@ -1,13 +1,13 @@
-//! The log against power cuts.
+//! Model tests of the log under power loss.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::disk::Picture;
+use super::disk::CrashImage;
 use super::*;
 
 const GROUPS: [GroupId; 3] = [GroupId(1), GroupId(2), GroupId(9)];
 
-/// What has been acknowledged for a group, as a plain model.
+/// A model of a group's acknowledged state.
 #[derive(Debug, Clone, Default, PartialEq)]
 struct Model {
     entries: BTreeMap<u64, RaftEntry>,
@@ -37,7 +37,7 @@ enum Planned {
     Rewrite,
 }
 
-/// A random operation that the model allows; the model is moved on.
+/// Picks a random valid operation and applies it to the model.
 fn plan(model: &mut Model, step: u64, random: &mut Random) -> Planned {
     match random.below(16) {
         0 | 1 => {
@@ -60,7 +60,7 @@ fn plan(model: &mut Model, step: u64, random: &mut Random) -> Planned {
             *model = Model::default();
             Planned::Erase
         }
-        // Rare, because it has many points at which to cut.
+        // Rewrites are rare, because each adds many crash points.
         8 if step.is_multiple_of(8) => Planned::Rewrite,
         _ => {
             let first = model.next();
@@ -69,7 +69,7 @@ fn plan(model: &mut Model, step: u64, random: &mut Random) -> Planned {
                     let size = 1 + random.below(1500) as usize;
                     let mut entry = entry(step, i, size);
                     if random.below(4) == 0 {
-                        // Zeros must not pass for what was never written.
+                        // An all-zero payload must not be mistaken for unwritten sectors.
                         entry.payload = EntryPayload::Normal(Command(vec![0; size]));
                     }
                     entry
@@ -95,8 +95,8 @@ async fn found(log: &RaftLog) -> Models {
     models
 }
 
-/// Random operations from `start` on. Answers what holds after each.
-async fn work(
+/// Runs random operations from `start`. Returns the expected state after each.
+async fn run_operations(
     log: &RaftLog,
     start: Models,
     steps: u64,
@@ -126,36 +126,36 @@ async fn work(
     states
 }
 
-/// The state after a cut: the operation under way may be there or not, nothing between.
+/// Checks a crash image. The operation in flight must be applied completely or not at all.
 async fn check(
     states: &[Models],
-    (count, image): Picture,
-    what: &str,
+    (count, image): CrashImage,
+    case: &str,
 ) -> Option<(Backend, Models)> {
     if image.is_empty() {
-        assert_eq!(count, 0, "{what}");
+        assert_eq!(count, 0, "{case}");
         return None;
     }
-    let backend = Backend::over(image);
-    let log = open_with(&backend, SMALL).unwrap_or_else(|e| panic!("{what}: {e}"));
+    let backend = Backend::from_image(image);
+    let log = open_with(&backend, SMALL).unwrap_or_else(|e| panic!("{case}: {e}"));
     let found = found(&log).await;
     let count = count as usize;
     let allowed = &states[count..(count + 2).min(states.len())];
-    assert!(allowed.contains(&found), "{what}: {found:?}");
-    // Killed, not closed: the next opening finds what this one left.
+    assert!(allowed.contains(&found), "{case}: {found:?}");
+    // The log is not closed, so the next open sees another crash.
     let left = backend.synced();
-    Some((Backend::over(left), found))
+    Some((Backend::from_image(left), found))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_was_acknowledged_survives_power_cuts_at_any_point() {
+async fn acknowledged_writes_survive_power_loss_at_any_point() {
     let (mut cuts, mut moved) = (0, 0);
     for seed in 0..20 {
         let acknowledged = Arc::new(AtomicU64::new(0));
         let backend = Backend::watched(seed * 7919 + 1, &acknowledged);
         let mut random = Random(seed + 1000);
         let log = open_with(&backend, SMALL).unwrap();
-        let states = work(
+        let states = run_operations(
             &log,
             vec![Model::default(); GROUPS.len()],
             60,
@@ -164,28 +164,28 @@ async fn what_was_acknowledged_survives_power_cuts_at_any_point() {
         )
         .await;
         moved += usize::from(!backend.0.lock().now.contains_key(&1));
-        let pictures = backend.0.lock().pictures();
-        for (nth, picture) in pictures.into_iter().enumerate() {
+        let crash_images = backend.0.lock().crash_images();
+        for (nth, crash_image) in crash_images.into_iter().enumerate() {
             cuts += 1;
-            let what = format!("seed {seed}, picture {nth}, cut after {}", picture.0);
-            let Some((backend, models)) = check(&states, picture, &what).await else {
+            let case = format!("seed {seed}, picture {nth}, cut after {}", crash_image.0);
+            let Some((backend, models)) = check(&states, crash_image, &case).await else {
                 continue;
             };
             if nth % 8 > 0 {
                 continue;
             }
-            // Life goes on, and is cut again.
+            // Continue on the recovered log, and crash again.
             let acknowledged = Arc::new(AtomicU64::new(0));
             let again = Backend::watched(random.next(), &acknowledged);
             again.0.lock().now = backend.synced();
             again.0.lock().synced = backend.synced();
             let log = open_with(&again, SMALL).unwrap();
-            let states = work(&log, models, 6, &mut random, &acknowledged).await;
-            let pictures = again.0.lock().pictures();
-            for picture in pictures {
+            let states = run_operations(&log, models, 6, &mut random, &acknowledged).await;
+            let crash_images = again.0.lock().crash_images();
+            for crash_image in crash_images {
                 cuts += 1;
-                let what = format!("{what}, then after {}", picture.0);
-                check(&states, picture, &what).await;
+                let case = format!("{case}, then after {}", crash_image.0);
+                check(&states, crash_image, &case).await;
             }
         }
     }

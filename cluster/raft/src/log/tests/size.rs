@@ -1,10 +1,10 @@
-//! How much of the disk the log takes.
+//! Tests of the log's disk usage.
 
 use super::*;
 use crate::log::files::Files;
 
 #[tokio::test]
-async fn idle_groups_do_not_hold_the_log_and_lose_nothing() {
+async fn compaction_bounds_the_log_and_preserves_idle_groups() {
     let backend = Backend::default();
     let log = open_with(&backend, SMALL).unwrap();
     let mut idle = log.group(GroupId(1)).unwrap();
@@ -27,7 +27,7 @@ async fn idle_groups_do_not_hold_the_log_and_lose_nothing() {
         let taken: usize = backend.0.lock().now.values().map(Vec::len).sum();
         largest = largest.max(taken as u64);
     }
-    // Alive are about 13 KiB; the bound is twice that, the slack, and the segments at both ends.
+    // About 13 KiB are live. The bound is twice that, plus the slack and the segments at both ends.
     let bound = 2 * (13 << 10) + SMALL.slack + 3 * SMALL.largest;
     assert!(largest <= bound, "{largest} bytes, not {bound}");
     assert!(*backend.0.lock().now.keys().next().unwrap() > 10);
@@ -36,7 +36,7 @@ async fn idle_groups_do_not_hold_the_log_and_lose_nothing() {
         log.close().await.unwrap();
         backend.0.lock().now.clone()
     }] {
-        let log = open_with(&Backend::over(image), SMALL).unwrap();
+        let log = open_with(&Backend::from_image(image), SMALL).unwrap();
         let mut idle = log.group(GroupId(1)).unwrap();
         assert_eq!(read_all(&mut idle).await, expected);
         assert_eq!(idle.ends().0, Some(position(1, 2)));
@@ -51,7 +51,7 @@ async fn idle_groups_do_not_hold_the_log_and_lose_nothing() {
 }
 
 #[tokio::test]
-async fn a_batch_larger_than_a_segment_gets_one_of_its_own() {
+async fn oversized_batch_gets_its_own_segment() {
     let backend = Backend::default();
     let log = open_with(&backend, SMALL).unwrap();
     let mut group = log.group(GROUP).unwrap();
@@ -59,12 +59,12 @@ async fn a_batch_larger_than_a_segment_gets_one_of_its_own() {
         .await
         .unwrap();
     append(&mut group, vec![entry(1, 2, 10)]).await.unwrap();
-    let log = open_with(&Backend::over(backend.synced()), SMALL).unwrap();
+    let log = open_with(&Backend::from_image(backend.synced()), SMALL).unwrap();
     assert_eq!(read_all(&mut log.group(GROUP).unwrap()).await.len(), 3);
 }
 
 #[tokio::test]
-async fn the_next_segment_is_made_ahead_and_found_again() {
+async fn preallocated_segment_is_reused_after_reopening() {
     let sizes = Sizes {
         ahead: true,
         ..SMALL
@@ -86,7 +86,7 @@ async fn the_next_segment_is_made_ahead_and_found_again() {
 }
 
 #[tokio::test]
-async fn a_disk_too_full_for_another_segment_is_met_only_when_one_is_needed() {
+async fn full_disk_fails_appends_only_when_a_new_segment_is_needed() {
     for ahead in [false, true] {
         let sizes = Sizes { ahead, ..SMALL };
         let backend = Backend::default();
@@ -103,7 +103,7 @@ async fn a_disk_too_full_for_another_segment_is_met_only_when_one_is_needed() {
         assert!(taken >= 4, "{taken} entries");
         assert_eq!(error.kind(), io::ErrorKind::StorageFull);
         assert_eq!(log.halt().get(), Some(&Halt::Full));
-        let image = Backend::over(backend.synced());
+        let image = Backend::from_image(backend.synced());
         let again = open_with(&image, sizes).unwrap();
         let found = read_all(&mut again.group(GROUP).unwrap()).await;
         assert_eq!(found.len() as u64, taken);
@@ -111,7 +111,7 @@ async fn a_disk_too_full_for_another_segment_is_met_only_when_one_is_needed() {
 }
 
 #[tokio::test]
-async fn a_killed_log_is_written_again_before_it_is_believed() {
+async fn opening_after_a_crash_makes_the_last_frame_durable() {
     let backend = Backend::default();
     let (engine, appender) = engine(&backend, SMALL).unwrap();
     let log = RaftLog::start(engine, appender, &metrics()).unwrap();
@@ -123,11 +123,11 @@ async fn a_killed_log_is_written_again_before_it_is_believed() {
     let mut on_disk = cached.clone();
     let file = on_disk.get_mut(&1).unwrap();
     file[512..].fill(0);
-    let backend = Backend::over(on_disk);
+    let backend = Backend::from_image(on_disk);
     backend.0.lock().now = cached;
     drop(open_with(&backend, SMALL).unwrap());
     let mut random = Random(3);
     let image = backend.0.lock().cut(&mut random);
-    let log = open_with(&Backend::over(image), SMALL).unwrap();
+    let log = open_with(&Backend::from_image(image), SMALL).unwrap();
     assert_eq!(read_all(&mut log.group(GROUP).unwrap()).await.len(), 1);
 }

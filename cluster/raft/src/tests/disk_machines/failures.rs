@@ -3,10 +3,10 @@
 use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_that_cannot_apply_says_how_far_it_is_behind() {
+async fn follower_that_cannot_apply_stops_and_reports_its_lag() {
     let net = Arc::<FakeNetwork>::default();
-    let nodes = three(&net, NEVER).await;
-    *nodes[2].folder.fails.lock() = Some(io::ErrorKind::StorageFull);
+    let nodes = three_voters(&net, NEVER).await;
+    *nodes[2].file_machine.fails.lock() = Some(io::ErrorKind::StorageFull);
     for n in 0..5 {
         nodes[0].set("a", &n.to_string()).await.unwrap();
     }
@@ -18,22 +18,22 @@ async fn a_follower_that_cannot_apply_says_how_far_it_is_behind() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_panic_or_an_error_of_the_leaders_keeper_stops_its_group_and_nothing_else() {
+async fn disk_machine_failure_on_the_leader_stops_only_that_replica() {
     for panics in [true, false] {
         let net = Arc::<FakeNetwork>::default();
-        let mut nodes = three(&net, NEVER).await;
+        let mut nodes = three_voters(&net, NEVER).await;
         nodes[0].set("a", "1").await.unwrap();
-        // Another group of the same node goes on.
-        let other = Folder::new(nodes[0].dir.path().join("other"), NEVER);
+        // Another group on the same node keeps running.
+        let other = FileMachine::new(nodes[0].dir.path().join("other"), NEVER);
         let other = nodes[0]
             .groups
             .start(GroupId(9), Backend::Files(other), &options(9), Begin::Found)
             .await
             .unwrap();
-        let folder = &nodes[0].folder;
+        let file_machine = &nodes[0].file_machine;
         match panics {
-            true => folder.panics.store(true, Ordering::Release),
-            false => *folder.fails.lock() = Some(io::ErrorKind::Other),
+            true => file_machine.panics.store(true, Ordering::Release),
+            false => *file_machine.fails.lock() = Some(io::ErrorKind::Other),
         }
         let unknown = nodes[0].set("a", "2").await;
         assert!(
@@ -42,38 +42,38 @@ async fn a_panic_or_an_error_of_the_leaders_keeper_stops_its_group_and_nothing_e
         );
         assert!(nodes[0].group.view().stopped);
         other.propose(command("b", "1")).await.unwrap();
-        // It was committed: the others have it, and go on.
-        let deadline = soon(15);
+        // The entry was committed, so the other replicas apply it and continue.
+        let deadline = deadline_in(15);
         while let Err(error) = nodes[1].set("b", "1").await {
             assert!(Instant::now() < deadline, "{error}");
         }
         assert_eq!(nodes[2].get("a").await.as_deref(), Some("2"));
-        let back = nodes.remove(0).again(NEVER).await;
-        assert_eq!(back.get("a").await.as_deref(), Some("2"));
-        nodes.push(back);
-        same(&nodes).await;
+        let restarted = nodes.remove(0).restart(NEVER).await;
+        assert_eq!(restarted.get("a").await.as_deref(), Some("2"));
+        nodes.push(restarted);
+        assert_converged(&nodes).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn removing_deletes_the_files_and_an_interrupted_removal_is_finished() {
     let net = Arc::<FakeNetwork>::default();
-    let node = Kept::start(&net, 1, Begin::Found, NEVER).await;
+    let node = DiskNode::start(&net, 1, Begin::Found, NEVER).await;
     node.set("a", "1").await.unwrap();
     let files = node.groups.files_of(GROUP);
     assert!(files.join("live").exists());
     node.groups.remove(GROUP).await.unwrap();
     assert!(!files.exists());
-    // One that does not run here any more.
+    // A group that is not running can be removed too.
     fs::create_dir_all(node.groups.files_of(GroupId(6))).unwrap();
     node.groups.remove(GroupId(6)).await.unwrap();
     assert!(!node.groups.files_of(GroupId(6)).exists());
-    // The log went, and the node died before the files did.
+    // Simulate a crash between erasing the log and deleting the files.
     fs::create_dir_all(&files).unwrap();
     fs::write(files.join("live"), b"old").unwrap();
     let dir = node.stop().await;
-    let node = Kept::start_in(dir, &net, NodeId(1), Begin::Found, NEVER, None).await;
-    assert_eq!(node.folder.rebuilds.load(Ordering::Acquire), 0);
+    let node = DiskNode::start_in(dir, &net, NodeId(1), Begin::Found, NEVER, None).await;
+    assert_eq!(node.file_machine.rebuilds.load(Ordering::Acquire), 0);
     assert_eq!(node.get("a").await, None);
     // Files without any log are a lost log, not an empty one.
     let dir = node.stop().await;
@@ -82,6 +82,6 @@ async fn removing_deletes_the_files_and_an_interrupted_removal_is_finished() {
     }
     fs::remove_file(dir.path().join("log-begun")).unwrap();
     let metrics = Metrics::register(&prometheus::Registry::new()).unwrap();
-    let refused = Groups::over(&Node::paths(&dir), NodeId(1), None, metrics).await;
-    assert!(matches!(refused, Err(StorageFault::LogMissing { .. })));
+    let rejected = Groups::with_links(&Node::paths(&dir), NodeId(1), None, metrics).await;
+    assert!(matches!(rejected, Err(StorageFault::LogMissing { .. })));
 }

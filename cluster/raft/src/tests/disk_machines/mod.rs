@@ -1,4 +1,4 @@
-//! Groups whose state is files of their own.
+//! Tests of groups with a disk machine.
 
 mod failures;
 mod queues;
@@ -11,21 +11,21 @@ use std::fs;
 use std::io;
 use std::sync::atomic::Ordering;
 
-use super::folder::{Folder, STAMP};
+use super::file_machine::{FileMachine, STAMP};
 use super::*;
 use crate::disk_machine_driver::Step;
 use crate::{OpenFault, ReadFault, StorageFault};
 
 const NEVER: u64 = u64::MAX;
 
-/// A node with one such group.
-struct Kept {
+/// A node that runs one group with a disk machine.
+struct DiskNode {
     id: NodeId,
     dir: TempDir,
     net: Arc<FakeNetwork>,
     groups: Groups,
     group: Group,
-    folder: Arc<Folder>,
+    file_machine: Arc<FileMachine>,
 }
 
 async fn open(
@@ -33,21 +33,21 @@ async fn open(
     net: &Arc<FakeNetwork>,
     id: NodeId,
     begin: Begin,
-    every: u64,
-) -> Result<(Groups, Group, Arc<Folder>), OpenFault> {
+    snapshot_every: u64,
+) -> Result<(Groups, Group, Arc<FileMachine>), OpenFault> {
     let metrics = Metrics::register(&prometheus::Registry::new()).unwrap();
     let port = Port {
         net: Arc::clone(net),
         me: id,
     };
     let links = Some(Arc::new(port) as Arc<dyn Link>);
-    let groups = Groups::over(&Node::paths(dir), id, links, metrics)
+    let groups = Groups::with_links(&Node::paths(dir), id, links, metrics)
         .await
         .unwrap();
-    let folder = Folder::new(groups.files_of(GROUP), every);
-    let backend = Backend::Files(folder.clone());
+    let file_machine = FileMachine::new(groups.files_of(GROUP), snapshot_every);
+    let backend = Backend::Files(file_machine.clone());
     match groups.start(GROUP, backend, &options(1000), begin).await {
-        Ok(group) => Ok((groups, group, folder)),
+        Ok(group) => Ok((groups, group, file_machine)),
         Err(fault) => {
             groups.shutdown().await;
             Err(fault)
@@ -55,10 +55,10 @@ async fn open(
     }
 }
 
-impl Kept {
-    async fn start(net: &Arc<FakeNetwork>, id: u64, begin: Begin, every: u64) -> Self {
+impl DiskNode {
+    async fn start(net: &Arc<FakeNetwork>, id: u64, begin: Begin, snapshot_every: u64) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        Self::start_in(dir, net, NodeId(id), begin, every, None).await
+        Self::start_in(dir, net, NodeId(id), begin, snapshot_every, None).await
     }
 
     async fn start_in(
@@ -66,11 +66,12 @@ impl Kept {
         net: &Arc<FakeNetwork>,
         id: NodeId,
         begin: Begin,
-        every: u64,
+        snapshot_every: u64,
         crash: Option<Step>,
     ) -> Self {
-        let (groups, group, folder) = open(&dir, net, id, begin, every).await.unwrap();
-        *group.inner.keeping.as_ref().unwrap().crash.lock() = crash;
+        let (groups, group, file_machine) =
+            open(&dir, net, id, begin, snapshot_every).await.unwrap();
+        *group.inner.driver.as_ref().unwrap().crash.lock() = crash;
         serve(net, id, &groups);
         Self {
             id,
@@ -78,7 +79,7 @@ impl Kept {
             net: Arc::clone(net),
             groups,
             group,
-            folder,
+            file_machine,
         }
     }
 
@@ -88,10 +89,10 @@ impl Kept {
         self.dir
     }
 
-    async fn again(self, every: u64) -> Self {
+    async fn restart(self, snapshot_every: u64) -> Self {
         let (net, id) = (Arc::clone(&self.net), self.id);
         let dir = self.stop().await;
-        Self::start_in(dir, &net, id, Begin::Wait, every, None).await
+        Self::start_in(dir, &net, id, Begin::Wait, snapshot_every, None).await
     }
 
     async fn set(&self, key: &str, value: &str) -> Result<Committed, ProposeFault> {
@@ -99,8 +100,8 @@ impl Kept {
     }
 
     async fn get(&self, key: &str) -> Option<String> {
-        self.group.confirm(soon(10)).await.unwrap();
-        self.folder.get(key)
+        self.group.confirm(deadline_in(10)).await.unwrap();
+        self.file_machine.get(key)
     }
 
     fn snapshots(&self) -> Vec<std::path::PathBuf> {
@@ -118,9 +119,9 @@ impl Kept {
         purged.unwrap_or(0)
     }
 
-    /// Writes until the log no longer begins at the beginning.
-    async fn outgrow_log(&self, value: &str) {
-        let (start, deadline) = (self.purged(), soon(30));
+    /// Writes until at least 20 more entries are purged from the log.
+    async fn write_until_purged(&self, value: &str) {
+        let (start, deadline) = (self.purged(), deadline_in(30));
         let mut n = 0;
         while self.purged() < start + 20 {
             assert!(Instant::now() < deadline, "the log is never purged");
@@ -137,7 +138,7 @@ fn command(key: &str, value: &str) -> Vec<u8> {
     bytes
 }
 
-async fn admit_kept(leader: &Kept, node: NodeId) {
+async fn admit_disk_node(leader: &DiskNode, node: NodeId) {
     leader.group.add_learner(node).await.unwrap();
     until("the learner catches up", || {
         leader.group.view().caught_up(node, 0)
@@ -145,18 +146,18 @@ async fn admit_kept(leader: &Kept, node: NodeId) {
     .await;
 }
 
-async fn three(net: &Arc<FakeNetwork>, every: u64) -> Vec<Kept> {
-    let mut nodes = vec![Kept::start(net, 1, Begin::Found, every).await];
+async fn three_voters(net: &Arc<FakeNetwork>, snapshot_every: u64) -> Vec<DiskNode> {
+    let mut nodes = vec![DiskNode::start(net, 1, Begin::Found, snapshot_every).await];
     for id in 2..=3 {
-        nodes.push(Kept::start(net, id, Begin::Wait, every).await);
-        admit_kept(&nodes[0], NodeId(id)).await;
+        nodes.push(DiskNode::start(net, id, Begin::Wait, snapshot_every).await);
+        admit_disk_node(&nodes[0], NodeId(id)).await;
     }
     let voters = (1..=3).map(NodeId).collect();
     nodes[0].group.set_voters(voters).await.unwrap();
     nodes
 }
 
-async fn same(nodes: &[Kept]) {
+async fn assert_converged(nodes: &[DiskNode]) {
     let index = nodes.iter().map(|n| n.group.applied_index()).max().unwrap();
     until("all have applied everything", || {
         nodes.iter().all(|n| n.group.applied_index() >= index)

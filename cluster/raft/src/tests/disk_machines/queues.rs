@@ -16,15 +16,19 @@ fn briefly() -> Instant {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn snapshots_do_not_pass_an_unfinished_entry_and_its_failure_loses_nothing() {
     let net = Arc::<FakeNetwork>::default();
-    let mut nodes = three(&net, 5).await;
-    let hold = nodes[2].folder.hold();
+    let mut nodes = three_voters(&net, 5).await;
+    let hold = nodes[2].file_machine.hold();
     let held = nodes[0].set("1a", "held").await.unwrap().index;
     let follower = &nodes[2];
     for n in 0..10 {
         let value = n.to_string();
         follower.set("2a", &value).await.unwrap();
-        follower.group.confirm_in(OTHER, soon(10)).await.unwrap();
-        assert_eq!(follower.folder.get("2a"), Some(value));
+        follower
+            .group
+            .confirm_in(OTHER, deadline_in(10))
+            .await
+            .unwrap();
+        assert_eq!(follower.file_machine.get("2a"), Some(value));
     }
     assert!(follower.group.confirm_in(HELD, briefly()).await.is_err());
     assert!(follower.group.confirm(briefly()).await.is_err());
@@ -41,70 +45,88 @@ async fn snapshots_do_not_pass_an_unfinished_entry_and_its_failure_loses_nothing
     );
     assert_eq!(built.await.unwrap().snapshot.unwrap().index, held - 1);
 
-    *follower.folder.fails.lock() = Some(io::ErrorKind::Other);
+    *follower.file_machine.fails.lock() = Some(io::ErrorKind::Other);
     drop(hold);
     until("it stops", || follower.group.view().stopped).await;
     assert_eq!(follower.group.applied_index(), held - 1);
-    let back = nodes.remove(2).again(5).await;
-    assert_eq!(back.get("1a").await.as_deref(), Some("held"));
-    nodes.push(back);
-    same(&nodes).await;
+    let restarted = nodes.remove(2).restart(5).await;
+    assert_eq!(restarted.get("1a").await.as_deref(), Some("held"));
+    nodes.push(restarted);
+    assert_converged(&nodes).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_sole_member_waits_for_entries_that_another_leader_acknowledged() {
     let net = Arc::<FakeNetwork>::default();
-    let first = Kept::start(&net, 1, Begin::Found, NEVER).await;
-    let heir = Kept::start(&net, 2, Begin::Wait, NEVER).await;
-    admit_kept(&first, heir.id).await;
-    let both = BTreeSet::from([first.id, heir.id]);
+    let first = DiskNode::start(&net, 1, Begin::Found, NEVER).await;
+    let successor = DiskNode::start(&net, 2, Begin::Wait, NEVER).await;
+    admit_disk_node(&first, successor.id).await;
+    let both = BTreeSet::from([first.id, successor.id]);
     first.group.set_voters(both).await.unwrap();
-    let hold = heir.folder.hold();
+    let hold = successor.file_machine.hold();
     first.set("1a", "acknowledged").await.unwrap();
-    first.group.transfer(heir.id, soon(20)).await.unwrap();
-    heir.set("2a", "1").await.unwrap();
-    let alone = BTreeSet::from([heir.id]);
-    heir.group.set_voters(alone).await.unwrap();
-    heir.group.remove_learner(first.id).await.unwrap();
-    until("it is alone", || heir.group.applied_alone(None).is_some()).await;
-    heir.group.confirm_in(OTHER, soon(10)).await.unwrap();
-    assert!(heir.group.confirm_in(HELD, briefly()).await.is_err());
+    first
+        .group
+        .transfer(successor.id, deadline_in(20))
+        .await
+        .unwrap();
+    successor.set("2a", "1").await.unwrap();
+    let alone = BTreeSet::from([successor.id]);
+    successor.group.set_voters(alone).await.unwrap();
+    successor.group.remove_learner(first.id).await.unwrap();
+    until("it is alone", || {
+        successor.group.applied_alone(None).is_some()
+    })
+    .await;
+    successor
+        .group
+        .confirm_in(OTHER, deadline_in(10))
+        .await
+        .unwrap();
+    assert!(successor.group.confirm_in(HELD, briefly()).await.is_err());
     // The read is polled first, so it already waits when the entry finishes.
-    let waiting = heir.group.confirm_in(HELD, soon(10));
+    let waiting = successor.group.confirm_in(HELD, deadline_in(10));
     let (confirmed, ()) = futures::future::join(waiting, async move { drop(hold) }).await;
     confirmed.unwrap();
-    assert_eq!(heir.folder.get("1a").as_deref(), Some("acknowledged"));
+    assert_eq!(
+        successor.file_machine.get("1a").as_deref(),
+        Some("acknowledged")
+    );
 
     // Its own entry is not acknowledged yet, so reads do not wait for it.
-    let hold = heir.folder.hold();
-    let group = heir.group.clone();
+    let hold = successor.file_machine.hold();
+    let group = successor.group.clone();
     let write = tokio::spawn(async move { group.propose(command("1a", "own")).await });
-    let queues = &heir.group.inner.published.queues;
+    let queues = &successor.group.inner.published.queues;
     queues.until(|state| !state.is_idle(HELD)).await.unwrap();
-    heir.group.confirm_in(HELD, soon(10)).await.unwrap();
+    successor
+        .group
+        .confirm_in(HELD, deadline_in(10))
+        .await
+        .unwrap();
     drop(hold);
     write.await.unwrap().unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn queues_are_bounded_and_slow_ones_have_their_own_threads() {
+async fn queues_are_bounded_and_slow_queues_use_separate_threads() {
     let net = Arc::<FakeNetwork>::default();
-    let nodes = three(&net, NEVER).await;
+    let nodes = three_voters(&net, NEVER).await;
     let (leader, follower) = (&nodes[0], &nodes[2]);
     let published = &follower.group.inner.published;
-    let hold = follower.folder.hold();
+    let hold = follower.file_machine.hold();
     leader.set("1a", "slow").await.unwrap();
-    until("the entry runs", || follower.folder.is_waiting()).await;
+    until("the entry runs", || follower.file_machine.is_waiting()).await;
     tokio::time::sleep(SLOW_ENTRY).await;
     let slow_threads = published.pool.slow.acquire_many(THREADS as u32).await;
     drop(hold);
-    follower.group.confirm(soon(10)).await.unwrap();
+    follower.group.confirm(deadline_in(10)).await.unwrap();
 
     // With all threads for slow queues taken, this queue waits and the other does not.
     let large = "x".repeat(1_000_000);
     let first = leader.set("1a", &large).await.unwrap().index;
     follower.set("2a", "1").await.unwrap();
-    assert_eq!(follower.folder.get("2a").as_deref(), Some("1"));
+    assert_eq!(follower.file_machine.get("2a").as_deref(), Some("1"));
     assert_eq!(follower.group.applied_index(), first - 1);
 
     let fit = UNFINISHED_BYTES_MAX.div_ceil(large.len());
@@ -115,7 +137,7 @@ async fn queues_are_bounded_and_slow_ones_have_their_own_threads() {
     let queues = &published.queues;
     queues.until(|state| !state.has_room()).await.unwrap();
     assert!(!follower.group.wait_applied_in(OTHER, last, briefly()).await);
-    assert_eq!(queues.look(State::unfinished), fit);
+    assert_eq!(queues.inspect(State::unfinished), fit);
     drop(slow_threads);
-    same(&nodes).await;
+    assert_converged(&nodes).await;
 }

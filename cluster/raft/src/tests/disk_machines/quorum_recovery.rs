@@ -16,32 +16,32 @@ async fn force_new_cluster(dir: &TempDir, node: NodeId) {
     let mut survivor = QuorumRecovery::open(&paths, node, node, metrics)
         .await
         .unwrap();
-    let folder = Folder::new(paths.files_of(GROUP), NEVER);
+    let file_machine = FileMachine::new(paths.files_of(GROUP), NEVER);
     let last = command("last", "word");
     survivor
-        .reset_disk_group(GROUP, folder, last)
+        .reset_disk_group(GROUP, file_machine, last)
         .await
         .unwrap();
     survivor.finish().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_whose_files_are_ahead_of_its_log_goes_on_alone_with_all_it_has() {
+async fn quorum_recovery_preserves_state_that_is_ahead_of_the_log() {
     let net = Arc::<FakeNetwork>::default();
-    let mut nodes = three(&net, NEVER).await;
+    let mut nodes = three_voters(&net, NEVER).await;
     nodes[0].set("a", "1").await.unwrap();
-    same(&nodes).await;
+    assert_converged(&nodes).await;
     let third = nodes.pop().unwrap();
     let log = third.dir.path().join("raft").join("log");
     let dir = third.stop().await;
     let old = files(&log);
-    let third = Kept::start_in(dir, &net, NodeId(3), Begin::Wait, NEVER, None).await;
+    let third = DiskNode::start_in(dir, &net, NodeId(3), Begin::Wait, NEVER, None).await;
     nodes.push(third);
     // Its log will not have these, as if it had been killed before they were written.
     for n in 0..20 {
         nodes[0].set(&format!("b{n}"), "2").await.unwrap();
     }
-    same(&nodes).await;
+    assert_converged(&nodes).await;
     let reached = nodes[2].group.applied_index();
     let dir = nodes.pop().unwrap().stop().await;
     for node in nodes {
@@ -53,29 +53,29 @@ async fn a_node_whose_files_are_ahead_of_its_log_goes_on_alone_with_all_it_has()
         fs::write(path, bytes).unwrap();
     }
 
-    let look = || {
-        let remains = OfflineStorage::open(&Node::paths(&dir)).unwrap();
-        remains.copy(GROUP).unwrap().unwrap()
+    let log_end = || {
+        let storage = OfflineStorage::open(&Node::paths(&dir)).unwrap();
+        storage.copy(GROUP).unwrap().unwrap()
     };
-    let found = look();
+    let found = log_end();
     assert!(found.last.index < reached);
     assert_eq!(found.newest.unwrap()[STAMP..], *b"a=1");
-    // Interrupted before its end, or asked for twice: the second time does it.
+    // Recovery can be repeated, for example after an interruption.
     force_new_cluster(&dir, NodeId(3)).await;
     force_new_cluster(&dir, NodeId(3)).await;
-    assert!(look().last.index > reached);
+    assert!(log_end().last.index > reached);
 
-    let third = Kept::start_in(dir, &net, NodeId(3), Begin::Wait, NEVER, None).await;
+    let third = DiskNode::start_in(dir, &net, NodeId(3), Begin::Wait, NEVER, None).await;
     assert_eq!(third.group.view().voters, BTreeSet::from([NodeId(3)]));
-    assert_eq!(third.folder.rebuilds.load(Ordering::Acquire), 0);
+    assert_eq!(third.file_machine.rebuilds.load(Ordering::Acquire), 0);
     assert_eq!(third.get("b19").await.as_deref(), Some("2"));
     assert_eq!(third.get("last").await.as_deref(), Some("word"));
     third.set("c", "3").await.unwrap();
-    // Whoever comes gets what the log never had.
-    let fourth = Kept::start(&net, 4, Begin::Wait, NEVER).await;
-    admit_kept(&third, NodeId(4)).await;
+    // A new node also receives the entries that the log never had.
+    let fourth = DiskNode::start(&net, 4, Begin::Wait, NEVER).await;
+    admit_disk_node(&third, NodeId(4)).await;
     let nodes = [third, fourth];
-    same(&nodes).await;
-    assert_eq!(nodes[1].folder.get("b19").as_deref(), Some("2"));
-    assert_eq!(nodes[1].folder.get("c").as_deref(), Some("3"));
+    assert_converged(&nodes).await;
+    assert_eq!(nodes[1].file_machine.get("b19").as_deref(), Some("2"));
+    assert_eq!(nodes[1].file_machine.get("c").as_deref(), Some("3"));
 }

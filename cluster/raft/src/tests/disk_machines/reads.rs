@@ -1,17 +1,17 @@
-//! Weak reads, and how old a replica knows itself to be.
+//! Tests of weak reads and replica staleness.
 
 use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn weak_reads_take_the_leaders_word_and_freshness_is_known() {
+async fn weak_reads_use_the_leader_lease_and_replicas_report_staleness() {
     let net = Arc::<FakeNetwork>::default();
-    let nodes = three(&net, NEVER).await;
+    let nodes = three_voters(&net, NEVER).await;
     let done = nodes[1].set("a", "1").await.unwrap();
     for node in &nodes {
-        assert!(node.group.weak_index(soon(5)).await.unwrap() >= done.index);
-        assert_eq!(node.folder.get("a").as_deref(), Some("1"));
+        assert!(node.group.weak_index(deadline_in(5)).await.unwrap() >= done.index);
+        assert_eq!(node.file_machine.get("a").as_deref(), Some("1"));
         assert_eq!(node.group.behind(), 0);
-        assert!(node.group.wait_applied(done.index, soon(1)).await);
+        assert!(node.group.wait_applied(done.index, deadline_in(1)).await);
     }
     assert!(
         !nodes[0]
@@ -22,7 +22,7 @@ async fn weak_reads_take_the_leaders_word_and_freshness_is_known() {
     assert_eq!(nodes[0].group.since_leader_contact(), Some(Duration::ZERO));
     assert!(nodes[1].group.since_leader_contact().unwrap() < Duration::from_secs(2));
 
-    // Cut off, a follower knows how old it is, and a leader believes itself for its lease only.
+    // An isolated leader serves weak reads only until its lease expires, and reports its staleness.
     net.isolate(NodeId(1));
     until("the others have a leader", || {
         nodes[1..].iter().any(|n| {
@@ -36,22 +36,22 @@ async fn weak_reads_take_the_leaders_word_and_freshness_is_known() {
         .weak_index(Instant::now() + Duration::from_millis(300))
         .await;
     assert!(matches!(old, Err(ReadFault::NoLeader)), "{old:?}");
-    let heard = nodes[0].group.since_leader_contact();
+    let leader_contact = nodes[0].group.since_leader_contact();
     assert!(
-        heard.is_none_or(|t| t > Duration::from_millis(700)),
-        "{heard:?}"
+        leader_contact.is_none_or(|t| t > Duration::from_millis(700)),
+        "{leader_contact:?}"
     );
     for node in &nodes[1..] {
-        node.group.weak_index(soon(5)).await.unwrap();
+        node.group.weak_index(deadline_in(5)).await.unwrap();
         assert!(node.group.since_leader_contact().unwrap() < Duration::from_secs(2));
     }
     net.heal();
     nodes[0].set("b", "1").await.unwrap();
     assert!(nodes[0].group.since_leader_contact().unwrap() < Duration::from_secs(2));
 
-    // Weak readers of a moment share one question, and each of it is a call of its own kind.
-    let asked = Arc::new(std::sync::atomic::AtomicU64::new(0));
-    let counter = Arc::clone(&asked);
+    // Concurrent weak reads share one request.
+    let requests = Arc::new(std::sync::atomic::AtomicU64::new(0));
+    let counter = Arc::clone(&requests);
     net.rule(move |packet| {
         counter.fetch_add(
             u64::from(packet.service == Service::Group),
@@ -61,10 +61,10 @@ async fn weak_reads_take_the_leaders_word_and_freshness_is_known() {
     });
     let follower = nodes.iter().find(|n| n.group.view().leader != Some(n.id));
     let follower = follower.unwrap();
-    let reads = (0..200).map(|_| follower.group.weak_index(soon(10)));
+    let reads = (0..200).map(|_| follower.group.weak_index(deadline_in(10)));
     for read in futures::future::join_all(reads).await {
         read.unwrap();
     }
-    let asked = asked.load(Ordering::Acquire);
-    assert!((1..20).contains(&asked), "{asked} questions");
+    let requests = requests.load(Ordering::Acquire);
+    assert!((1..20).contains(&requests), "{requests} requests");
 }

@@ -1,27 +1,27 @@
-//! What a node finds in its directory: known entries, damaged files, a log that is too short.
+//! Tests of restarts with already applied entries, corrupt files and outdated logs.
 
 use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_restart_goes_on_at_the_floor_and_gives_known_entries_again() {
+async fn restart_replays_the_log_from_the_last_checkpoint() {
     let net = Arc::<FakeNetwork>::default();
-    let node = Kept::start(&net, 1, Begin::Found, NEVER).await;
+    let node = DiskNode::start(&net, 1, Begin::Found, NEVER).await;
     for n in 0..30 {
         node.set(&format!("k{n}"), "x").await.unwrap();
     }
     assert_eq!(node.set("k0", "y").await.unwrap().reply, b"x");
-    let stamps = node.folder.stamps.load(Ordering::Acquire);
-    assert!(stamps >= 31 && node.folder.stamp_of("k29").unwrap() > 0);
+    let stamps = node.file_machine.stamps.load(Ordering::Acquire);
+    assert!(stamps >= 31 && node.file_machine.stamp_of("k29").unwrap() > 0);
     let before = node.group.state_hash();
 
-    let node = node.again(NEVER).await;
+    let node = node.restart(NEVER).await;
     assert_eq!(node.get("k0").await.as_deref(), Some("y"));
     assert_eq!(node.group.state_hash(), before);
-    assert!(node.folder.known.load(Ordering::Acquire) >= 31);
-    assert_eq!(node.folder.rebuilds.load(Ordering::Acquire), 0);
+    assert!(node.file_machine.known.load(Ordering::Acquire) >= 31);
+    assert_eq!(node.file_machine.rebuilds.load(Ordering::Acquire), 0);
 
     // The commands can be read again, and not beyond either end.
-    let log = node.folder.log.lock().clone().unwrap();
+    let log = node.file_machine.log.lock().clone().unwrap();
     let last = node.group.applied_index();
     let mut seen = Vec::new();
     let mut each = |index, command: &[u8]| {
@@ -38,42 +38,42 @@ async fn a_restart_goes_on_at_the_floor_and_gives_known_entries_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn damaged_files_are_made_again_from_snapshot_and_log() {
+async fn corrupt_files_are_rebuilt_from_snapshot_and_log() {
     let net = Arc::<FakeNetwork>::default();
-    let node = Kept::start(&net, 1, Begin::Found, NEVER).await;
+    let node = DiskNode::start(&net, 1, Begin::Found, NEVER).await;
     node.set("a", "1").await.unwrap();
-    fs::write(node.folder.live_file(), b"torn").unwrap();
-    let node = node.again(15).await;
+    fs::write(node.file_machine.live_file(), b"torn").unwrap();
+    let node = node.restart(15).await;
     assert_eq!(node.get("a").await.as_deref(), Some("1"));
-    assert_eq!(node.folder.rebuilds.load(Ordering::Acquire), 1);
+    assert_eq!(node.file_machine.rebuilds.load(Ordering::Acquire), 1);
 
-    node.outgrow_log("x").await;
+    node.write_until_purged("x").await;
     until("two are kept", || {
-        node.snapshots().len() == 2 && node.folder.copies().len() == 2
+        node.snapshots().len() == 2 && node.file_machine.copies().len() == 2
     })
     .await;
-    let log = node.folder.log.lock().clone().unwrap();
+    let log = node.file_machine.log.lock().clone().unwrap();
     let gone = log.commands(0, 5, &mut |_, _| Ok(()));
     assert_eq!(gone.unwrap_err().kind(), io::ErrorKind::NotFound);
-    let (before, value) = (node.group.state_hash(), node.folder.get("k3"));
-    fs::write(node.folder.live_file(), b"torn").unwrap();
-    let node = node.again(NEVER).await;
+    let (before, value) = (node.group.state_hash(), node.file_machine.get("k3"));
+    fs::write(node.file_machine.live_file(), b"torn").unwrap();
+    let node = node.restart(NEVER).await;
     assert_eq!(node.get("k3").await, value);
     assert_eq!(node.group.state_hash(), before);
 
-    // The newest snapshot's file is damaged too: the older one and the log do.
-    fs::write(node.folder.live_file(), b"torn").unwrap();
-    fs::write(node.folder.copies().last().unwrap(), b"rotten").unwrap();
-    let node = node.again(NEVER).await;
+    // If the newest snapshot is corrupt too, the older snapshot and the log are used.
+    fs::write(node.file_machine.live_file(), b"torn").unwrap();
+    fs::write(node.file_machine.copies().last().unwrap(), b"rotten").unwrap();
+    let node = node.restart(NEVER).await;
     assert_eq!(node.group.state_hash(), before);
 
-    for copy in node.folder.copies() {
+    for copy in node.file_machine.copies() {
         fs::write(copy, b"rotten").unwrap();
     }
-    fs::write(node.folder.live_file(), b"torn").unwrap();
+    fs::write(node.file_machine.live_file(), b"torn").unwrap();
     let dir = node.stop().await;
-    let refused = open(&dir, &net, NodeId(1), Begin::Wait, NEVER).await;
-    let Err(OpenFault::Storage(fault @ StorageFault::NoBridge { .. })) = refused else {
+    let rejected = open(&dir, &net, NodeId(1), Begin::Wait, NEVER).await;
+    let Err(OpenFault::Storage(fault @ StorageFault::NoBridge { .. })) = rejected else {
         panic!("it starts without its state");
     };
     assert!(fault.to_string().contains("the copy is damaged"), "{fault}");
@@ -91,16 +91,16 @@ fn copy(from: &std::path::Path, to: &std::path::Path) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_replica_follows_no_leader_that_lacks_what_was_committed() {
+async fn replica_rejects_a_leader_that_lacks_committed_entries() {
     let net = Arc::<FakeNetwork>::default();
-    let nodes = three(&net, NEVER).await;
+    let nodes = three_voters(&net, NEVER).await;
     nodes[0].set("a", "1").await.unwrap();
-    same(&nodes).await;
+    assert_converged(&nodes).await;
     let mut dirs = Vec::new();
     for node in nodes {
         dirs.push((node.id, node.stop().await));
     }
-    // Two of them will be put back as they are now.
+    // Two nodes will be restored from these copies.
     let old: Vec<TempDir> = dirs[..2]
         .iter()
         .map(|(_, dir)| {
@@ -111,12 +111,12 @@ async fn a_replica_follows_no_leader_that_lacks_what_was_committed() {
         .collect();
     let mut nodes = Vec::new();
     for (id, dir) in dirs {
-        nodes.push(Kept::start_in(dir, &net, id, Begin::Wait, NEVER, None).await);
+        nodes.push(DiskNode::start_in(dir, &net, id, Begin::Wait, NEVER, None).await);
     }
     for n in 0..20 {
         write(&nodes, &format!("lost{n}")).await;
     }
-    same(&nodes).await;
+    assert_converged(&nodes).await;
     let mut dirs = Vec::new();
     let lost_term = nodes[2].group.view().term;
     for node in nodes {
@@ -126,20 +126,23 @@ async fn a_replica_follows_no_leader_that_lacks_what_was_committed() {
 
     let mut nodes = Vec::new();
     for ((id, _), dir) in dirs.iter().zip(old) {
-        nodes.push(Kept::start_in(dir, &net, *id, Begin::Wait, NEVER, None).await);
+        nodes.push(DiskNode::start_in(dir, &net, *id, Begin::Wait, NEVER, None).await);
     }
     // If its entries had the later leader, the third would win an election, and the other two would diverge from it.
-    let deadline = soon(PATIENCE_SECS);
+    let deadline = deadline_in(TIMEOUT_SECS);
     while nodes[0].group.view().term <= lost_term {
         assert!(Instant::now() < deadline, "the term does not rise");
         for (from, to) in [(0, 1), (1, 0)] {
             // Only the leader succeeds.
-            let _ = nodes[from].group.transfer(nodes[to].id, soon(10)).await;
+            let _ = nodes[from]
+                .group
+                .transfer(nodes[to].id, deadline_in(10))
+                .await;
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     write(&nodes, "b").await;
-    let third = Kept::start_in(newest, &net, third, Begin::Wait, NEVER, None).await;
+    let third = DiskNode::start_in(newest, &net, third, Begin::Wait, NEVER, None).await;
     until("it sees that their histories differ", || {
         third.group.divergence().is_some()
     })
@@ -147,59 +150,63 @@ async fn a_replica_follows_no_leader_that_lacks_what_was_committed() {
     let why = third.group.divergence().unwrap().to_string();
     assert!(why.contains("orama node recover"), "{why}");
     write(&nodes, "c").await;
-    assert_eq!(third.folder.get("lost19").as_deref(), Some("x"));
-    assert_eq!(third.folder.get("c"), None, "it would have both");
+    assert_eq!(third.file_machine.get("lost19").as_deref(), Some("x"));
+    assert_eq!(
+        third.file_machine.get("c"),
+        None,
+        "the histories were mixed"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_replica_that_lacks_what_it_had_gets_nothing_until_it_was_removed() {
+async fn replica_that_lost_acknowledged_entries_is_excluded_until_it_rejoins() {
     let net = Arc::<FakeNetwork>::default();
-    let mut nodes = three(&net, NEVER).await;
+    let mut nodes = three_voters(&net, NEVER).await;
     nodes[0].set("a", "1").await.unwrap();
-    same(&nodes).await;
+    assert_converged(&nodes).await;
     let third = nodes.pop().unwrap().stop().await;
     let old = tempfile::tempdir().unwrap();
     copy(third.path(), old.path());
-    nodes.push(Kept::start_in(third, &net, NodeId(3), Begin::Wait, NEVER, None).await);
+    nodes.push(DiskNode::start_in(third, &net, NodeId(3), Begin::Wait, NEVER, None).await);
     for n in 0..20 {
         nodes[0].set(&format!("b{n}"), "2").await.unwrap();
     }
-    same(&nodes).await;
-    // A last word from the leader: what all of them have is committed.
+    assert_converged(&nodes).await;
+    // One more write, so that all earlier entries are acknowledged as committed.
     nodes[0].set("c", "3").await.unwrap();
-    same(&nodes).await;
+    assert_converged(&nodes).await;
     nodes.pop().unwrap().stop().await;
-    let third = Kept::start_in(old, &net, NodeId(3), Begin::Wait, NEVER, None).await;
-    until("the leader sees what it lacks", || {
+    let third = DiskNode::start_in(old, &net, NodeId(3), Begin::Wait, NEVER, None).await;
+    until("the leader detects the lost entries", || {
         nodes[0].groups.lost_acknowledged(NodeId(3))
     })
     .await;
     nodes[0].set("d", "4").await.unwrap();
-    assert_eq!(third.folder.get("d"), None);
+    assert_eq!(third.file_machine.get("d"), None);
     assert!(!nodes[0].groups.lost_acknowledged(NodeId(2)));
 
-    // Whoever was removed may come again with nothing, even under the same id.
+    // A removed node may rejoin with an empty directory, even under the same id.
     third.stop().await;
     let voters = (1..=2).map(NodeId).collect();
     nodes[0].group.set_voters(voters).await.unwrap();
     nodes[0].group.remove_learner(NodeId(3)).await.unwrap();
-    nodes.push(Kept::start(&net, 3, Begin::Wait, NEVER).await);
-    admit_kept(&nodes[0], NodeId(3)).await;
-    same(&nodes).await;
+    nodes.push(DiskNode::start(&net, 3, Begin::Wait, NEVER).await);
+    admit_disk_node(&nodes[0], NodeId(3)).await;
+    assert_converged(&nodes).await;
 }
 
-/// Writes through whoever finds a leader.
-async fn write(nodes: &[Kept], key: &str) {
-    let deadline = soon(PATIENCE_SECS);
+/// Retries a write until there is a leader.
+async fn write(nodes: &[DiskNode], key: &str) {
+    let deadline = deadline_in(TIMEOUT_SECS);
     while let Err(error) = nodes[0].set(key, "x").await {
         assert!(Instant::now() < deadline, "{error}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_log_that_is_shorter_than_the_files_of_an_only_voter_is_refused() {
+async fn sole_voter_does_not_start_when_its_log_is_behind_its_state() {
     let net = Arc::<FakeNetwork>::default();
-    let node = Kept::start(&net, 1, Begin::Found, 15).await;
+    let node = DiskNode::start(&net, 1, Begin::Found, 15).await;
     let log = node.dir.path().join("raft").join("log");
     node.set("a", "1").await.unwrap();
     let dir = node.stop().await;
@@ -208,18 +215,18 @@ async fn a_log_that_is_shorter_than_the_files_of_an_only_voter_is_refused() {
         .flatten()
         .map(|file| (file.path(), fs::read(file.path()).unwrap()))
         .collect();
-    let node = Kept::start_in(dir, &net, NodeId(1), Begin::Wait, 15, None).await;
-    node.outgrow_log("x").await;
+    let node = DiskNode::start_in(dir, &net, NodeId(1), Begin::Wait, 15, None).await;
+    node.write_until_purged("x").await;
     let dir = node.stop().await;
     fs::remove_dir_all(&log).unwrap();
     fs::create_dir(&log).unwrap();
     for (path, bytes) in old {
         fs::write(path, bytes).unwrap();
     }
-    let refused = open(&dir, &net, NodeId(1), Begin::Wait, 15).await;
+    let rejected = open(&dir, &net, NodeId(1), Begin::Wait, 15).await;
     assert!(
         matches!(
-            refused,
+            rejected,
             Err(OpenFault::Storage(StorageFault::LogShort { .. }))
         ),
         "it starts with acknowledged entries missing"

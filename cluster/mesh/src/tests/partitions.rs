@@ -1,4 +1,4 @@
-//! Networks that swallow packets: the peer neither answers nor closes.
+//! Tests of network partitions, in which the peer neither responds nor closes the connection.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -7,18 +7,18 @@ use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
 
-/// A wire between a dialler and a listener. What is swallowed is lost for the
-/// connections of that time, like on a firewall that forgot them.
-struct Wire {
+/// A TCP proxy that can drop traffic. A connection that has lost data never recovers, as if a firewall had dropped its
+/// state.
+struct Proxy {
     address: String,
-    swallow: Arc<[AtomicBool; 2]>,
+    drop_traffic: Arc<[AtomicBool; 2]>,
 }
 
-impl Wire {
-    async fn before(listen_on: TcpListener, target: SocketAddr) -> Self {
+impl Proxy {
+    async fn start(listen_on: TcpListener, target: SocketAddr) -> Self {
         let socket = listen_on.local_addr().unwrap();
-        let swallow: Arc<[AtomicBool; 2]> = Arc::default();
-        let switches = Arc::clone(&swallow);
+        let drop_traffic: Arc<[AtomicBool; 2]> = Arc::default();
+        let switches = Arc::clone(&drop_traffic);
         tokio::spawn(async move {
             while let Ok((near, _)) = listen_on.accept().await {
                 let switches = Arc::clone(&switches);
@@ -36,29 +36,29 @@ impl Wire {
             }
         });
         Self {
-            address: addresses::of_socket(socket).to_string(),
-            swallow,
+            address: addresses::from_socket_addr(socket).to_string(),
+            drop_traffic,
         }
     }
 
-    fn swallow(&self, there: bool, back: bool) {
-        self.swallow[0].store(there, Ordering::SeqCst);
-        self.swallow[1].store(back, Ordering::SeqCst);
+    fn drop_traffic(&self, to_target: bool, from_target: bool) {
+        self.drop_traffic[0].store(to_target, Ordering::SeqCst);
+        self.drop_traffic[1].store(from_target, Ordering::SeqCst);
     }
 }
 
 async fn forward(
     mut from: impl AsyncRead + Unpin,
     mut to: impl AsyncWrite + Unpin,
-    swallow: &AtomicBool,
+    drop_traffic: &AtomicBool,
 ) {
     let mut buffer = vec![0; 64 << 10];
     let mut lost = false;
     loop {
         let read = from.read(&mut buffer).await;
-        lost |= swallow.load(Ordering::SeqCst);
+        lost |= drop_traffic.load(Ordering::SeqCst);
         match read {
-            // The end is swallowed too.
+            // The end of the stream is dropped too.
             _ if lost && !matches!(read, Ok(1..)) => std::future::pending().await,
             _ if lost => {}
             Ok(n @ 1..) if to.write_all(&buffer[..n]).await.is_ok() => {}
@@ -70,31 +70,31 @@ async fn forward(
     }
 }
 
-/// A node, and one behind a wire that the first keeps a link to.
-async fn wired() -> (Node, Node, Wire) {
+/// Two nodes that are connected through a proxy.
+async fn proxied_pair() -> (Node, Node, Proxy) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let told = addresses::of_socket(listener.local_addr().unwrap()).to_string();
+    let advertised = addresses::from_socket_addr(listener.local_addr().unwrap()).to_string();
     let key = NodeKey::generate().unwrap();
-    let b = start_behind(key, SECRET, "/ip4/127.0.0.1/tcp/0", vec![told]).await;
+    let b = start_behind(key, SECRET, "/ip4/127.0.0.1/tcp/0", vec![advertised]).await;
     let listening = b.mesh.shared.listening_on();
     let target = socket_of(&listening[0]);
-    let wire = Wire::before(listener, target).await;
+    let proxy = Proxy::start(listener, target).await;
     let a = start().await;
-    a.mesh.keep(b.id, std::slice::from_ref(&wire.address));
+    a.mesh.keep(b.id, std::slice::from_ref(&proxy.address));
     a.linked(&b).await;
     b.linked(&a).await;
-    (a, b, wire)
+    (a, b, proxy)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_peer_that_falls_silent_is_noticed_and_comes_back() {
-    let (a, b, wire) = wired().await;
+async fn silent_peer_is_disconnected_and_later_reconnected() {
+    let (a, b, proxy) = proxied_pair().await;
     let gate = Gate::serve(&b.mesh);
     let start = Instant::now();
     let call = a.call(&b, Lane::Calls, "x");
     let cut = async {
         assert_eq!(gate.next().await, "began");
-        wire.swallow(true, true);
+        proxy.drop_traffic(true, true);
     };
     let (lost, ()) = tokio::join!(call, cut);
     assert_eq!(lost, Err(CallError::Lost(b.id)));
@@ -102,10 +102,10 @@ async fn a_peer_that_falls_silent_is_noticed_and_comes_back() {
     a.unlinked(&b).await;
     b.unlinked(&a).await;
     assert_eq!(gate.next().await, "dropped");
-    a.counted("the silence", |metrics| metrics.cuts("silent") == 1)
+    a.until_metrics("the silence", |metrics| metrics.closed_links("silent") == 1)
         .await;
-    // It is dialled all the while; once packets pass, the link is there again.
-    wire.swallow(false, false);
+    // Redialling continues, so the link returns once packets pass.
+    proxy.drop_traffic(false, false);
     a.linked(&b).await;
     b.linked(&a).await;
     b.mesh.serve(Service::Invoke, echo());
@@ -113,13 +113,13 @@ async fn a_peer_that_falls_silent_is_noticed_and_comes_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cut_of_one_direction_ends_the_link_on_both_sides() {
-    for (there, back) in [(true, false), (false, true)] {
-        let (a, b, wire) = wired().await;
-        wire.swallow(there, back);
+async fn one_way_partition_closes_the_link_on_both_sides() {
+    for (to_target, from_target) in [(true, false), (false, true)] {
+        let (a, b, proxy) = proxied_pair().await;
+        proxy.drop_traffic(to_target, from_target);
         a.unlinked(&b).await;
         b.unlinked(&a).await;
-        wire.swallow(false, false);
+        proxy.drop_traffic(false, false);
         a.linked(&b).await;
         b.linked(&a).await;
     }
@@ -127,16 +127,16 @@ async fn a_cut_of_one_direction_ends_the_link_on_both_sides() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn calls_go_through_a_third_node_while_a_link_is_cut() {
-    let (a, b, wire) = wired().await;
+    let (a, b, proxy) = proxied_pair().await;
     let relay = start().await;
-    // Not through the wire, which `b` advertises.
+    // Bypass the proxy, whose address `b` advertises.
     b.keep(&relay);
     relay.linked(&b).await;
     for (node, other) in [(&relay, &a), (&a, &relay)] {
         node.keep(other);
     }
     relay.mesh.keep(b.id, &[]);
-    wire.swallow(true, true);
+    proxy.drop_traffic(true, true);
     let is_relayed =
         |mesh: &Mesh| mesh.peers().iter().all(|peer| peer.id != b.id) && mesh.is_healthy(b.id);
     a.until("relayed", is_relayed).await;
@@ -178,16 +178,20 @@ async fn calls_go_through_a_third_node_while_a_link_is_cut() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_is_not_kept_cannot_speak_for_another() {
-    let (stranger, b) = pair().await;
+async fn relayed_calls_from_non_members_are_rejected() {
+    let (non_member, b) = pair().await;
     b.mesh.serve(Service::Invoke, echo());
     let forged = relay::encode(relay::Hop::ToTarget, Service::Invoke, NodeId(7), b"x");
     let call = || {
-        stranger
-            .mesh
-            .call(b.id, Lane::Calls, Service::Relay, forged.clone(), soon())
+        non_member.mesh.call(
+            b.id,
+            Lane::Calls,
+            Service::Relay,
+            forged.clone(),
+            test_deadline(),
+        )
     };
     assert_eq!(call().await, Err(CallError::Busy(b.id)));
-    b.keep(&stranger);
+    b.keep(&non_member);
     assert_eq!(call().await.unwrap(), "x");
 }

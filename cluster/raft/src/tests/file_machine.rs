@@ -28,20 +28,20 @@ struct Live {
 }
 
 /// Files: `live`, and `copy-INDEX` for each snapshot.
-pub(super) struct Folder {
+pub(super) struct FileMachine {
     dir: PathBuf,
     live: Mutex<Live>,
     pub(super) log: Mutex<Option<Arc<dyn CommandLog>>>,
-    /// A snapshot is due after so many entries.
-    pub(super) every: u64,
-    /// Applying fails so from now on.
+    /// The number of entries between snapshots.
+    pub(super) snapshot_every: u64,
+    /// Makes `apply` fail with this error.
     pub(super) fails: Mutex<Option<io::ErrorKind>>,
     pub(super) panics: AtomicBool,
     pub(super) stamps: AtomicU64,
-    /// Entries that were given to it and known already.
+    /// Counts replayed entries that were already applied.
     pub(super) known: AtomicU64,
     pub(super) rebuilds: AtomicU64,
-    /// What it says that a snapshot takes.
+    /// The size that `save_bytes` reports.
     pub(super) size: AtomicU64,
     /// Whether queue 1 is held, and whether its entries wait for that reason.
     gate: Mutex<(bool, bool)>,
@@ -49,7 +49,7 @@ pub(super) struct Folder {
 }
 
 /// Keeps the entries of queue 1 from finishing.
-pub(super) struct Hold(Arc<Folder>);
+pub(super) struct Hold(Arc<FileMachine>);
 
 impl Drop for Hold {
     fn drop(&mut self) {
@@ -74,13 +74,13 @@ fn decode(bytes: &[u8]) -> io::Result<Live> {
     orama_proto::record::decode(1, bytes).map_err(|e| damaged(&e.to_string()))
 }
 
-impl Folder {
-    pub(super) fn new(dir: PathBuf, every: u64) -> Arc<Self> {
+impl FileMachine {
+    pub(super) fn new(dir: PathBuf, snapshot_every: u64) -> Arc<Self> {
         Arc::new(Self {
             dir,
             live: Mutex::default(),
             log: Mutex::default(),
-            every,
+            snapshot_every,
             fails: Mutex::default(),
             panics: AtomicBool::new(false),
             stamps: AtomicU64::new(0),
@@ -159,7 +159,7 @@ fn is_copy(path: &Path) -> bool {
     name.starts_with("copy-")
 }
 
-impl DiskMachine for Folder {
+impl DiskMachine for FileMachine {
     fn open(&self, log: Arc<dyn CommandLog>) -> Result<Result<Resumed, String>, StorageFault> {
         *self.log.lock() = Some(log);
         let live = match fs::read(self.live_file()) {
@@ -246,7 +246,7 @@ impl DiskMachine for Folder {
         let mut live = self.live.lock();
         live.floor = at.clone();
         self.write(&live)?;
-        // As far as it happens to be: at least `at`.
+        // The copy may be ahead of `at`, but never behind it.
         let index = at.at.map_or(0, |at| at.index);
         assert!(live.applied >= index, "saved ahead of what was applied");
         let bytes = encode(&live)?;
@@ -259,15 +259,15 @@ impl DiskMachine for Folder {
             let name = path.file_name().unwrap_or_default().as_encoded_bytes();
             manifests.iter().flatten().any(|(key, _)| key == name)
         };
-        let gone = self.copies().into_iter().filter(|path| !named(path));
-        for path in gone {
+        let unreferenced = self.copies().into_iter().filter(|path| !named(path));
+        for path in unreferenced {
             fs::remove_file(path)?;
         }
         Ok(())
     }
 
     fn due(&self, entries: u64, _: u64, _: u64) -> bool {
-        entries >= self.every
+        entries >= self.snapshot_every
     }
 
     fn save_bytes(&self) -> u64 {
@@ -303,8 +303,8 @@ impl DiskMachine for Folder {
 
     fn stamp(&self, command: &mut Vec<u8>) -> Result<(), String> {
         let stamp = self.stamps.fetch_add(1, Ordering::AcqRel) + 1;
-        if let Some(place) = command.get_mut(..STAMP) {
-            place.copy_from_slice(&stamp.to_be_bytes());
+        if let Some(prefix) = command.get_mut(..STAMP) {
+            prefix.copy_from_slice(&stamp.to_be_bytes());
         }
         Ok(())
     }
