@@ -81,26 +81,27 @@ pub fn index(archive: &[u8]) -> Result<BTreeMap<String, Range<usize>>, AssetArch
             continue;
         }
         let path = entry.path_bytes();
-        let wrong = |problem| AssetArchiveError::Entry {
+        let invalid = |problem| AssetArchiveError::Entry {
             path: String::from_utf8_lossy(&path).chars().take(200).collect(),
             problem,
         };
         if !kind.is_file() {
-            return Err(wrong(
+            return Err(invalid(
                 "is a link or a device: only regular files are allowed",
             ));
         }
-        let path = std::str::from_utf8(&path).map_err(|_| wrong("has a path that is not UTF-8"))?;
+        let path =
+            std::str::from_utf8(&path).map_err(|_| invalid("has a path that is not UTF-8"))?;
         let path = path.strip_prefix("./").unwrap_or(path);
         if !is_plain(path) {
-            return Err(wrong(
+            return Err(invalid(
                 "has a path that is invalid, too long or outside the directory",
             ));
         }
         let begin = entry.raw_file_position();
         let end = begin.saturating_add(entry.size());
         if end > archive.len() as u64 {
-            return Err(wrong("is truncated"));
+            return Err(invalid("is truncated"));
         }
         files.insert(path.to_owned(), begin as usize..end as usize);
         if files.len() > ASSET_FILES_MAX {
@@ -135,13 +136,13 @@ mod tests {
     }
 
     #[test]
-    fn only_files_below_the_folder_are_taken() {
+    fn only_regular_files_inside_the_directory_are_accepted() {
         let file = |name| with_entry(name, tar::EntryType::Regular);
         assert_eq!(index(&file("./a/b.css")).unwrap()["a/b.css"], 512..513);
         for name in ["../a", "/etc/a", "a//b", "a/../b", "a\\b", "a\nb", "a/."] {
-            let refused = index(&file(name));
+            let result = index(&file(name));
             assert!(
-                matches!(refused, Err(AssetArchiveError::Entry { .. })),
+                matches!(result, Err(AssetArchiveError::Entry { .. })),
                 "{name}"
             );
         }
@@ -151,7 +152,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn files_come_back_as_they_were(
+        fn files_round_trip_through_an_archive(
             files in prop::collection::btree_map("[a-zé ]{1,80}(/[a-z]{1,80}){0,2}", any::<Vec<u8>>(), 0..5)
         ) {
             let archive = pack(&files).unwrap();
@@ -161,12 +162,12 @@ mod tests {
         }
 
         #[test]
-        fn a_damaged_archive_is_refused_or_has_its_files(at in 0_usize..1024, byte: u8, length in 0_usize..2048) {
+        fn corrupt_archive_never_yields_out_of_bounds_ranges(at in 0_usize..1024, byte: u8, length in 0_usize..2048) {
             let mut archive = with_entry("a", tar::EntryType::Regular);
             archive[at] = byte;
             archive.truncate(length);
-            for place in index(&archive).unwrap_or_default().into_values() {
-                prop_assert!(place.end <= archive.len());
+            for range in index(&archive).unwrap_or_default().into_values() {
+                prop_assert!(range.end <= archive.len());
             }
         }
     }

@@ -176,8 +176,8 @@ impl AssetRules {
             (None, None) => return Err("expected a path, `Name: value` or `! Name`"),
         };
         let name = name.trim().to_ascii_lowercase();
-        let of_name = |b: u8| b.is_ascii_alphanumeric() || b"-_.".contains(&b);
-        if name.is_empty() || !name.bytes().all(of_name) {
+        let is_name_byte = |b: u8| b.is_ascii_alphanumeric() || b"-_.".contains(&b);
+        if name.is_empty() || !name.bytes().all(is_name_byte) {
             return Err("the header's name is not valid");
         }
         if RESERVED.contains(&name.as_str()) {
@@ -450,8 +450,8 @@ mod tests {
             let first = if file == HEADERS { "/*" } else { "/x /y" };
             let error = read(file, &format!("{first}\r\n\r\n{line}")).unwrap_err();
             let error = error.to_string();
-            let is_placed = error.starts_with(&format!("{file}, line 3: "));
-            assert!(is_placed && error.contains(words), "{line}: {error}");
+            let has_location = error.starts_with(&format!("{file}, line 3: "));
+            assert!(has_location && error.contains(words), "{line}: {error}");
         }
         assert!(read(HEADERS, "X-A: b").is_err());
     }
@@ -482,7 +482,7 @@ mod tests {
         }
 
         #[test]
-        fn no_text_causes_a_panic(text in "(/|/|:a|[*é%!#: \n]|https://| 200){0,12}", path in "/[/aé%]{0,4}") {
+        fn arbitrary_rules_do_not_panic(text in "(/|/|:a|[*é%!#: \n]|https://| 200){0,12}", path in "/[/aé%]{0,4}") {
             for file in FILES {
                 let rules = read(file, &text).unwrap_or_default();
                 rules.action(&path, "", false);

@@ -21,9 +21,9 @@ pub const NODE_REMOVE: &str = "node.remove";
 /// An API key was created.
 pub const KEY_ISSUE: &str = "key.issue";
 
-/// Records of one response: default.
+/// The default number of records per response.
 pub const PAGE_DEFAULT: u32 = 50;
-/// Records of one response: most.
+/// The maximum number of records per response.
 pub const PAGE_MAX: u32 = 200;
 
 /// Longest resource, label or user agent. Longer ones are truncated.
@@ -42,6 +42,7 @@ pub struct AuditRecord {
     /// `None` for a record about the cluster.
     pub namespace: Option<Namespace>,
     /// When that namespace was created, which distinguishes it from others of the same name.
+    // RENAME born namespace_created_at
     pub born: Timestamp,
     /// The id of an API key, or a word such as [`OPERATOR`].
     pub actor: String,
@@ -65,14 +66,14 @@ impl AuditRecord {
     /// Completes a draft with a new id and the current time, and truncates the texts that a client chose.
     #[must_use]
     pub fn stamped(mut self) -> Self {
-        let cut = |text: &mut String, most| text.truncate(text.floor_char_boundary(most));
+        let truncate = |text: &mut String, limit| text.truncate(text.floor_char_boundary(limit));
         self.id = uuid::Uuid::now_v7().to_string();
         self.at = Timestamp::now();
         for text in [&mut self.label, &mut self.resource, &mut self.user_agent] {
-            cut(text, TEXT_MAX_BYTES);
+            truncate(text, TEXT_MAX_BYTES);
         }
         for value in self.details.values_mut() {
-            cut(value, DETAIL_MAX_BYTES);
+            truncate(value, DETAIL_MAX_BYTES);
         }
         self
     }
@@ -80,7 +81,7 @@ impl AuditRecord {
     /// The records of a command with this response: none if nothing changed, and one for each new version of a
     /// function. Replicas compute this, so it must never change.
     pub fn for_response(self, response: &MetaResponse) -> Vec<Self> {
-        let of_version = |(index, version): (usize, &FunctionVersion)| {
+        let for_version = |(index, version): (usize, &FunctionVersion)| {
             let mut record = Self {
                 id: format!("{}-{index}", self.id),
                 resource: version.name.to_string(),
@@ -92,8 +93,8 @@ impl AuditRecord {
         };
         match response {
             MetaResponse::Unchanged | MetaResponse::Refused(_) => Vec::new(),
-            MetaResponse::Version(version) => vec![of_version((0, version))],
-            MetaResponse::Versions(all) => all.iter().enumerate().map(of_version).collect(),
+            MetaResponse::Version(version) => vec![for_version((0, version))],
+            MetaResponse::Versions(all) => all.iter().enumerate().map(for_version).collect(),
             MetaResponse::Done => vec![self],
         }
     }
@@ -151,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_of_clients_are_truncated_between_characters() {
+    fn client_strings_are_truncated_at_char_boundaries() {
         let long = "€".repeat(1000);
         let mut draft = AuditRecord {
             label: long.clone(),

@@ -18,8 +18,8 @@ use crate::{ContentId, GroupId, Namespace, SecretName, Timestamp};
 
 /// Version of the records in a backup.
 pub const BACKUP_VERSION: u8 = 1;
-/// Version of a [`Manifest`] that is followed by the pieces of the platform's database. Releases before 0.2.12 cannot
-/// read it, which also keeps them from pruning these pieces.
+/// Version of a [`Manifest`] that is followed by the chunks of the platform's database. Releases before 0.2.12 cannot
+/// read it, which also keeps them from pruning these chunks.
 const MANIFEST_WITH_PLATFORM_VERSION: u8 = 2;
 
 /// The group and key of the register in which `orama backup` records when the last complete backup of the whole cluster
@@ -78,13 +78,15 @@ impl VersionRecord {
 
 /// Rows of tables that the platform keeps in a namespace's database.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+// RENAME OwnRows PlatformRows
 pub struct OwnRows {
     /// In the order in which they are to be written.
     pub rows: Vec<OwnRow>,
 }
 
-/// One such row.
+/// A row of a platform table.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+// RENAME OwnRow PlatformRow
 pub struct OwnRow {
     /// The table.
     pub table: String,
@@ -92,8 +94,9 @@ pub struct OwnRow {
     pub values: Vec<SqlValue>,
 }
 
-/// The name of a piece in a backup's directory: a keyed hash, which reveals nothing about the content.
+/// The name of a chunk in a backup's directory: a keyed hash, which reveals nothing about the content.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+// RENAME PieceId ChunkId
 pub struct PieceId(pub [u8; 32]);
 
 impl fmt::Display for PieceId {
@@ -120,9 +123,9 @@ pub struct Manifest {
     /// The keys under which the cluster's API keys are hashed, wrapped by the backup's key. Only a backup of the
     /// whole cluster has them.
     pub cluster_keys: Option<WrappedKey>,
-    /// The namespaces by name, each with the pieces of its [`NamespaceBackup`].
+    /// The namespaces by name, each with the chunks of its [`NamespaceBackup`].
     pub namespaces: Vec<(Namespace, Vec<PieceId>)>,
-    /// The pieces of the platform's database, an SQLite file. Only a backup of the whole cluster has any.
+    /// The chunks of the platform's database, an SQLite file. Only a backup of the whole cluster has any.
     #[serde(skip)]
     pub platform_database: Vec<PieceId>,
 }
@@ -132,7 +135,7 @@ impl Manifest {
     pub fn encode(&self) -> Result<Vec<u8>, RecordError> {
         match self.platform_database.as_slice() {
             [] => record::encode(BACKUP_VERSION, self),
-            pieces => record::encode(MANIFEST_WITH_PLATFORM_VERSION, &(self, pieces)),
+            chunks => record::encode(MANIFEST_WITH_PLATFORM_VERSION, &(self, chunks)),
         }
     }
 
@@ -154,15 +157,15 @@ impl Manifest {
 pub struct NamespaceBackup {
     /// Its [`NamespaceRecord`].
     pub record: NamespaceRecord,
-    /// The pieces of its database, an SQLite file.
+    /// The chunks of its database, an SQLite file.
     pub database: Vec<PieceId>,
     /// The length of that file.
     pub database_bytes: u64,
-    /// The pieces of a list of [`StoredFile`]. Each piece is a list by itself, since there may be millions of files.
+    /// The chunks of a list of [`StoredFile`]. Each chunk is a list by itself, since there may be millions of files.
     pub files: Vec<PieceId>,
 }
 
-/// A file of a namespace. Its content id names the pieces that have its bytes.
+/// A file of a namespace. Its content id names the chunks that have its bytes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredFile {
     /// Its content id.

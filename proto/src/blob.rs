@@ -33,6 +33,7 @@ pub enum BlobResponse {
     /// The response to any request if the node does not have the blob.
     Absent,
     /// The response to `Has`, with the size of the file.
+    // RENAME Here Present
     Here { bytes: u64 },
     /// The response to `Read`.
     Chunk(BlobChunk),
@@ -40,7 +41,7 @@ pub enum BlobResponse {
     Held,
 }
 
-/// A piece of a blob.
+/// A chunk of a blob.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlobChunk {
     /// The size of the whole blob. It is not trusted: the receiver allocates memory only for bytes that
@@ -59,7 +60,7 @@ mod tests {
     use crate::record;
 
     #[test]
-    fn messages_survive_the_wire() {
+    fn messages_round_trip() {
         let cid = ContentId::of(b"x");
         for request in [
             BlobRequest::Has { cid },

@@ -29,6 +29,7 @@ pub struct ClientId {
 /// The text is not a client's id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("this is not a WebSocket client id")]
+// RENAME NoClientId ClientIdError
 pub struct NoClientId;
 
 impl fmt::Display for ClientId {
@@ -69,6 +70,7 @@ pub struct ClientRequest {
     /// The namespace that sends the request. Clients of other namespaces are not found.
     pub namespace: Namespace,
     pub client: ClientId,
+    // RENAME order command
     pub order: ClientCommand,
 }
 
@@ -88,6 +90,7 @@ pub enum ClientCommand {
         key: String,
         payload: ByteBuf,
         /// The entry's TTL in milliseconds; 0 or less means the default.
+        // RENAME lives_ms ttl_ms
         lives_ms: i64,
     },
     /// Remove an ephemeral entry of the client.
@@ -104,6 +107,7 @@ pub enum ClientResponse {
     /// Nothing was done, because the client's queue is full.
     Full,
     /// Nothing was done. The text is for the function's log.
+    // RENAME Refused Rejected
     Refused(String),
 }
 
@@ -113,13 +117,13 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn an_id_reads_back(node: u64, start: u64, number: u64) {
+        fn client_id_round_trips(node: u64, start: u64, number: u64) {
             let id = ClientId { node: NodeId(node), start, number };
             proptest::prop_assert_eq!(id.to_string().parse(), Ok(id));
         }
 
         #[test]
-        fn any_text_is_refused_or_an_id(text in "(ws-)?[0-9a-fA-F+-]{0,60}") {
+        fn only_canonical_client_ids_parse(text in "(ws-)?[0-9a-fA-F+-]{0,60}") {
             if let Ok(id) = text.parse::<ClientId>() {
                 proptest::prop_assert_eq!(id.to_string(), text);
             }

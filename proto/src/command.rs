@@ -20,7 +20,7 @@ use crate::{
 /// The version of [`MetaEnvelope`] and everything in it, as stored in the log.
 pub const COMMAND_VERSION: u8 = 1;
 
-/// The beginning of the settings that keep a version from being pruned.
+/// The name prefix of the settings that keep a version from being pruned.
 pub const PIN_PREFIX: &str = "pin.";
 
 /// A command with its request and time, for tracing.
@@ -221,8 +221,8 @@ pub enum MetaCommand {
         /// See [`crate::quotas::NamespaceLimits::text`].
         limits: String,
     },
-    /// Raises the number of data groups, and of those that get new namespaces. Neither ever falls. Fails with
-    /// `Conflict` if a group to open is not formed, or a node is too old.
+    /// Raises the total number of data groups, and the number that accept new namespaces. Neither ever decreases. Fails
+    /// with `Conflict` if a group to open is not formed, or a node is too old.
     GrowDataGroups { total: u32, open: u32 },
 }
 
@@ -359,6 +359,7 @@ pub enum MetaResponse {
     /// A new version was created.
     Version(Box<FunctionVersion>),
     /// The command was rejected and nothing changed.
+    // RENAME Refused Rejected
     Refused(MetaRefusal),
     /// New versions were created, in the order of the command.
     Versions(Vec<FunctionVersion>),
@@ -366,6 +367,7 @@ pub enum MetaResponse {
 
 /// Why a command was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+// RENAME MetaRefusal MetaRejection
 pub enum MetaRefusal {
     /// Something that the command names does not exist.
     #[error("{what} {name:?} does not exist")]
@@ -401,7 +403,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_that_older_members_cannot_read_reaches_none_of_them() {
+    fn function_name_with_a_leading_digit_requires_a_newer_release() {
         let delete = |name: &str| MetaCommand::DeleteFunction {
             namespace: Namespace::parse("shop").unwrap(),
             name: FunctionName::parse(name).unwrap(),

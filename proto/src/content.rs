@@ -36,16 +36,16 @@ impl ContentId {
     /// # Errors
     /// [`ContentIdError`] for anything but CIDv1, raw, sha2-256, in base32.
     pub fn parse(text: &str) -> Result<Self, ContentIdError> {
-        let wrong = || ContentIdError(text.chars().take(100).collect());
-        let cid = Cid::try_from(text).map_err(|_| wrong())?;
+        let invalid = || ContentIdError(text.chars().take(100).collect());
+        let cid = Cid::try_from(text).map_err(|_| invalid())?;
         if cid.codec() != RAW || cid.hash().code() != SHA2_256 {
-            return Err(wrong());
+            return Err(invalid());
         }
-        let digest = <[u8; 32]>::try_from(cid.hash().digest()).map_err(|_| wrong())?;
+        let digest = <[u8; 32]>::try_from(cid.hash().digest()).map_err(|_| invalid())?;
         let id = Self(digest);
         // One spelling only, so that a file name and a key cannot differ from the id.
         if id.to_string() != text {
-            Err(wrong())
+            Err(invalid())
         } else {
             Ok(id)
         }
@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_spells_what_ipfs_spells() {
+    fn content_id_matches_ipfs() {
         // base32 of 01 55 12 20 and the sha2-256 digest, worked out by hand.
         let id = ContentId::of(b"hello world");
         let text = "bafkreifzjut3te2nhyekklss27nh3k72ysco7y32koao5eei66wof36n5e";
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn other_forms_are_refused() {
+    fn other_cid_formats_are_rejected() {
         for bad in [
             "",
             "bafk",

@@ -42,6 +42,7 @@ impl Domain {
     }
 
     /// The domain that a setting represents, if any.
+    // RENAME of_setting from_setting
     pub fn of_setting(name: &SecretName) -> Option<Self> {
         let is_domain = name.as_str().starts_with(SETTING);
         is_domain.then(|| Self(name.clone()))
@@ -68,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_names_of_hosts_are_domains() {
+    fn only_valid_host_names_are_accepted() {
         assert_eq!(
             Domain::parse("Shop.Example.").unwrap().as_str(),
             "shop.example"

@@ -1,9 +1,9 @@
-//! Content ids of files. They are the ids that IPFS gives files with pieces of 1 MiB (`ipfs add --cid-version=1
+//! Content ids of files. They are the ids that IPFS gives files with chunks of 1 MiB (`ipfs add --cid-version=1
 //! --chunker=size-1048576`).
 //!
-//! The id of a file with one piece is that piece's hash. The id of a longer file is the hash of a list of its
-//! pieces, or of a list of lists if there are more than 174. So a reader that knows the hashes of the pieces
-//! can verify them against the id, and then each piece by itself.
+//! The id of a file with one chunk is that chunk's hash. The id of a longer file is the hash of a list of its
+//! chunks, or of a list of lists if there are more than 174. So a reader that knows the hashes of the chunks
+//! can verify them against the id, and then each chunk by itself.
 
 use std::fmt;
 
@@ -11,7 +11,8 @@ use cid::Cid;
 use multihash_codetable::{Code, MultihashDigest};
 use serde::{Deserialize, Serialize};
 
-/// The size of every piece but the last.
+/// The size of every chunk but the last.
+// RENAME PIECE_BYTES CHUNK_BYTES
 pub const PIECE_BYTES: usize = 1 << 20;
 /// The maximum number of entries in one list.
 const LINKS: usize = 174;
@@ -28,7 +29,7 @@ pub struct FileIdError(pub String);
 /// The content id of a file.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct FileId {
-    /// Whether it has more than one piece.
+    /// Whether it has more than one chunk.
     list: bool,
     digest: [u8; 32],
 }
@@ -38,12 +39,13 @@ struct Node {
     cid: Vec<u8>,
     /// Bytes of the file in this part.
     bytes: u64,
-    /// The same with the bytes of all lists.
+    /// Like `bytes`, plus the size of all encoded lists.
     total: u64,
 }
 
 impl FileId {
-    /// The content id of a file whose pieces have these sha2-256 digests.
+    /// The content id of a file whose chunks have these sha2-256 digests.
+    // RENAME of_pieces from_chunks
     pub fn of_pieces(digests: &[[u8; 32]], bytes: u64) -> Self {
         if let [] | [_] = digests {
             let digest = digests.first().copied();
@@ -52,9 +54,9 @@ impl FileId {
                 digest: digest.unwrap_or_else(|| sha256(&[])),
             };
         }
-        let piece = PIECE_BYTES as u64;
+        let chunk = PIECE_BYTES as u64;
         let leaves = digests.iter().zip(0u64..).map(|(digest, at)| {
-            let bytes = bytes.saturating_sub(at * piece).min(piece);
+            let bytes = bytes.saturating_sub(at * chunk).min(chunk);
             Node {
                 cid: cid_bytes(RAW, digest),
                 bytes,
@@ -73,25 +75,25 @@ impl FileId {
     }
 
     pub fn parse(text: &str) -> Result<Self, FileIdError> {
-        let wrong = || FileIdError(text.chars().take(100).collect());
-        let cid = Cid::try_from(text).map_err(|_| wrong())?;
+        let invalid = || FileIdError(text.chars().take(100).collect());
+        let cid = Cid::try_from(text).map_err(|_| invalid())?;
         let list = match cid.codec() {
             RAW => false,
             LIST => true,
-            _ => return Err(wrong()),
+            _ => return Err(invalid()),
         };
         let hash = cid.hash();
-        let digest = <[u8; 32]>::try_from(hash.digest()).map_err(|_| wrong())?;
+        let digest = <[u8; 32]>::try_from(hash.digest()).map_err(|_| invalid())?;
         let id = Self { list, digest };
         // One spelling only: it is also the name of the file on disk.
         match hash.code() == SHA2_256 && id.to_string() == text {
             true => Ok(id),
-            false => Err(wrong()),
+            false => Err(invalid()),
         }
     }
 }
 
-/// The sha2-256 digest of a piece.
+/// The sha2-256 digest of a chunk.
 pub fn sha256(bytes: &[u8]) -> [u8; 32] {
     let mut digest = [0; 32];
     digest.copy_from_slice(Code::Sha2_256.digest(bytes).digest());
@@ -109,21 +111,21 @@ fn list(parts: &[Node]) -> ([u8; 32], Node) {
     let bytes: u64 = parts.iter().map(|part| part.bytes).sum();
     let mut list = Vec::new();
     for part in parts {
-        // PBLink: the content id, an empty name, and how much lies behind it.
+        // PBLink: the content id, an empty name, and the cumulative size.
         let mut link = field(1, &part.cid);
         link.extend(field(2, &[]));
         link.push(3 << 3);
         varint(part.total, &mut link);
         list.extend(field(2, &link));
     }
-    // UnixFS: a file, its length, and those of its parts.
-    let mut facts = vec![1 << 3, 2, 3 << 3];
-    varint(bytes, &mut facts);
+    // UnixFS data: the type (file), the file size, and the size of each part.
+    let mut unixfs = vec![1 << 3, 2, 3 << 3];
+    varint(bytes, &mut unixfs);
     for part in parts {
-        facts.push(4 << 3);
-        varint(part.bytes, &mut facts);
+        unixfs.push(4 << 3);
+        varint(part.bytes, &mut unixfs);
     }
-    list.extend(field(1, &facts));
+    list.extend(field(1, &unixfs));
     let digest = sha256(&list);
     let node = Node {
         cid: cid_bytes(LIST, &digest),
@@ -206,7 +208,7 @@ mod tests {
     ];
 
     #[test]
-    fn files_have_the_names_that_ipfs_gives_them() {
+    fn file_ids_match_ipfs() {
         let full = |byte| sha256(&vec![byte; PIECE_BYTES]);
         let full: Vec<[u8; 32]> = (0..251).map(full).collect();
         for (bytes, name) in NAMES {
@@ -222,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn other_names_are_refused() {
+    fn invalid_file_ids_are_rejected() {
         for bad in [
             "",
             "QmYwAPJzv5CZsnA625s3Xf2nemtYgPpHdWEz79ojWnPbdG",

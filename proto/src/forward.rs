@@ -112,30 +112,31 @@ impl ForwardedInvoke {
     }
 
     fn decode_invocation(body: &[u8]) -> Result<(Self, usize), RecordError> {
-        type Led = (ForwardedInvoke, Lineage);
-        type Sent = (ForwardedInvoke, Lineage, ClientId);
-        type Requested = (ForwardedInvoke, Lineage, Option<ClientId>, String);
-        type Fenced = (ForwardedInvoke, Lineage, Fence);
+        type WithLineage = (ForwardedInvoke, Lineage);
+        type WithClient = (ForwardedInvoke, Lineage, ClientId);
+        type WithRequest = (ForwardedInvoke, Lineage, Option<ClientId>, String);
+        type WithFence = (ForwardedInvoke, Lineage, Fence);
         let mut http_request = None;
         let (head, lineage, at) = match body.get(LENGTH) {
             Some(&FORWARD_VERSION_LINEAGE) => {
-                let ((head, lineage), at) = decode::<Led>(FORWARD_VERSION_LINEAGE, body)?;
+                let ((head, lineage), at) = decode::<WithLineage>(FORWARD_VERSION_LINEAGE, body)?;
                 (head, lineage, at)
             }
             Some(&FORWARD_VERSION_CLIENT) => {
-                let (sent, at) = decode::<Sent>(FORWARD_VERSION_CLIENT, body)?;
+                let (sent, at) = decode::<WithClient>(FORWARD_VERSION_CLIENT, body)?;
                 let (head, lineage, client) = sent;
                 let client = Some(client);
                 (head, Lineage { client, ..lineage }, at)
             }
             Some(&FORWARD_VERSION_REQUEST) => {
-                let (sent, at) = decode::<Requested>(FORWARD_VERSION_REQUEST, body)?;
+                let (sent, at) = decode::<WithRequest>(FORWARD_VERSION_REQUEST, body)?;
                 let (head, lineage, client, request) = sent;
                 http_request = Some(request.into());
                 (head, Lineage { client, ..lineage }, at)
             }
             Some(&FORWARD_VERSION_FENCE) => {
-                let ((head, lineage, fence), at) = decode::<Fenced>(FORWARD_VERSION_FENCE, body)?;
+                let ((head, lineage, fence), at) =
+                    decode::<WithFence>(FORWARD_VERSION_FENCE, body)?;
                 let fence = Some(fence);
                 (head, Lineage { fence, ..lineage }, at)
             }
@@ -288,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn the_request_that_started_it_comes_along() {
+    fn http_request_is_forwarded() {
         let sent = ForwardedInvoke {
             http_request: Some(r#"{"method":"GET"}"#.into()),
             ..invoke()
@@ -299,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fencing_token_comes_along() {
+    fn fencing_token_is_forwarded() {
         let mut sent = invoke();
         sent.lineage.fence = Some(Fence {
             row: 1,
@@ -312,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn a_traceparent_comes_along() {
+    fn traceparent_is_forwarded() {
         let parent = TraceParent::parse("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01");
         let mut sent = invoke();
         sent.request_id = RequestId::in_trace(parent.unwrap());
@@ -323,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn head_and_bytes_come_back_as_they_were() {
+    fn head_and_payload_round_trip() {
         let body = invoke().encode(b"input").unwrap();
         let (head, at) = ForwardedInvoke::decode(&body).unwrap();
         assert_eq!((head, &body[at..]), (invoke(), &b"input"[..]));
@@ -334,19 +335,19 @@ mod tests {
     }
 
     #[test]
-    fn an_error_is_the_same_on_the_other_side() {
+    fn api_error_round_trips() {
         let mut error = ApiError::new(ErrorCode::RateLimited, "wait").after(1.5);
         error.retryable = false;
         let reply = ForwardResponse::Failed(error.clone().into());
         let body = reply.encode(None, b"").unwrap();
         let (ForwardResponse::Failed(wire), ..) = ForwardResponse::decode(&body).unwrap() else {
-            panic!("another kind of answer");
+            panic!("unexpected response type");
         };
         assert_eq!(ApiError::from(wire), error);
     }
 
     #[test]
-    fn other_versions_and_short_bodies_are_refused() {
+    fn unknown_versions_and_truncated_bodies_are_rejected() {
         let mut body = invoke().encode(b"x").unwrap();
         assert!(ForwardedInvoke::decode(&body[..40]).is_err());
         assert!(ForwardedInvoke::decode(&[]).is_err());
@@ -360,7 +361,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn any_bytes_are_refused_or_decoded_without_panic(bytes: Vec<u8>) {
+        fn decoding_arbitrary_bytes_does_not_panic(bytes: Vec<u8>) {
             let _ = ForwardedInvoke::decode(&bytes);
             let _ = ForwardResponse::decode(&bytes);
         }

@@ -1,4 +1,4 @@
-//! What travels on a lane between two nodes: frames.
+//! The format of the frames that nodes exchange on a lane.
 //!
 //! ```text
 //! u32 LE   length of what follows
@@ -7,9 +7,8 @@
 //! ...      body: the rest of the frame
 //! ```
 //!
-//! The body is not part of the bincode value, so that a receiver takes it as a
-//! slice of what it read and a sender writes it from where it is. A head has no
-//! length fields: nothing in it can make a decoder allocate.
+//! The body is outside the bincode value, so that neither side has to copy it. The head has no length fields, so
+//! decoding it never allocates.
 
 use serde::{Deserialize, Serialize};
 
@@ -133,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bytes_of_version_1_stay_what_they_are() {
+    fn version_1_encoding_is_stable() {
         let mut out = Vec::new();
         let request = Head::Request {
             id: 7,
@@ -156,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_a_frame_is_refused() {
+    fn malformed_frames_are_rejected() {
         assert!(matches!(decode_head(&[]), Err(RecordError::Empty)));
         assert!(matches!(
             decode_head(&[9, 2, 7]),
@@ -175,7 +174,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn heads_come_back(head in heads(), body in 0usize..100) {
+        fn frame_heads_round_trip(head in heads(), body in 0usize..100) {
             let mut out = vec![0xaa];
             let has_body = matches!(
                 head,
@@ -187,13 +186,13 @@ mod tests {
             prop_assert_eq!(frame_len, out.len() - 5 + body);
             prop_assert!(frame_len <= HEAD_MAX + body);
             out.resize(out.len() + body, 0x55);
-            let (back, at) = decode_head(&out[5..]).unwrap();
-            prop_assert_eq!(back, head);
+            let (decoded, at) = decode_head(&out[5..]).unwrap();
+            prop_assert_eq!(decoded, head);
             prop_assert_eq!(out.len() - 5 - at, body);
         }
 
         #[test]
-        fn any_bytes_are_refused_or_decoded(bytes: Vec<u8>) {
+        fn decoding_arbitrary_bytes_does_not_panic(bytes: Vec<u8>) {
             if let Ok((_, at)) = decode_head(&bytes) {
                 prop_assert!(at <= bytes.len());
             }

@@ -104,7 +104,7 @@ impl From<KnownOptions> for FunctionOptions {
     fn from(known: KnownOptions) -> Self {
         let text = match known == KnownOptions::default() {
             true => String::new(),
-            // A struct of texts and flags is always JSON.
+            // Serializing strings and flags cannot fail.
             false => serde_json::to_string(&known).unwrap_or_default(),
         };
         let known = Box::new(known);
@@ -172,6 +172,7 @@ impl FunctionSpec {
     }
 
     /// Whether both have the same settings, ignoring their origin.
+    // RENAME works_like has_same_settings
     pub fn works_like(&self, other: &Self) -> bool {
         let bare = |spec: &Self| {
             let options = KnownOptions {

@@ -36,6 +36,7 @@ pub struct GatherResponse {
     /// receiver can skip single ones of another version.
     pub records: Vec<ByteBuf>,
     /// Whether older records within the limit were left out because of [`GATHER_MAX_BYTES`].
+    // RENAME cut truncated
     pub cut: bool,
 }
 
@@ -83,7 +84,7 @@ mod tests {
     use crate::record;
 
     #[test]
-    fn messages_survive_the_wire() {
+    fn messages_round_trip() {
         let request = GatherRequest {
             namespace: Namespace::parse("ns").unwrap(),
             function: FunctionName::parse("f").unwrap(),

@@ -19,8 +19,8 @@ use serde::de::value::Error;
 use serde::de::{DeserializeOwned, Deserializer, Error as _, Visitor};
 
 /// An explanation for a failed test.
-const MEANING: &str = "Nodes and files of earlier builds have it as it was. \
-    Unless that is a mistake it needs a new version: see the head of proto/src/golden.rs.";
+const ADVICE: &str = "Earlier builds and their files use the old format. \
+    An intended change needs a new version: see the head of proto/src/golden.rs.";
 
 /// A file of samples. Dropping it checks that every line of it was used.
 pub(crate) struct Golden {
@@ -48,7 +48,7 @@ impl Golden {
 
     /// The bytes of a sample. If the sample does not exist yet, the result of `make` is stored as the sample.
     pub(crate) fn stored(&mut self, sample: &str, make: impl FnOnce() -> Vec<u8>) -> Vec<u8> {
-        assert!(self.seen.insert(sample.into()), "{sample} is there twice");
+        assert!(self.seen.insert(sample.into()), "{sample} is checked twice");
         if self.write && !self.lines.contains_key(sample) {
             self.lines.insert(sample.into(), hex(&make()));
         }
@@ -63,26 +63,26 @@ impl Golden {
         (0..line.len()).step_by(2).map(byte).collect()
     }
 
-    /// Checks that `written` equals the sample, and that `again` reads the sample and writes the same bytes.
+    /// Checks that `written` equals the sample, and that `reencode` reads the sample and writes the same bytes.
     pub(crate) fn holds(
         &mut self,
         sample: &str,
         written: &[u8],
-        again: impl FnOnce(&[u8]) -> Vec<u8>,
+        reencode: impl FnOnce(&[u8]) -> Vec<u8>,
     ) {
         let stored = self.stored(sample, || written.to_vec());
         let file = self.path.display();
         // Shown if decoding panics, since the panic does not name the sample.
         println!("{sample} of {file}");
-        let same = |made: &[u8], done: &str| {
+        let assert_matches = |made: &[u8], done: &str| {
             assert_eq!(
                 hex(made),
                 hex(&stored),
-                "{sample} of {file} is {done} in another way. {MEANING}"
+                "{sample} of {file} is {done} differently. {ADVICE}"
             );
         };
-        same(written, "written");
-        same(&again(&stored), "read");
+        assert_matches(written, "written");
+        assert_matches(&reencode(&stored), "read");
     }
 }
 
@@ -98,7 +98,7 @@ impl Drop for Golden {
             .collect();
         assert!(
             unseen.is_empty(),
-            "{}: nothing is held against {unseen:?}. {MEANING}",
+            "{}: no test checks {unseen:?}. {ADVICE}",
             self.path.display()
         );
         if self.write {

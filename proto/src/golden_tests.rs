@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use crate::golden::Golden;
 use crate::{ClientId, FunctionName, Namespace, NodeId, record};
 
-fn holds<T: Serialize + DeserializeOwned>(
+fn check_record<T: Serialize + DeserializeOwned>(
     golden: &mut Golden,
     sample: &str,
     version: u8,

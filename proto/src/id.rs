@@ -70,12 +70,12 @@ struct TraceContext {
     recorder: Option<SpanRecorder>,
 }
 
-/// What records the spans of a sampled request on this node. Its type belongs to the exporter.
+/// The recorder for the spans of a sampled request on this node. The exporter defines its type.
 pub type SpanRecorder = Arc<dyn Any + Send + Sync>;
 
 /// The number of random bits in a derived id. Among 10,000 events of one request, the chance of a collision is 1 in
 /// 20,000.
-const OWN_BITS: u32 = 40;
+const RANDOM_BITS: u32 = 40;
 const CAUSE_MASK: u32 = (1 << 22) - 1;
 
 impl RequestId {
@@ -90,7 +90,7 @@ impl RequestId {
     /// A new id for a request that belongs to this trace.
     pub fn in_trace(parent: TraceParent) -> Self {
         // No local record has this mark except by chance, so the request is the root of its own tree.
-        Self::under(parent.trace(), 0).with_parent(Some(parent))
+        Self::derived(parent.trace(), 0).with_parent(Some(parent))
     }
 
     /// The current span if the request is sampled, else the `traceparent` of the request that led to this one.
@@ -125,15 +125,15 @@ impl RequestId {
     /// A new id for something that this request causes, or a function that ran for it.
     pub fn cause(&self, by: Option<&FunctionName>) -> Self {
         match self.trace() {
-            Some(trace) => Self::under(trace, self.mark(by)).with_parent(self.parent()),
+            Some(trace) => Self::derived(trace, self.mark(by)).with_parent(self.parent()),
             None => Self::random(),
         }
     }
 
-    fn under(trace: u64, cause: u32) -> Self {
+    fn derived(trace: u64, cause: u32) -> Self {
         let (high, low) = (u128::from(trace >> 12), u128::from(trace & 0xfff));
-        let own = Uuid::new_v4().as_u128() & ((1 << OWN_BITS) - 1);
-        let id = high << 80 | low << 64 | u128::from(cause) << OWN_BITS | own;
+        let own = Uuid::new_v4().as_u128() & ((1 << RANDOM_BITS) - 1);
+        let id = high << 80 | low << 64 | u128::from(cause) << RANDOM_BITS | own;
         let id = uuid::Builder::from_u128(id)
             .with_variant(uuid::Variant::RFC4122)
             .with_version(uuid::Version::Custom);
@@ -150,7 +150,7 @@ impl RequestId {
     pub fn cause_mark(&self) -> Option<u32> {
         let id = Uuid::try_parse(&self.text).ok()?;
         let is_caused = id.get_version() == Some(uuid::Version::Custom);
-        is_caused.then(|| (id.as_u128() >> OWN_BITS) as u32 & CAUSE_MASK)
+        is_caused.then(|| (id.as_u128() >> RANDOM_BITS) as u32 & CAUSE_MASK)
     }
 
     /// The value that identifies this request, or a function that ran for it, in derived ids. It is an FNV-1a hash of
@@ -168,9 +168,11 @@ impl RequestId {
 /// Parses a reference to a trace: the id of one of its requests or events, a W3C Trace Context trace id (32 hexadecimal
 /// digits), or a whole `traceparent` header.
 pub fn trace_named(text: &str) -> Option<u64> {
-    let of_request = || RequestId::from(text).trace().filter(|_| text.len() == 36);
-    let of_header = TraceParent::parse(text).map(TraceParent::trace);
-    of_header.or_else(|| trace_of_id(text)).or_else(of_request)
+    let from_request = || RequestId::from(text).trace().filter(|_| text.len() == 36);
+    let from_header = TraceParent::parse(text).map(TraceParent::trace);
+    from_header
+        .or_else(|| trace_of_id(text))
+        .or_else(from_request)
 }
 
 impl From<&str> for RequestId {
@@ -213,7 +215,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_request_causes_has_its_trace() {
+    fn derived_ids_share_the_trace_of_their_root_request() {
         let function = |name| FunctionName::parse(name).unwrap();
         let (order, mailer) = (function("order"), function("mailer"));
         let request = RequestId::random();
@@ -233,13 +235,13 @@ mod tests {
         assert_eq!(request.cause_mark(), None);
         assert!(Uuid::try_parse(next.as_str()).is_ok() && next.as_str().len() == 36);
         assert_ne!(request.cause(None), request.cause(None));
-        // An id may have come from elsewhere.
+        // An id from a peer need not be a UUID.
         let odd = RequestId::from("r");
         assert_eq!((odd.trace(), odd.cause(None).cause_mark()), (None, None));
     }
 
     #[test]
-    fn a_traceparent_is_taken_or_ignored_as_a_whole() {
+    fn valid_traceparent_sets_the_trace_and_invalid_is_ignored() {
         let (trace, step) = ("0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331");
         let traceparent = |text: &str| TraceParent::parse(text).map(TraceParent::trace);
         let parent = TraceParent::parse(&format!("00-{trace}-{step}-01"));

@@ -54,6 +54,7 @@ impl JournalQuery {
     }
 
     /// Selects the newest records of a function.
+    // RENAME of for_function
     pub fn of(namespace: Namespace, function: FunctionName, limit: usize) -> Self {
         Self {
             function: Some(function),
@@ -107,6 +108,7 @@ pub enum JournalRequest {
 
 /// A resource of a namespace whose last use is tracked.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+// RENAME Used UsedResource
 pub enum Used {
     /// A function that was called.
     Function(FunctionName),
@@ -168,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_older_node_is_asked_only_what_it_understands() {
+    fn query_converts_for_older_nodes_only_without_newer_filters() {
         let namespace = Namespace::parse("ns").unwrap();
         let function = FunctionName::parse("f").unwrap();
         let mut query = JournalQuery::of(namespace.clone(), function, 50);

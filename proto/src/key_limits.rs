@@ -70,29 +70,30 @@ pub struct KeyLimits {
     /// A bit for each scope.
     scopes: u8,
     /// The Unix second from which the key is rejected.
-    ends: Option<u64>,
+    expires_at: Option<u64>,
 }
 
 impl KeyLimits {
     /// The limits of a key that has every permission and never expires.
     pub const NONE: Self = Self {
         scopes: Scope::Admin.bit(),
-        ends: None,
+        expires_at: None,
     };
 
     /// The expiry time is rounded up to a whole second.
-    pub fn new(scopes: &[Scope], ends: Option<Timestamp>) -> Self {
+    pub fn new(scopes: &[Scope], expires_at: Option<Timestamp>) -> Self {
         Self {
             scopes: match scopes.contains(&Scope::Admin) {
                 true => Scope::Admin.bit(),
                 false => scopes.iter().fold(0, |all, scope| all | scope.bit()),
             },
-            ends: ends.map(|at| at.0.div_ceil(1_000_000)),
+            expires_at: expires_at.map(|at| at.0.div_ceil(1_000_000)),
         }
     }
 
     /// Parses the limits in a key's id. An unknown word may be a restriction from a later release, so a key with such a
     /// word has no permissions here.
+    // RENAME of_id from_id
     pub fn of_id(id: &str) -> Self {
         let Some((_, words)) = id.split_once('-') else {
             return Self::NONE;
@@ -102,7 +103,7 @@ impl KeyLimits {
             let end = word.strip_prefix(UNTIL).and_then(|at| at.parse().ok());
             match (Scope::parse(word), end) {
                 (Some(scope), _) => limits.scopes |= scope.bit(),
-                (None, Some(end)) => limits.ends = Some(end),
+                (None, Some(end)) => limits.expires_at = Some(end),
                 (None, None) => return Self::new(&[], None),
             }
         }
@@ -115,7 +116,7 @@ impl KeyLimits {
         if self != Self::NONE {
             let scopes: Vec<_> = self.scopes().into_iter().map(Scope::as_str).collect();
             words.push(scopes.join("-"));
-            words.extend(self.ends.map(|end| format!("{UNTIL}{end}")));
+            words.extend(self.expires_at.map(|end| format!("{UNTIL}{end}")));
         }
         words.join("-")
     }
@@ -130,9 +131,10 @@ impl KeyLimits {
         Scope::ALL.into_iter().filter(has).collect()
     }
 
+    // RENAME ends expires_at
     pub fn ends(self) -> Option<Timestamp> {
         let micros = |seconds: u64| Timestamp(seconds.saturating_mul(1_000_000));
-        self.ends.map(micros)
+        self.expires_at.map(micros)
     }
 
     /// Whether the key has expired, by this machine's clock.
@@ -147,9 +149,9 @@ mod tests {
 
     use super::*;
 
-    /// Ids are stored, so what they mean never changes.
+    /// Key ids are stored, so their format must never change.
     #[test]
-    fn ids_keep_their_meaning() {
+    fn key_id_format_is_stable() {
         assert_eq!(KeyLimits::of_id("key_3f9a12bc77de"), KeyLimits::NONE);
         let id = "key_3f9a12bc77de-deploy-read-until1767225600";
         let limits = KeyLimits::of_id(id);
@@ -163,11 +165,11 @@ mod tests {
 
     proptest! {
         #[test]
-        fn an_id_allows_what_was_given_and_no_more(
+        fn key_id_grants_exactly_the_given_scopes(
             scopes in prop::sample::subsequence(Scope::ALL.to_vec(), 0..=5),
-            ends in prop::option::of(0..u64::MAX / 2),
+            expires_at in prop::option::of(0..u64::MAX / 2),
         ) {
-            let limits = KeyLimits::new(&scopes, ends.map(Timestamp));
+            let limits = KeyLimits::new(&scopes, expires_at.map(Timestamp));
             let read = KeyLimits::of_id(&limits.id("key_1"));
             for scope in Scope::ALL {
                 let given = scopes.contains(&scope) || scopes.contains(&Scope::Admin);

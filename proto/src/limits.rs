@@ -1,4 +1,4 @@
-//! All limits that a user can meet, each with its name and default.
+//! All user-visible limits and their defaults.
 //!
 //! Sizes are bytes unless the name says otherwise.
 
@@ -155,9 +155,9 @@ pub const SQL_READ_MAX_SECS: u64 = 10;
 pub const SQL_WRITE_MAX_SECS: u64 = 10;
 /// Most steps of SQLite's virtual machine in a transaction: about half a second of simple work.
 pub const SQL_STEPS_MAX: u64 = 20_000_000;
-/// The same for a transaction that does nothing but build an index, which cannot be done in parts.
+/// The step limit of a transaction that only builds an index, which cannot be split up.
 pub const SQL_INDEX_STEPS_MAX: u64 = 100_000_000;
-/// Seconds until such a transaction is acknowledged.
+/// The timeout of building an index, in seconds.
 pub const SQL_INDEX_MAX_SECS: u64 = 60;
 /// Largest database of a namespace: default.
 pub const DATABASE_MAX_BYTES: usize = 1024 * MIB;

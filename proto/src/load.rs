@@ -77,7 +77,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn a_report_comes_back_with_or_without_cpu_load(running: u32, cpu: Option<(u64, u32, u8)>) {
+        fn report_round_trips_with_and_without_cpu_load(running: u32, cpu: Option<(u64, u32, u8)>) {
             let report = LoadReport { running, ..LoadReport::default() };
             let cpu = cpu.map(|(work_us, millicores, utilization_percent)| {
                 CpuLoad { work_us, millicores, utilization_percent }

@@ -81,7 +81,7 @@ impl Manifest {
     pub fn parse_for(text: &str, environment: Option<&str>) -> Result<Self, ManifestError> {
         let mut map = yaml::read_mapping(text).map_err(ManifestError::Syntax)?;
         let stages = map.remove(STAGES).filter(|stages| *stages != Yaml::Nothing);
-        let mut chosen = Self::of(&map)?;
+        let mut chosen = Self::from_mapping(&map)?;
         let Some(stages) = stages else {
             return Ok(chosen);
         };
@@ -90,9 +90,10 @@ impl Manifest {
             let settings = mapping(&stage, settings)?;
             if settings.contains_key("name") {
                 let problem = "is the same in all stages and cannot be overridden";
-                return Err(wrong(&format!("{stage}.name"), problem.into()));
+                return Err(invalid(&format!("{stage}.name"), problem.into()));
             }
-            let own = Self::of(&over(&map, settings)).map_err(|error| error.within(&stage))?;
+            let own = Self::from_mapping(&with_overrides(&map, settings))
+                .map_err(|error| error.within(&stage))?;
             if environment == Some(name) {
                 chosen = own;
                 chosen.stage = Some(name.clone());
@@ -124,20 +125,20 @@ impl Manifest {
         }
     }
 
-    fn of(map: &Mapping) -> Result<Self, ManifestError> {
+    fn from_mapping(map: &Mapping) -> Result<Self, ManifestError> {
         for (key, reason) in NOT_OFFERED {
             if present(map, key).is_some_and(|value| !matches!(value.text(), Some("" | "false"))) {
-                return Err(wrong(key, reason.into()));
+                return Err(invalid(key, reason.into()));
             }
         }
         let keys = map.keys();
         let keys = keys.filter(|key| NOT_OFFERED.iter().all(|(other, _)| other != key));
-        known(keys, &[KEYS, KnownOptions::KEYS].concat(), "")?;
+        check_keys(keys, &[KEYS, KnownOptions::KEYS].concat(), "")?;
         // Orama Network's key has no effect, because a reactor is recognised by its exports.
         setting::<bool>(map, "reactor", Range::ANY)?;
         let name = text_of(map, "name", "")?.ok_or(ManifestError::NameMissing)?;
         let name = FunctionName::parse(name)
-            .map_err(|e| wrong("name", format!("{} is not valid: {}", e.given, e.rule)))?;
+            .map_err(|e| invalid("name", format!("{} is not valid: {}", e.given, e.rule)))?;
         let mut spec = FunctionSpec {
             is_public: setting(map, "public", Range::ANY)?,
             is_internal: setting(map, "internal", Range::ANY)?,
@@ -151,7 +152,7 @@ impl Manifest {
         }
         if let Some(value) = present(map, "retry") {
             let retry = mapping("retry", value)?;
-            known(retry.keys(), &["count", "delay"], "retry.")?;
+            check_keys(retry.keys(), &["count", "delay"], "retry.")?;
             if let Some(count) = present(retry, "count") {
                 let Range(low, high, _) = Range::RETRIES;
                 let range = Range(low, high, " attempts");
@@ -180,19 +181,19 @@ impl Manifest {
         let mut build = BuildSettings::default();
         if let Some(value) = present(map, "build") {
             let settings = mapping("build", value)?;
-            known(settings.keys(), &["language", "command", "flags"], "build.")?;
+            check_keys(settings.keys(), &["language", "command", "flags"], "build.")?;
             build.language = text_of(settings, "language", "build.")?.map(str::to_owned);
             build.command = text_of(settings, "command", "build.")?.map(str::to_owned);
             let flags = text_of(settings, "flags", "build.")?.unwrap_or_default();
             build.flags = flags.split_whitespace().map(str::to_owned).collect();
             if build.command.is_some() && !build.flags.is_empty() {
                 let problem = "is for compilers that the CLI runs; put the flags in build.command";
-                return Err(wrong("build.flags", problem.into()));
+                return Err(invalid("build.flags", problem.into()));
             }
             if let Some(language) = &build.language
                 && !["go", "tinygo", "rust"].contains(&language.as_str())
             {
-                return Err(wrong(
+                return Err(invalid(
                     "build.language",
                     format!(
                         "must be 'go', 'tinygo' or 'rust' (got {language:?}); use build.command for any other"
@@ -204,7 +205,7 @@ impl Manifest {
             // An option's message starts with its key. Everything else that can still be invalid is in `env`.
             let mut keys = KnownOptions::KEYS.iter().copied();
             let key = keys.find(|key| error.message.split([' ', ':']).next() == Some(*key));
-            wrong(key.unwrap_or("env"), error.message)
+            invalid(key.unwrap_or("env"), error.message)
         })?;
         Ok(Self {
             name,
@@ -235,7 +236,7 @@ impl ManifestError {
 }
 
 /// Applies a stage's overrides. Mappings such as `env` are merged key by key.
-fn over(all: &Mapping, settings: &Mapping) -> Mapping {
+fn with_overrides(all: &Mapping, settings: &Mapping) -> Mapping {
     let mut merged = all.clone();
     for (key, value) in settings {
         match (merged.get_mut(key), value) {
@@ -258,14 +259,14 @@ fn triggers(value: &Yaml) -> Result<Vec<TriggerSource>, ManifestError> {
         Yaml::Nothing => &[],
         other => {
             let problem = format!("must be a list of 'topic: …' and 'cron: …' (got {other})");
-            return Err(wrong("triggers", problem));
+            return Err(invalid("triggers", problem));
         }
     };
     let trigger = |(index, entry): (usize, &Yaml)| {
         let at = format!("triggers[{index}]");
         let map = mapping(&at, entry)?;
         let parent = format!("{at}.");
-        known(map.keys(), &["topic", "cron", "timezone"], &parent)?;
+        check_keys(map.keys(), &["topic", "cron", "timezone"], &parent)?;
         match (
             text_of(map, "topic", &parent)?,
             text_of(map, "cron", &parent)?,
@@ -274,14 +275,14 @@ fn triggers(value: &Yaml) -> Result<Vec<TriggerSource>, ManifestError> {
             (Some(topic), None, None) => {
                 let checked = TopicPattern::parse(topic);
                 checked.map_err(|problem| {
-                    wrong(&format!("{at}.topic"), format!("is not valid: {problem}"))
+                    invalid(&format!("{at}.topic"), format!("is not valid: {problem}"))
                 })?;
                 Ok(TriggerSource::Topic(topic.to_owned()))
             }
             (None, Some(cron), None) => Ok(TriggerSource::Schedule(cron.to_owned())),
             (None, Some(cron), Some(zone)) => {
                 TriggerSource::schedule_in(zone, cron).map_err(|problem| {
-                    wrong(
+                    invalid(
                         &format!("{at}.timezone"),
                         format!("is redundant: {problem}"),
                     )
@@ -289,9 +290,9 @@ fn triggers(value: &Yaml) -> Result<Vec<TriggerSource>, ManifestError> {
             }
             (Some(_), None, Some(_)) => {
                 let problem = "is only for schedules ('cron'), not for 'topic'";
-                Err(wrong(&format!("{at}.timezone"), problem.into()))
+                Err(invalid(&format!("{at}.timezone"), problem.into()))
             }
-            _ => Err(wrong(&at, "must have either 'topic' or 'cron'".into())),
+            _ => Err(invalid(&at, "must have either 'topic' or 'cron'".into())),
         }
     };
     entries.iter().enumerate().map(trigger).collect()
@@ -301,7 +302,7 @@ fn present<'a>(map: &'a Mapping, key: &str) -> Option<&'a Yaml> {
     map.get(key).filter(|value| **value != Yaml::Nothing)
 }
 
-fn wrong(key: &str, problem: String) -> ManifestError {
+fn invalid(key: &str, problem: String) -> ManifestError {
     ManifestError::Value {
         key: key.to_owned(),
         problem,
@@ -328,7 +329,7 @@ impl FromYaml for bool {
         match value.text().map(str::to_ascii_lowercase).as_deref() {
             Some("true" | "yes" | "on" | "y") => Ok(true),
             Some("false" | "no" | "off" | "n") => Ok(false),
-            _ => Err(wrong(key, format!("must be true or false (got {value})"))),
+            _ => Err(invalid(key, format!("must be true or false (got {value})"))),
         }
     }
 }
@@ -338,7 +339,7 @@ impl FromYaml for u32 {
         let number = value.text().and_then(|text| text.parse().ok());
         let problem = || format!("must be {range}, a plain number (got {value})");
         let number = number.filter(|number| range.contains(*number));
-        number.ok_or_else(|| wrong(key, problem()))
+        number.ok_or_else(|| invalid(key, problem()))
     }
 }
 
@@ -353,7 +354,10 @@ impl FromYaml for Vec<String> {
     fn from_yaml(key: &str, value: &Yaml, _: Range) -> Result<Self, ManifestError> {
         let name = |entry: &Yaml| match entry {
             Yaml::Text(name) => Ok(name.clone()),
-            other => Err(wrong(key, format!("must be a list of names (got {other})"))),
+            other => Err(invalid(
+                key,
+                format!("must be a list of names (got {other})"),
+            )),
         };
         match value {
             Yaml::List(names) => names.iter().map(name).collect(),
@@ -367,7 +371,7 @@ impl FromYaml for Compatibility {
         match value.text() {
             Some("orama") => Ok(Self::Orama),
             Some("workers") => Ok(Self::Workers),
-            _ => Err(wrong(
+            _ => Err(invalid(
                 key,
                 format!("must be workers or orama (got {value})"),
             )),
@@ -381,7 +385,7 @@ impl FromYaml for RateLimit {
             return Ok(Self::default());
         }
         let rules = mapping(key, value)?;
-        known(rules.keys(), &["per_caller", "per_ip"], &format!("{key}."))?;
+        check_keys(rules.keys(), &["per_caller", "per_ip"], &format!("{key}."))?;
         let rule = |name: &str| {
             let rule = present(rules, name);
             rule.map(|rule| rate_limit_rule(&format!("{key}.{name}"), rule))
@@ -397,20 +401,20 @@ impl FromYaml for RateLimit {
 fn rate_limit_rule(key: &str, value: &Yaml) -> Result<RateLimitRule, ManifestError> {
     const FIELDS: [&str; 3] = ["requests", "window", "window_seconds"];
     let (rule, at) = (mapping(key, value)?, |field: &str| format!("{key}.{field}"));
-    known(rule.keys(), &FIELDS, &at(""))?;
+    check_keys(rule.keys(), &FIELDS, &at(""))?;
     let (requests, window_seconds) = match FIELDS.map(|field| present(rule, field)) {
         [Some(requests), Some(window), None] => {
             let problem =
                 format!("must be whole seconds from 1s to 24h, such as 30s or 1m (got {window})");
             let seconds = window.text().and_then(rate_limit::parse_window);
-            let seconds = seconds.ok_or_else(|| wrong(&at("window"), problem))?;
+            let seconds = seconds.ok_or_else(|| invalid(&at("window"), problem))?;
             (requests, seconds)
         }
         [Some(requests), None, Some(seconds)] => {
             let seconds = u32::from_yaml(&at("window_seconds"), seconds, rate_limit::WINDOW)?;
             (requests, seconds)
         }
-        _ => return Err(wrong(key, "must have 'requests' and one 'window'".into())),
+        _ => return Err(invalid(key, "must have 'requests' and one 'window'".into())),
     };
     Ok(RateLimitRule {
         requests: u32::from_yaml(&at("requests"), requests, rate_limit::REQUESTS)?,
@@ -426,13 +430,13 @@ impl<T: FromYaml> FromYaml for Option<T> {
 
 fn scalar<'a>(key: &str, value: &'a Yaml) -> Result<&'a str, ManifestError> {
     let problem = || format!("must be a single value (got {value})");
-    value.text().ok_or_else(|| wrong(key, problem()))
+    value.text().ok_or_else(|| invalid(key, problem()))
 }
 
 fn mapping<'a>(key: &str, value: &'a Yaml) -> Result<&'a Mapping, ManifestError> {
     match value {
         Yaml::Mapping(mapping) => Ok(mapping),
-        _ => Err(wrong(key, format!("must be a mapping (got {value})"))),
+        _ => Err(invalid(key, format!("must be a mapping (got {value})"))),
     }
 }
 
@@ -445,7 +449,7 @@ fn text_of<'a>(
     text.transpose()
 }
 
-fn known<'a>(
+fn check_keys<'a>(
     keys: impl Iterator<Item = &'a String>,
     allowed: &[&str],
     parent: &str,

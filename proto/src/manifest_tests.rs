@@ -8,22 +8,22 @@ fn problem(text: &str) -> String {
 }
 
 #[test]
-fn a_stage_comes_before_what_holds_for_all() {
+fn stage_settings_override_top_level_settings() {
     let text = "name: f\nmemory: 32\nenv: {A: 1, B: 2}\nstages:\n  staging: {memory: 128, env: {B: 3}}\n  prod:\n";
-    let of = |environment| Manifest::parse_for(text, environment);
-    let error = of(Some("staging")).unwrap_err().to_string();
+    let parse = |environment| Manifest::parse_for(text, environment);
+    let error = parse(Some("staging")).unwrap_err().to_string();
     assert!(error.contains("'stages.prod' must be a mapping"), "{error}");
     let text = text.replace("  prod:\n", "");
-    let of = |environment| Manifest::parse_for(&text, environment).unwrap();
+    let parse = |environment| Manifest::parse_for(&text, environment).unwrap();
     let env = |manifest: &Manifest| manifest.spec.env_vars.values().cloned().collect::<Vec<_>>();
-    let staging = of(Some("staging"));
+    let staging = parse(Some("staging"));
     assert_eq!(staging.stage.as_deref(), Some("staging"));
     assert_eq!(
         (staging.spec.memory_limit_mb, env(&staging)),
         (128, vec!["1".into(), "3".into()])
     );
     for other in [None, Some("prod")] {
-        let other = of(other);
+        let other = parse(other);
         assert_eq!(
             (other.spec.memory_limit_mb, env(&other)),
             (32, vec!["1".into(), "2".into()])
@@ -43,7 +43,7 @@ fn a_stage_comes_before_what_holds_for_all() {
 }
 
 #[test]
-fn settings_of_sockets_are_read() {
+fn websocket_settings_are_parsed() {
     let text = "name: f\nws_persistent: true\nws_idle_timeout_sec: 60\nws_max_frame_bytes: 2000";
     let sockets = Manifest::parse(text).unwrap().spec.options;
     assert!(sockets.ws_persistent);
@@ -67,7 +67,7 @@ fn settings_of_sockets_are_read() {
 }
 
 #[test]
-fn the_specification_example_reads() {
+fn specification_example_parses() {
     let m = Manifest::parse(
         "name: my-function # Required.\npublic: false\nmemory: 64\ntimeout: 30\nretry:\n  count: 0\n  delay: 5\nenv:\n  MY_VAR: \"value\"\n",
     )
@@ -84,7 +84,7 @@ fn the_specification_example_reads() {
 }
 
 #[test]
-fn texts_are_taken_as_they_are_written() {
+fn strings_are_kept_verbatim() {
     let m = Manifest::parse(concat!(
         "name: no\npublic: Yes\nmemory: \"128\"\nbuild: {command: true}\nenv:\n",
         "  ZIP: 01234\n  COUNTRY: NO\n  RELEASE: 1.10\n  PHONE: +49123\n  COMMIT: 12e4567\n",

@@ -27,11 +27,11 @@ pub struct NameError {
 
 fn quoted(text: &str) -> String {
     const SHOWN: usize = 80;
-    let mut cut: String = text.chars().take(SHOWN).collect();
-    if cut.len() < text.len() {
-        cut.push('…');
+    let mut shown: String = text.chars().take(SHOWN).collect();
+    if shown.len() < text.len() {
+        shown.push('…');
     }
-    format!("{cut:?}")
+    format!("{shown:?}")
 }
 
 macro_rules! name {
@@ -203,7 +203,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn function_names_follow_the_rule() {
+    fn function_names_are_validated() {
         for good in ["a", "my-function", "A_1", &"x".repeat(64)] {
             let name = FunctionName::parse(good).unwrap();
             assert_eq!(name.since(), Release::FIRST, "{good}");
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn namespaces_follow_the_rule() {
+    fn namespace_names_are_validated() {
         for good in ["ab", "a-b", "default", "0x", &"a".repeat(40)] {
             assert!(Namespace::parse(good).is_ok(), "{good}");
         }

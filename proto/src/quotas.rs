@@ -86,7 +86,10 @@ impl Limit {
         let found = Self::ALL.into_iter().find(|limit| limit.as_str() == name);
         found.ok_or_else(|| {
             let known = Self::ALL.map(Self::as_str).join(", ");
-            ApiError::validation(format!("there is no limit {:?}: use {known}", cut(name)))
+            ApiError::validation(format!(
+                "there is no limit {:?}: use {known}",
+                truncated(name)
+            ))
         })
     }
 
@@ -120,7 +123,7 @@ impl Limit {
         self.quota(text).map(LimitValue::Limited).ok_or_else(|| {
             ApiError::validation(format!(
                 "{:?} is not valid for the {self} limit: use `{UNLIMITED}` or {expected}, in whole numbers above 0",
-                cut(text)
+                truncated(text)
             ))
         })
     }
@@ -166,7 +169,7 @@ impl fmt::Display for Limit {
     }
 }
 
-fn cut(text: &str) -> String {
+fn truncated(text: &str) -> String {
     text.chars().take(40).collect()
 }
 
@@ -231,7 +234,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stored_limits_keep_their_meaning() {
+    fn stored_limits_format_is_stable() {
         let stored = br#"{"requests":"100/s","messages":"10/min","cpu":"1500ms/s","sql":"30s/h",
             "concurrency":"20","database_bytes":"2GiB","file_bytes":"unlimited","future":"1"}"#;
         let limits = NamespaceLimits::read(stored);
@@ -250,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_value_gets_an_example() {
+    fn invalid_value_error_includes_an_example() {
         for (limit, texts, example) in [
             (
                 Limit::Requests,
@@ -279,7 +282,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn what_parses_is_shown_as_the_same_value(
+        fn limits_round_trip_through_text(
             text in "[0-9]{0,20}(|ms|s|B|KiB|TiB|\\PC)(|/s|/min|/h|/\\PC{0,2})",
         ) {
             for limit in Limit::ALL {

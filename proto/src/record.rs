@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn version_and_rest_are_checked() {
+    fn wrong_version_and_trailing_bytes_are_rejected() {
         let bytes = encode(3, &("a", 7u64)).unwrap();
         assert_eq!(decode::<(String, u64)>(3, &bytes).unwrap(), ("a".into(), 7));
         assert!(matches!(
@@ -104,7 +104,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn any_bytes_are_refused_or_decoded_without_panic(bytes: Vec<u8>) {
+        fn decoding_arbitrary_bytes_does_not_panic(bytes: Vec<u8>) {
             let _ = decode::<Vec<(String, Option<u64>)>>(1, &bytes);
         }
     }

@@ -17,6 +17,7 @@ use crate::{Namespace, RequestId, Timestamp};
 pub struct DatabaseId {
     pub namespace: Namespace,
     /// When the namespace was created, since earlier ones may have had the same name.
+    // RENAME born created_at
     pub born: Timestamp,
 }
 
@@ -313,11 +314,11 @@ impl RowFormat {
     }
 }
 
-/// What the earlier calls of an invocation have left for `last_insert_rowid()` and `changes()`. It travels as a prefix
-/// of a statement's text, after that of [`RowFormat`]. Older releases reject it as a syntax error.
+/// The values of `last_insert_rowid()` and `changes()` after an invocation's earlier calls. They are sent as a prefix
+/// of the statement's text, after the [`RowFormat`] prefix. Older releases reject it as a syntax error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct SessionState {
-    /// It counts until the transaction inserts a row.
+    /// The value of `last_insert_rowid()` until the transaction inserts a row.
     pub rowid: i64,
     /// `None` if an earlier statement of the transaction has set it.
     pub changes: Option<u64>,
@@ -356,6 +357,7 @@ pub struct Rows {
     /// The number of rows.
     pub count: u64,
     /// Whether there were more rows than may be returned.
+    // RENAME cut truncated
     pub cut: bool,
 }
 
@@ -379,6 +381,7 @@ pub struct OpDone {
 
 /// The statistics of a statement on one node since the node started.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+// RENAME StatementUse StatementStats
 pub struct StatementUse {
     /// Its text, with a `?` for every value.
     pub sql: String,
@@ -450,7 +453,7 @@ mod tests {
     use super::SqlRules;
 
     #[test]
-    fn rules_come_with_releases() {
+    fn each_release_maps_to_its_sql_rules() {
         for (version, rules) in [
             ("0.1.0", SqlRules::First),
             ("0.1.9", SqlRules::First),

@@ -1,4 +1,4 @@
-//! Points in time as they are stored and sent, and durations as users write them.
+//! Timestamps, as they are stored and sent.
 
 use std::borrow::Cow;
 use std::fmt;

@@ -52,7 +52,7 @@ enum Part {
 
 impl Part {
     /// Whether it matches this character.
-    fn takes(&self, c: char) -> bool {
+    fn accepts(&self, c: char) -> bool {
         match self {
             Self::Character(own) => *own == c,
             Self::One => c != ':',
@@ -99,14 +99,14 @@ impl TopicPattern {
         if self.parts.is_empty() {
             return self.text == topic;
         }
-        // `at[n]`: the characters so far can be what the first n parts match.
+        // `at[n]` is true if the first n parts can match the characters read so far.
         let mut at = vec![false; self.parts.len() + 1];
         at[0] = true;
         self.skip_runs(&mut at);
         for c in topic.chars().take(TOPIC_MAX_BYTES) {
             let mut next = vec![false; at.len()];
             for (n, part) in self.parts.iter().enumerate() {
-                if at[n] && part.takes(c) {
+                if at[n] && part.accepts(c) {
                     let stays = matches!(part, Part::Run { .. });
                     next[if stays { n } else { n + 1 }] = true;
                 }
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn wildcards_match_what_the_table_says() {
+    fn wildcards_match_as_documented() {
         for (pattern, yes, no) in [
             ("calls:invite", "calls:invite", "calls:invites"),
             ("calls:*", "calls:invite", "calls:invite:now"),
@@ -223,12 +223,12 @@ mod tests {
         }
     }
 
-    /// Matches by trying all possibilities, to compare with.
+    /// A backtracking reference implementation.
     fn naive(parts: &[Part], topic: &[char]) -> bool {
         let Some((part, after)) = parts.split_first() else {
             return topic.is_empty();
         };
-        let one = topic.first().is_some_and(|c| part.takes(*c));
+        let one = topic.first().is_some_and(|c| part.accepts(*c));
         match part {
             Part::Run { .. } => naive(after, topic) || (one && naive(parts, &topic[1..])),
             _ => one && naive(after, &topic[1..]),
@@ -237,7 +237,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn patterns_match_as_if_everything_was_tried(
+        fn matcher_agrees_with_a_backtracking_reference(
             pattern in "[ab:*?]{0,7}|[ab]?\\[!?[ab-]{1,3}\\][*]{0,2}b?",
             topic in "[ab:]{1,8}",
         ) {
@@ -251,7 +251,7 @@ mod tests {
         }
 
         #[test]
-        fn any_text_is_refused_or_read(text: String) {
+        fn arbitrary_patterns_do_not_panic(text: String) {
             if let Ok(pattern) = TopicPattern::parse(&text) {
                 pattern.matches(&text);
             }

@@ -143,6 +143,7 @@ impl Release {
     pub const SQL_SESSIONS: Self = Self(0, 2, 17);
 
     /// The release of a version. An unknown version counts as the first release.
+    // RENAME of from_version
     pub fn of(version: &str) -> Self {
         let mut parts = version.split(['.', '-', '+']).map(str::parse::<u64>);
         match (parts.next(), parts.next(), parts.next()) {
@@ -228,11 +229,13 @@ impl Topology {
     }
 
     /// The members and the workers.
+    // RENAME everyone all_nodes
     pub fn everyone(&self) -> impl Iterator<Item = &Member> {
         self.nodes.values().chain(self.workers.values())
     }
 
     /// Whether every member has this release or a later one.
+    // RENAME all_know members_support
     pub fn all_know(&self, release: Release) -> bool {
         self.nodes
             .values()
@@ -240,6 +243,7 @@ impl Topology {
     }
 
     /// Whether every member and worker has this release or a later one.
+    // RENAME everyone_knows all_nodes_support
     pub fn everyone_knows(&self, release: Release) -> bool {
         self.everyone()
             .all(|node| Release::of(&node.version) >= release)

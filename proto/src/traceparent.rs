@@ -63,7 +63,7 @@ impl TraceParent {
 
     /// The part of the trace id that request ids contain: see [`crate::RequestId::trace`].
     pub fn trace(self) -> u64 {
-        end_of(self.trace_id)
+        low_60_bits(self.trace_id)
     }
 }
 
@@ -76,11 +76,11 @@ impl fmt::Display for TraceParent {
 
 /// The trace of a trace id alone, which has 32 hexadecimal digits.
 pub(crate) fn trace_of_id(text: &str) -> Option<u64> {
-    hexadecimal(text, 32).map(end_of)
+    hexadecimal(text, 32).map(low_60_bits)
 }
 
 /// The last 60 bits of a trace id. They are random even if the first bits are a timestamp or zero.
-fn end_of(trace_id: u128) -> u64 {
+fn low_60_bits(trace_id: u128) -> u64 {
     trace_id as u64 & ((1 << 60) - 1)
 }
 
@@ -97,12 +97,12 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn a_header_is_passed_on_as_it_came(header in "00-[0-9a-f]{31}[1-9]-[0-9a-f]{15}[1-9]-[0-9a-f]{2}") {
+        fn valid_header_round_trips(header in "00-[0-9a-f]{31}[1-9]-[0-9a-f]{15}[1-9]-[0-9a-f]{2}") {
             proptest::prop_assert_eq!(TraceParent::parse(&header).unwrap().to_string(), header);
         }
 
         #[test]
-        fn other_texts_are_ignored(text in "[-+0-9a-gA-Fé]{0,54}") {
+        fn invalid_headers_are_ignored(text in "[-+0-9a-gA-Fé]{0,54}") {
             proptest::prop_assert_eq!(TraceParent::parse(&text), None);
         }
     }

@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn only_members_that_know_time_zones_get_schedules_with_one() {
+    fn schedule_with_a_time_zone_requires_a_newer_release() {
         let berlin = TriggerSource::schedule_in("Europe/Berlin", "0 3 * * *").unwrap();
         assert_eq!(berlin.as_str(), "CRON_TZ=Europe/Berlin 0 3 * * *");
         assert_eq!(berlin.since(), Release::TIME_ZONES);

@@ -52,15 +52,15 @@ impl fmt::Display for Yaml {
 /// # Errors
 /// A message with the line number, if the text is not YAML or not a mapping.
 pub fn read_mapping(text: &str) -> Result<Mapping, String> {
-    // A deserializer can be asked what a value is, which types it, or for its text, which
-    // needs to know that it is a single value. So the file is read twice.
+    // The file is read twice: first to learn which values are scalars, then to read those as strings. A single pass
+    // would convert them to their inferred types.
     let options = serde_saphyr::options! {
         // Short hashes such as 12e4567 are numbers, too large for any type.
         non_finite_float_policy: NonFiniteFloatPolicy::AsString,
     };
-    let kinds: Value = from_str_with_options(text, options).map_err(|e| in_words(&e))?;
+    let kinds: Value = from_str_with_options(text, options).map_err(|e| user_message(&e))?;
     let read = with_deserializer_from_str(text, |file| AsWritten(&kinds).deserialize(file));
-    match read.map_err(|e| in_words(&e))? {
+    match read.map_err(|e| user_message(&e))? {
         Yaml::Nothing => Ok(Mapping::new()),
         Yaml::Mapping(mapping) => Ok(mapping),
         other => Err(format!(
@@ -70,7 +70,7 @@ pub fn read_mapping(text: &str) -> Result<Mapping, String> {
 }
 
 /// The error message without the library's advice for programmers.
-fn in_words(error: &impl std::fmt::Display) -> String {
+fn user_message(error: &impl std::fmt::Display) -> String {
     let text = error.to_string();
     let text = text.strip_prefix("error: ").unwrap_or(&text);
     text.replace(", set DuplicateKeyPolicy in Options if acceptable", "")
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_is_there_twice_is_named_with_its_line() {
+    fn duplicate_key_error_names_the_key_and_line() {
         let error = read_mapping("name: f\npublic: true\npublic: true\n").unwrap_err();
         assert!(
             error.starts_with("line 3 column 1: duplicate mapping key: public\n"),
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn what_yaml_would_type_stays_text() {
+    fn scalars_are_not_converted_to_inferred_types() {
         for text in [
             "01234",
             "1.10",
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_mappings_names_and_references_are_read() {
+    fn lists_mappings_anchors_and_aliases_are_parsed() {
         let read = read_mapping(
             "base: &base {NO: 01, 1.10: [1.10, ~, {no: off}]}\nsame: *base\nmore:\n  <<: *base\n  NO: 02\n",
         )
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_without_names_is_empty_or_refused() {
+    fn empty_file_is_accepted_and_invalid_mappings_are_rejected() {
         for empty in ["", "\n\n", "# nothing\n", "---\n", "\u{feff}"] {
             assert_eq!(read_mapping(empty), Ok(Mapping::new()), "{empty:?}");
         }
@@ -237,7 +237,7 @@ mod tests {
     }
 
     proptest! {
-        /// Every word without quotes is text or nothing, and the text is the word.
+        /// An unquoted word is either null or kept verbatim.
         #[test]
         fn plain_words_are_never_changed(word in "[+.0-9a-zA-Z_][-+.0-9a-zA-Z_]{0,11}") {
             match value(&word) {
@@ -249,7 +249,7 @@ mod tests {
 
         /// Any file is accepted or rejected, without a panic.
         #[test]
-        fn any_text_is_read_or_refused(text in "[-a:#\\[\\]{}&*!|>'\"%@`,?<~ \n\t0]{0,40}") {
+        fn arbitrary_text_does_not_panic(text in "[-a:#\\[\\]{}&*!|>'\"%@`,?<~ \n\t0]{0,40}") {
             let _ = read_mapping(&text);
         }
     }

@@ -68,8 +68,8 @@ fn decode(request: &Request<'_>) -> Result<Vec<u8>, Error> {
 
 /// Returns the text, and whether invalid bytes were replaced.
 fn feed(decoder: &mut Decoder, bytes: &[u8], is_last: bool) -> (String, bool) {
-    let room = decoder.max_utf8_buffer_length(bytes.len());
-    let mut text = String::with_capacity(room.unwrap_or_default());
+    let capacity = decoder.max_utf8_buffer_length(bytes.len());
+    let mut text = String::with_capacity(capacity.unwrap_or_default());
     let (_, _, has_errors) = decoder.decode_to_string(bytes, &mut text, is_last);
     (text, has_errors)
 }

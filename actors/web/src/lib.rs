@@ -22,7 +22,7 @@ impl Session {
     /// The exception that the script gets.
     pub fn call(&mut self, operation: &str, request: &Request<'_>) -> Result<Vec<u8>, Error> {
         match operation.split_once('.') {
-            // One arm for each module: Some(("url", name)) => url::call(name, request),
+            // The prefix selects the module.
             Some(("url", name)) => url::call(name, request),
             Some(("encoding", name)) => encoding::call(name, request),
             Some(("compression", name)) => self.compression.call(name, request),

@@ -19,6 +19,7 @@ pub struct Month(pub u32);
 
 impl Month {
     /// The month that contains a time.
+    // RENAME of containing
     pub fn of(at: Timestamp) -> Self {
         let at = OffsetDateTime::from_unix_timestamp(at.secs().cast_signed());
         let date = at.map_or(Date::MAX, OffsetDateTime::date);
@@ -161,7 +162,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_month_has_the_hours_of_the_calendar() {
+    fn month_hours_follow_the_calendar() {
         for (text, days) in [("2026-12", 31), ("2027-02", 28), ("2028-02", 29)] {
             let hours = text.parse::<Month>().unwrap().hours();
             let start = Timestamp(hours.start * HOUR_MICROS).to_string();
@@ -171,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn other_text_is_not_a_month() {
+    fn malformed_months_are_rejected() {
         let bad = "2026,2026-13,2026-00,2026-1,2026-+1,26-12,1969-12,2026-12-01,12-2026,december,";
         for text in bad.split(',') {
             assert!(text.parse::<Month>().is_err(), "{text}");
@@ -187,7 +188,7 @@ mod tests {
         }
 
         #[test]
-        fn a_month_has_one_spelling(text in "[0-9+é]{3,5}-[0-9+-]{1,3}") {
+        fn only_canonical_months_parse(text in "[0-9+é]{3,5}-[0-9+-]{1,3}") {
             if let Ok(month) = text.parse::<Month>() {
                 assert_eq!(month.to_string(), text);
             }

@@ -268,17 +268,17 @@ impl KnownOptions {
 
     fn validate_names(&self) -> Result<(), ApiError> {
         // The characters of a token in HTTP (RFC 9110, section 5.6.2).
-        let of_token = |b: u8| b.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&b);
+        let is_token_byte = |b: u8| b.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&b);
         let is_name = |name: &String| {
             (1..=limits::SOCKET_PROTOCOL_MAX_BYTES).contains(&name.len())
-                && name.bytes().all(of_token)
+                && name.bytes().all(is_token_byte)
         };
-        let wrong = self.ws_protocols.iter().find(|name| !is_name(name));
-        if wrong.is_some() || self.ws_protocols.len() > limits::SOCKET_PROTOCOLS_MAX {
+        let invalid = self.ws_protocols.iter().find(|name| !is_name(name));
+        if invalid.is_some() || self.ws_protocols.len() > limits::SOCKET_PROTOCOLS_MAX {
             return Err(ApiError::validation(format!(
                 "ws_protocols must be up to {} names such as graphql-transport-ws, without spaces (got {:?})",
                 limits::SOCKET_PROTOCOLS_MAX,
-                wrong.map_or_else(|| self.ws_protocols.len().to_string(), String::clone)
+                invalid.map_or_else(|| self.ws_protocols.len().to_string(), String::clone)
             )));
         }
         if self.invocable_by.len() > limits::INVOCABLE_BY_MAX {

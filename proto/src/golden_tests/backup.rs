@@ -1,7 +1,7 @@
 //! Records of backups, which are read for years.
 
 use super::commands::{version_7, wrapped};
-use super::{holds, namespace};
+use super::{check_record, namespace};
 use crate::backup::{
     BACKUP_VERSION, FunctionRecord, Manifest, NamespaceBackup, NamespaceRecord, OwnRow, OwnRows,
     PieceId, StoredFile, VersionRecord,
@@ -84,9 +84,9 @@ fn golden_records_of_backups() {
             ],
         }],
     };
-    holds(&mut golden, "cluster-keys", BACKUP_VERSION, &wrapped("b1"));
-    holds(&mut golden, "namespace-record", BACKUP_VERSION, &record);
-    holds(&mut golden, "namespace", BACKUP_VERSION, &backup);
+    check_record(&mut golden, "cluster-keys", BACKUP_VERSION, &wrapped("b1"));
+    check_record(&mut golden, "namespace-record", BACKUP_VERSION, &record);
+    check_record(&mut golden, "namespace", BACKUP_VERSION, &backup);
     let with_platform = Manifest {
         platform_database: vec![PieceId([4; 32])],
         ..manifest.clone()
@@ -96,6 +96,6 @@ fn golden_records_of_backups() {
             Manifest::decode(bytes).unwrap().encode().unwrap()
         });
     }
-    holds(&mut golden, "files", BACKUP_VERSION, &files);
-    holds(&mut golden, "own-rows", BACKUP_VERSION, &rows);
+    check_record(&mut golden, "files", BACKUP_VERSION, &files);
+    check_record(&mut golden, "own-rows", BACKUP_VERSION, &rows);
 }

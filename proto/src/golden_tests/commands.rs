@@ -1,6 +1,6 @@
 //! Commands of the metadata, and their results.
 
-use super::{function, holds, namespace};
+use super::{check_record, function, namespace};
 use crate::audit::AuditRecord;
 use crate::command::{
     ApiKeyRecord, COMMAND_VERSION, MetaCommand, MetaEnvelope, MetaRefusal, MetaResponse,
@@ -402,7 +402,7 @@ fn golden_commands_of_the_metadata() {
             at: Timestamp(1_700_000_000_000_000),
             command,
         };
-        holds(&mut golden, sample, COMMAND_VERSION, &envelope);
+        check_record(&mut golden, sample, COMMAND_VERSION, &envelope);
     }
 }
 
@@ -450,7 +450,7 @@ fn golden_replies_of_the_metadata() {
     ];
     has_every_variant(replies.iter().map(|(_, it)| it));
     has_every_variant(replies.iter().filter_map(|(_, it)| match it {
-        MetaResponse::Refused(refusal) => Some(refusal),
+        MetaResponse::Refused(rejection) => Some(rejection),
         _ => None,
     }));
     has_every_variant(replies.iter().filter_map(|(_, it)| match it {
@@ -459,6 +459,6 @@ fn golden_replies_of_the_metadata() {
     }));
     for (sample, reply) in replies {
         // The version of a reply is the metadata machine's.
-        holds(&mut golden, sample, 1, &reply);
+        check_record(&mut golden, sample, 1, &reply);
     }
 }

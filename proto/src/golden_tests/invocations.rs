@@ -1,6 +1,6 @@
 //! Forwarded invocations, and records of the journal.
 
-use super::{client, cpu_load, function, holds, namespace};
+use super::{check_record, client, cpu_load, function, namespace};
 use crate::error::ErrorCode;
 use crate::forward::{ForwardResponse, ForwardedInvoke, NotStarted, WireError};
 use crate::golden::{Golden, has_every_variant};
@@ -34,37 +34,52 @@ fn golden_forwarded_invocations() {
     ];
     has_every_variant(invokes.iter().map(|(_, it, _)| it));
     has_every_variant(invokes.iter().map(|(_, _, it)| it));
-    let led = Lineage {
+    let by_event = Lineage {
         trigger_depth: 2,
         call_depth: 3,
         attempt: 4,
         ..Lineage::default()
     };
-    let led = ("by-event", Principal::System, Trigger::Pubsub, led);
-    let sent = Lineage {
+    let by_event = ("by-event", Principal::System, Trigger::Pubsub, by_event);
+    let by_client = Lineage {
         client: Some(client()),
         ..Lineage::default()
     };
-    let sent = ("by-client", Principal::Anonymous, Trigger::Websocket, sent);
+    let by_client = (
+        "by-client",
+        Principal::Anonymous,
+        Trigger::Websocket,
+        by_client,
+    );
     let mut fenced = (
         "by-ordered-event",
         Principal::System,
         Trigger::Function,
-        led.3,
+        by_event.3,
     );
     fenced.3.fence = Some(crate::invocation::Fence {
         row: 5,
         due: 6,
         epoch: 7,
     });
-    let asked = Lineage::default();
-    let asked = ("by-request", Principal::Anonymous, Trigger::Http, asked);
-    let traced = ("by-trace", Principal::Anonymous, Trigger::Http, asked.3);
+    let by_request = Lineage::default();
+    let by_request = (
+        "by-request",
+        Principal::Anonymous,
+        Trigger::Http,
+        by_request,
+    );
+    let traced = (
+        "by-trace",
+        Principal::Anonymous,
+        Trigger::Http,
+        by_request.3,
+    );
     let parent = TraceParent::parse("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01");
     let invokes = invokes.map(|(sample, by, trigger)| (sample, by, trigger, Lineage::default()));
     for (sample, principal, trigger, lineage) in invokes
         .into_iter()
-        .chain([led, sent, asked, traced, fenced])
+        .chain([by_event, by_client, by_request, traced, fenced])
     {
         let invoke = ForwardedInvoke {
             request_id: RequestId::from("r-1").with_parent(parent.filter(|_| sample == "by-trace")),
@@ -199,6 +214,6 @@ fn golden_records_of_the_journal() {
             wasm_logs: levels.map(line).into(),
             dropped_log_lines: 16,
         };
-        holds(&mut golden, sample, RECORD_VERSION, &value);
+        check_record(&mut golden, sample, RECORD_VERSION, &value);
     }
 }

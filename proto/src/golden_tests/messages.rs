@@ -2,7 +2,7 @@
 
 use serde_bytes::ByteBuf;
 
-use super::{client, function, holds, namespace};
+use super::{check_record, client, function, namespace};
 use crate::blob::{BLOB_VERSION, BlobChunk, BlobRequest, BlobResponse};
 use crate::client::{CLIENT_VERSION, ClientCommand, ClientRequest, ClientResponse};
 use crate::frame::{self, Head, Outcome};
@@ -33,10 +33,10 @@ fn golden_rate_limit_messages() {
         rule,
         full_in,
     };
-    holds(golden, "charge", RATE_LIMIT_VERSION, &charge);
+    check_record(golden, "charge", RATE_LIMIT_VERSION, &charge);
     let admitted = true;
     let charged = Charged { admitted, full_in };
-    holds(golden, "charged", RATE_LIMIT_VERSION, &charged);
+    check_record(golden, "charged", RATE_LIMIT_VERSION, &charged);
 }
 
 #[test]
@@ -50,7 +50,7 @@ fn golden_messages_between_nodes() {
     ];
     has_every_variant(requests.iter().map(|(_, it)| it));
     for (sample, request) in requests {
-        holds(golden, sample, BLOB_VERSION, &request);
+        check_record(golden, sample, BLOB_VERSION, &request);
     }
     let chunk = BlobChunk {
         total: 70_000,
@@ -65,10 +65,10 @@ fn golden_messages_between_nodes() {
     ];
     has_every_variant(replies.iter().map(|(_, it)| it));
     for (sample, reply) in replies {
-        holds(golden, sample, BLOB_VERSION, &reply);
+        check_record(golden, sample, BLOB_VERSION, &reply);
     }
     let topic = Topic::parse("room").unwrap();
-    let orders = [
+    let commands = [
         ("client-send", ClientCommand::Send(ByteBuf::from(b"hi"))),
         (
             "client-send-as",
@@ -96,23 +96,23 @@ fn golden_messages_between_nodes() {
             },
         ),
     ];
-    has_every_variant(orders.iter().map(|(_, it)| it));
-    for (sample, order) in orders {
-        let ask = ClientRequest {
+    has_every_variant(commands.iter().map(|(_, it)| it));
+    for (sample, order) in commands {
+        let request = ClientRequest {
             namespace: namespace(),
             client: client(),
             order,
         };
-        holds(golden, sample, CLIENT_VERSION, &ask);
+        check_record(golden, sample, CLIENT_VERSION, &request);
     }
-    let answers = [
+    let responses = [
         ("client-done", ClientResponse::Done),
         ("client-full", ClientResponse::Full),
         ("client-refused", ClientResponse::Refused("why".into())),
     ];
-    has_every_variant(answers.iter().map(|(_, it)| it));
-    for (sample, answer) in answers {
-        holds(golden, sample, CLIENT_VERSION, &answer);
+    has_every_variant(responses.iter().map(|(_, it)| it));
+    for (sample, response) in responses {
+        check_record(golden, sample, CLIENT_VERSION, &response);
     }
     let request = GatherRequest {
         namespace: namespace(),
@@ -121,33 +121,33 @@ fn golden_messages_between_nodes() {
         after: Some("a".into()),
         request_id: Some(RequestId::from("r-1")),
     };
-    holds(golden, "gather-request", GATHER_VERSION, &request);
+    check_record(golden, "gather-request", GATHER_VERSION, &request);
     let reply = GatherResponse {
         records: vec![ByteBuf::from(vec![1, 2, 3])],
         cut: true,
     };
-    holds(golden, "gather-reply", GATHER_VERSION, &reply);
+    check_record(golden, "gather-reply", GATHER_VERSION, &reply);
     journal(golden);
-    holds(
+    check_record(
         golden,
         "visible-request",
         GATHER_VERSION,
         &VisibleRequest { index: 300 },
     );
-    holds(
+    check_record(
         golden,
         "visible-reply",
         GATHER_VERSION,
         &VisibleResponse { applied: 301 },
     );
     let (module, function) = (cid, function());
-    holds(
+    check_record(
         golden,
         "prepare-request",
         GATHER_VERSION,
         &PrepareRequest { module },
     );
-    holds(
+    check_record(
         golden,
         "snapshot-request",
         SNAPSHOT_VERSION,
@@ -160,7 +160,7 @@ fn golden_messages_between_nodes() {
         latency_us: 70_000,
         closed: true,
     };
-    holds(golden, "load", LOAD_VERSION, &load);
+    check_record(golden, "load", LOAD_VERSION, &load);
     let with_cpu = load.encode(Some(super::cpu_load())).unwrap();
     golden.holds("load-with-cpu", &with_cpu, |bytes| {
         let (load, cpu) = LoadReport::decode(bytes).unwrap();
@@ -208,14 +208,14 @@ fn journal(golden: &mut Golden) {
     ];
     has_every_variant(requests.iter().map(|(_, it)| it));
     for (sample, request) in requests {
-        holds(golden, sample, JOURNAL_VERSION, &request);
+        check_record(golden, sample, JOURNAL_VERSION, &request);
     }
     let page = JournalPage {
         records: vec![ByteBuf::from(vec![1, 2, 3])],
         next: Some("a".into()),
         since: Some(Timestamp(5)),
     };
-    holds(golden, "journal-page", JOURNAL_VERSION, &page);
+    check_record(golden, "journal-page", JOURNAL_VERSION, &page);
     let calls = FunctionCalls {
         count: 1,
         failed: 2,
@@ -223,13 +223,13 @@ fn journal(golden: &mut Golden) {
         slowest_ms: 4,
     };
     let calls = vec![(function(), calls)];
-    holds(golden, "journal-calls-reply", JOURNAL_VERSION, &calls);
+    check_record(golden, "journal-calls-reply", JOURNAL_VERSION, &calls);
 }
 
 #[test]
 fn golden_frames() {
     let mut golden = Golden::open("frames");
-    let answer = |outcome| Head::Response { id: 7, outcome };
+    let response = |outcome| Head::Response { id: 7, outcome };
     let request = Head::Request {
         id: 7,
         service: 6,
@@ -237,9 +237,9 @@ fn golden_frames() {
     };
     let heads = [
         ("request", request),
-        ("done", answer(Outcome::Done)),
-        ("declined", answer(Outcome::Declined)),
-        ("busy", answer(Outcome::Busy)),
+        ("done", response(Outcome::Done)),
+        ("declined", response(Outcome::Declined)),
+        ("busy", response(Outcome::Busy)),
         ("cancel", Head::Cancel { id: 7 }),
     ];
     has_every_variant(heads.iter().map(|(_, it)| it));

@@ -5,7 +5,7 @@
 //! with all its label values, each starting at 0. The workspace's lints forbid creating one any other way.
 #![expect(
     clippy::disallowed_types,
-    reason = "this is the place that makes them whole"
+    reason = "this wrapper creates every series up front"
 )]
 
 use std::fmt::Debug;
@@ -24,7 +24,7 @@ pub struct Counters {
 }
 
 impl Counters {
-    /// Makes and registers a family of labels and their values.
+    /// Registers a counter family, with a series for every combination of label values.
     pub fn register(
         registry: &Registry,
         name: &str,
@@ -41,29 +41,29 @@ impl Counters {
             family,
             values: values.collect(),
         };
-        counters.make(&mut Vec::new());
+        counters.create_series(&mut Vec::new());
         Ok(counters)
     }
 
-    /// Makes the series of one value of the first label, whose values are [`LATER`].
+    /// Creates the series for one value of the first label, which was registered with [`LATER`].
     pub fn begin(&self, first: &str) {
-        self.make(&mut vec![first]);
+        self.create_series(&mut vec![first]);
     }
 
-    /// Every series that begins with these values.
-    fn make<'a>(&'a self, chosen: &mut Vec<&'a str>) {
+    /// Creates every series whose label values start with `chosen`.
+    fn create_series<'a>(&'a self, chosen: &mut Vec<&'a str>) {
         let Some(values) = self.values.get(chosen.len()) else {
             self.family.with_label_values(chosen);
             return;
         };
         for value in values {
             chosen.push(value);
-            self.make(chosen);
+            self.create_series(chosen);
             chosen.pop();
         }
     }
 
-    /// One counter, by the values of its labels in their order.
+    /// The counter with these label values, in registration order.
     pub fn with_label_values<V: AsRef<str> + Debug>(&self, values: &[V]) -> IntCounter {
         debug_assert!(
             values.iter().zip(&self.values).all(|(value, known)| {
@@ -112,7 +112,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "not among the values")]
-    fn a_value_that_was_forgotten_is_found_by_tests() {
+    fn unregistered_label_value_panics_in_debug_builds() {
         let labels: [(&str, &[&str]); 1] = [("result", &["ok"])];
         let counters = Counters::register(&Registry::new(), "n", "h", &labels).unwrap();
         counters.with_label_values(&["failed"]);

@@ -9,7 +9,7 @@ use serde::Deserialize;
 
 use crate::Error;
 
-/// The input and the output of one step.
+/// The size limits of one step's input and output.
 pub(super) const INPUT_MAX_BYTES: usize = 16 * 1024;
 pub(super) const OUTPUT_MAX_BYTES: usize = 64 * 1024;
 /// The limit of a gzip header, with its file name, comment and extra field.

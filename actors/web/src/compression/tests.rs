@@ -66,11 +66,11 @@ proptest! {
     fn any_chunking_round_trips_and_finds_the_end(
         format in 0..3usize,
         level in 0..=9u32,
-        piece in vec(any::<u8>(), 0..300),
+        block in vec(any::<u8>(), 0..300),
         times in prop_oneof![1..3usize, 300..600usize],
         chunk in prop_oneof![1..20usize, 10_000..40_000usize],
     ) {
-        let (data, format) = (piece.repeat(times), FORMATS[format]);
+        let (data, format) = (block.repeat(times), FORMATS[format]);
         let chunk = chunk.max(data.len() / 200);
         let (packed, _) = run(format, Some(level), &data, chunk).unwrap();
         let mut unpacked = Vec::new();
@@ -87,7 +87,7 @@ proptest! {
     }
 
     #[test]
-    fn a_changed_bit_never_changes_the_output_of_gzip(at in 0..30usize, bit in 0..8u8, chunk in 1..40usize) {
+    fn flipped_bit_in_gzip_is_detected_or_harmless(at in 0..30usize, bit in 0..8u8, chunk in 1..40usize) {
         let mut packed = named_gzip(3);
         let at = at % packed.len();
         packed[at] ^= 1u8 << bit;

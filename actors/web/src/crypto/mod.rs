@@ -42,7 +42,7 @@ pub(crate) fn call(name: &str, request: &Request<'_>) -> Result<Vec<u8>, Error> 
     }
 }
 
-/// Takes the same time wherever the bytes differ.
+/// Compares in constant time.
 fn is_equal(left: &[u8], right: &[u8]) -> bool {
     left.ct_eq(right).into()
 }
@@ -71,9 +71,11 @@ fn unknown_algorithm() -> Error {
 }
 
 /// Rejects a parameter that would take too much time or memory.
-fn check_limit(what: &str, given: u64, limit: u64) -> Result<(), Error> {
+fn check_limit(parameter: &str, given: u64, limit: u64) -> Result<(), Error> {
     match given <= limit {
         true => Ok(()),
-        false => Err(failed(format!("{what} is {given}, the limit is {limit}"))),
+        false => Err(failed(format!(
+            "{parameter} is {given}, the limit is {limit}"
+        ))),
     }
 }

@@ -123,8 +123,12 @@ impl PasswordHash {
 
 fn pbkdf2(hash: Hash, iterations: u64, length: u64) -> Result<Algorithm, Error> {
     let blocks = length.div_ceil(hash.bytes() as u64).max(1);
-    let what = "PBKDF2's iteration count times its blocks of output";
-    check_limit(what, iterations.saturating_mul(blocks), PBKDF2_MAX_ROUNDS)?;
+    let parameter = "PBKDF2's iteration count times its blocks of output";
+    check_limit(
+        parameter,
+        iterations.saturating_mul(blocks),
+        PBKDF2_MAX_ROUNDS,
+    )?;
     let rounds = u32::try_from(iterations).ok().and_then(NonZeroU32::new);
     let rounds = rounds.ok_or_else(|| failed("PBKDF2 needs at least one iteration"))?;
     Ok(Algorithm::Pbkdf2(hash, rounds))

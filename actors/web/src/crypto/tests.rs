@@ -1,4 +1,4 @@
-//! Known answers from the algorithms' specifications, and the limits.
+//! Test vectors from the algorithms' specifications, and tests of the limits.
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -35,7 +35,7 @@ fn password_hash(options: &Value, password: &[u8], salt: &[u8]) -> Result<Passwo
 }
 
 #[test]
-fn aes_gives_the_known_answers() {
+fn aes_matches_the_test_vectors() {
     let (zeros, nist_key) = ("00".repeat(16), "2b7e151628aed2a6abf7158809cf4f3c");
     let nist_text = "6bc1bee22e409f96e93d7e117393172a";
     let gcm = |bits: u32| json!({"name": "AES-GCM", "iv": base64(&zeros[..24]), "tagLength": bits});
@@ -103,7 +103,7 @@ fn the_counter_wraps_within_its_bits_and_never_repeats() {
 }
 
 #[test]
-fn derivations_give_the_known_answers() {
+fn hkdf_x25519_and_md5_match_the_test_vectors() {
     // RFC 5869 A.3, RFC 7748 6.1 and RFC 1321.
     let options = json!({"hash": "SHA-256", "salt": "", "info": "", "length": 16});
     let derived = run("hkdf", &options, &[0x0b; 22], &[]).unwrap();
@@ -123,14 +123,14 @@ fn derivations_give_the_known_answers() {
 }
 
 #[test]
-fn operations_refuse_random_signatures() {
+fn sign_operation_rejects_randomized_algorithms() {
     let key = super::generate_key("ES256").unwrap();
     assert!(super::sign("ES256", &key, b"data").is_ok());
     assert!(run("sign", &json!("ES256"), &key, b"data").is_err());
 }
 
 #[test]
-fn password_hashes_give_the_known_answers() {
+fn password_hashes_match_the_test_vectors() {
     let compute = |options: Value, password: &[u8], salt: &[u8]| {
         password_hash(&options, password, salt).unwrap().compute()
     };
@@ -151,7 +151,7 @@ fn password_hashes_give_the_known_answers() {
 }
 
 #[test]
-fn password_hashes_admit_recommendations_and_name_their_limits() {
+fn password_hash_limits_allow_owasp_parameters_and_appear_in_errors() {
     let pbkdf2 = |hash: &str, iterations: u64, length: u64| {
         let parameters = json!({"hash": hash, "iterations": iterations, "length": length});
         json!({"pbkdf2": parameters})

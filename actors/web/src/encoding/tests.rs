@@ -44,7 +44,7 @@ fn decode(
 
 /// Favours the bytes that change the state of some decoder.
 fn bytes() -> impl Strategy<Value = Vec<u8>> {
-    let piece = prop_oneof![
+    let fragment = prop_oneof![
         select(ESCAPES.to_vec()).prop_map(<[u8]>::to_vec),
         vec(
             select(b"\x1b$(B!09\x81\x8e\x8f\xa1\xd8\xdc\0".to_vec()),
@@ -52,14 +52,14 @@ fn bytes() -> impl Strategy<Value = Vec<u8>> {
         ),
         vec(any::<u8>(), 1..3),
     ];
-    vec(piece, 0..12).prop_map(|pieces| pieces.concat())
+    vec(fragment, 0..12).prop_map(|fragments| fragments.concat())
 }
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 400, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
     #[test]
-    fn each_chunk_has_the_text_and_errors_of_a_stateful_decoder(bytes in bytes(), size in 1..6usize) {
+    fn chunked_decoding_matches_a_stateful_decoder(bytes in bytes(), size in 1..6usize) {
         for label in LABELS {
             let mut decoder = Encoding::for_label(label.as_bytes()).unwrap().new_decoder_without_bom_handling();
             let mut carry = Vec::new();

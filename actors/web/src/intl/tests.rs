@@ -1,4 +1,5 @@
-//! Known answers, the cache's bound, and arbitrary input. `tests/guests/scripts/programs/intl.js` compares with Node.
+//! Tests of known outputs, the cache limit and arbitrary input. `tests/guests/scripts/programs/intl.js` compares with
+//! Node.
 
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngSeed};
@@ -65,7 +66,7 @@ proptest! {
     #![proptest_config(Config { rng_seed: RngSeed::Fixed(44), failure_persistence: None, ..Config::default() })]
 
     #[test]
-    fn no_input_panics(
+    fn arbitrary_input_does_not_panic(
         locale in "(en|ar|ja|th|und|[a-z]{2,3})(-[A-Z]{2})?(-u-(nu-arab|hc-h11|kn|co-phonebk))?",
         number in "-?[0-9]{0,25}(\\.[0-9]{0,25})?(e[-+]?[0-9]{1,6})?",
         pattern in "[GyMLdEcahHKmsSzOvB' .]{0,12}",

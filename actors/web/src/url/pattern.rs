@@ -55,7 +55,7 @@ pub(super) fn compile(request: &Request<'_>) -> Result<Vec<u8>, Error> {
         return Err(Error::type_error(message));
     }
     let options: Options = request.options()?;
-    let parsed = guarded(|| match options.is_special {
+    let parsed = catch_panic(|| match options.is_special {
         true => parse::<Source<true>>(options),
         false => parse::<Source<false>>(options),
     })?;
@@ -101,7 +101,7 @@ pub(super) fn canonical_input(request: &Request<'_>) -> Result<Vec<u8>, Error> {
         let message = format!("the components can have at most {INPUT_MAX_BYTES} bytes");
         return Err(Error::type_error(message));
     }
-    let input = guarded(|| {
+    let input = catch_panic(|| {
         let (input, _) = quirks::process_match_input(init, None).ok()??;
         quirks::parse_match_input(input)
     })?;
@@ -120,6 +120,6 @@ pub(super) fn canonical_input(request: &Request<'_>) -> Result<Vec<u8>, Error> {
 }
 
 /// The crate asserts invariants that depend on its input. No state outlives a call, so unwinding is safe.
-fn guarded<T>(work: impl FnOnce() -> T + UnwindSafe) -> Result<T, Error> {
+fn catch_panic<T>(work: impl FnOnce() -> T + UnwindSafe) -> Result<T, Error> {
     catch_unwind(work).map_err(|_| Error::type_error("the URL pattern cannot be processed"))
 }

@@ -25,12 +25,12 @@ fn pattern(input: Value, is_special: bool) -> Result<Value, Error> {
     )
 }
 
-fn one_of(pieces: &'static str) -> impl Strategy<Value = &'static str> {
-    select(pieces.split('|').collect::<Vec<_>>())
+fn one_of(fragments: &'static str) -> impl Strategy<Value = &'static str> {
+    select(fragments.split('|').collect::<Vec<_>>())
 }
 
-fn joined(pieces: &'static str) -> impl Strategy<Value = String> {
-    vec(one_of(pieces), 0..7).prop_map(|pieces| pieces.concat())
+fn joined(fragments: &'static str) -> impl Strategy<Value = String> {
+    vec(one_of(fragments), 0..7).prop_map(|fragments| fragments.concat())
 }
 
 const SYNTAX: &str =
@@ -48,7 +48,7 @@ proptest! {
     }
 
     #[test]
-    fn no_pattern_panics(
+    fn arbitrary_patterns_do_not_panic(
         start in one_of("http://|https://u:p@h:1/|file:|file://h/|x:|x:/|x://|x://h"),
         rest in joined(SYNTAX),
         name in one_of("protocol|username|password|hostname|port|pathname|search|hash"),
