@@ -4,9 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use orama_proto::metrics::Counters;
-use prometheus::{
-    Histogram, HistogramOpts, HistogramVec, IntCounter, IntGauge, IntGaugeVec, Opts, Registry,
-};
+use prometheus::{Histogram, HistogramVec, IntCounter, IntGauge, IntGaugeVec, Registry};
 
 use super::admission::AdmissionError;
 use super::link::CloseReason;
@@ -28,21 +26,60 @@ const OUTCOMES: [&str; 7] = [
     "too_large",
 ];
 
+const DIRECTION: (&str, &[&str]) = ("direction", &["out", "in"]);
+
 #[derive(Clone)]
 pub(super) struct Metrics(Arc<Handles>);
 
-struct Handles {
-    links: IntGauge,
-    reconnects: IntCounter,
-    dials: Counters,
-    admissions: Counters,
-    rejected: IntCounter,
-    closed_links: Counters,
-    /// Metrics of each lane.
-    lanes: [LaneMetrics; 4],
-    /// Counters of calls by service and outcome.
-    calls: Vec<Vec<IntCounter>>,
-    served: Vec<IntCounter>,
+orama_proto::metrics! {
+    struct Handles {
+        /// Connected peers.
+        links: IntGauge("orama_mesh_links"),
+        /// Reconnections to peers after a broken link.
+        reconnects: IntCounter("orama_mesh_reconnects_total"),
+        /// Outbound connection attempts, by result.
+        dials: Counters("orama_mesh_dials_total", &[("result", &["connected", "failed"])]),
+        /// Cluster secret handshakes, inbound and outbound, by result.
+        admissions: Counters(
+            "orama_mesh_admissions_total",
+            &[("result", &[&["admitted"], &AdmissionError::LABELS[..]].concat())],
+        ),
+        /// Inbound connections that failed at any stage.
+        rejected: IntCounter("orama_mesh_refused_connections_total"),
+        /// Closed peer connections, by reason.
+        closed_links: Counters("orama_mesh_links_ended_total", &[("reason", &CloseReason::REASONS)]),
+        /// Bytes of mesh frames, by lane and direction.
+        _bytes: Counters("orama_mesh_bytes_total", &[("lane", &Lane::ALL.map(Lane::as_str)), DIRECTION]),
+        /// Mesh frames, by lane and direction.
+        _frames: Counters("orama_mesh_frames_total", &[("lane", &Lane::ALL.map(Lane::as_str)), DIRECTION]),
+        /// Frames queued for sending.
+        _queued: IntGaugeVec("orama_mesh_queued_frames", &["lane"]),
+        /// Inbound RPCs in flight.
+        _handling: IntGaugeVec("orama_mesh_handling", &["lane"]),
+        /// Latency of RPCs to peers, including the time in the peer's handler.
+        _round_trips: HistogramVec("orama_mesh_round_trip_seconds", &ROUND_TRIPS, &["lane"]),
+        /// RPCs sent to peers, by service and outcome.
+        _calls: Counters(
+            "orama_mesh_calls_total",
+            &[("service", &Service::ALL.map(Service::as_str)), ("outcome", &OUTCOMES)],
+        ),
+        /// Inbound RPCs accepted, by service.
+        _served: Counters("orama_mesh_served_total", &[("service", &Service::ALL.map(Service::as_str))]),
+        lanes: [LaneMetrics; 4] = Lane::ALL.map(Lane::as_str).map(|lane| LaneMetrics {
+            bytes_out: _bytes.with_label_values(&[lane, "out"]),
+            bytes_in: _bytes.with_label_values(&[lane, "in"]),
+            frames_out: _frames.with_label_values(&[lane, "out"]),
+            frames_in: _frames.with_label_values(&[lane, "in"]),
+            queued: _queued.with_label_values(&[lane]),
+            handling: _handling.with_label_values(&[lane]),
+            round_trip: _round_trips.with_label_values(&[lane]),
+        }),
+        /// Counters of calls by service and outcome.
+        calls: [[IntCounter; OUTCOMES.len()]; Service::ALL.len()] =
+            Service::ALL.map(|service| OUTCOMES.map(|outcome| _calls.with_label_values(&[service.as_str(), outcome]))),
+        served: [IntCounter; Service::ALL.len()] =
+            Service::ALL.map(|service| _served.with_label_values(&[service.as_str()])),
+    }
 }
 
 /// Metrics of one lane, summed over all peers.
@@ -59,109 +96,7 @@ pub(super) struct LaneMetrics {
 
 impl Metrics {
     pub(super) fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
-        let counter = |name: &str, help: &str, labels: &[(&str, &[&str])]| {
-            Counters::register(registry, name, help, labels)
-        };
-        let gauge = |name: &str, help: &str| {
-            let family = IntGaugeVec::new(Opts::new(name, help), &["lane"])?;
-            registry.register(Box::new(family.clone()))?;
-            Ok::<_, prometheus::Error>(family)
-        };
-        let links = IntGauge::new("orama_mesh_links", "Connected peers.")?;
-        registry.register(Box::new(links.clone()))?;
-        let rejected = IntCounter::new(
-            "orama_mesh_refused_connections_total",
-            "Inbound connections that failed at any stage.",
-        )?;
-        registry.register(Box::new(rejected.clone()))?;
-        let reconnects = IntCounter::new(
-            "orama_mesh_reconnects_total",
-            "Reconnections to peers after a broken link.",
-        )?;
-        registry.register(Box::new(reconnects.clone()))?;
-        let by_lane = Lane::ALL.map(Lane::as_str);
-        let by_lane = [("lane", &by_lane[..]), ("direction", &["out", "in"])];
-        let by_service: Vec<&str> = Service::ALL.iter().map(|s| s.as_str()).collect();
-        let bytes = counter(
-            "orama_mesh_bytes_total",
-            "Bytes of mesh frames, by lane and direction.",
-            &by_lane,
-        )?;
-        let frames = counter(
-            "orama_mesh_frames_total",
-            "Mesh frames, by lane and direction.",
-            &by_lane,
-        )?;
-        let queued = gauge("orama_mesh_queued_frames", "Frames queued for sending.")?;
-        let handling = gauge("orama_mesh_handling", "Inbound RPCs in flight.")?;
-        let round_trips = HistogramVec::new(
-            HistogramOpts::new(
-                "orama_mesh_round_trip_seconds",
-                "Latency of RPCs to peers, including the time in the peer's handler.",
-            )
-            .buckets(ROUND_TRIPS.to_vec()),
-            &["lane"],
-        )?;
-        registry.register(Box::new(round_trips.clone()))?;
-        let calls = counter(
-            "orama_mesh_calls_total",
-            "RPCs sent to peers, by service and outcome.",
-            &[("service", &by_service), ("outcome", &OUTCOMES)],
-        )?;
-        let served = counter(
-            "orama_mesh_served_total",
-            "Inbound RPCs accepted, by service.",
-            &[("service", &by_service)],
-        )?;
-        let lanes = Lane::ALL.map(|lane| {
-            let name = lane.as_str();
-            LaneMetrics {
-                bytes_out: bytes.with_label_values(&[name, "out"]),
-                bytes_in: bytes.with_label_values(&[name, "in"]),
-                frames_out: frames.with_label_values(&[name, "out"]),
-                frames_in: frames.with_label_values(&[name, "in"]),
-                queued: queued.with_label_values(&[name]),
-                handling: handling.with_label_values(&[name]),
-                round_trip: round_trips.with_label_values(&[name]),
-            }
-        });
-        Ok(Self(Arc::new(Handles {
-            links,
-            reconnects,
-            dials: counter(
-                "orama_mesh_dials_total",
-                "Outbound connection attempts, by result.",
-                &[("result", &["connected", "failed"])],
-            )?,
-            admissions: counter(
-                "orama_mesh_admissions_total",
-                "Cluster secret handshakes, inbound and outbound, by result.",
-                &[(
-                    "result",
-                    &[&["admitted"], &AdmissionError::LABELS[..]].concat(),
-                )],
-            )?,
-            rejected,
-            closed_links: counter(
-                "orama_mesh_links_ended_total",
-                "Closed peer connections, by reason.",
-                &[("reason", &CloseReason::REASONS)],
-            )?,
-            lanes,
-            calls: Service::ALL
-                .iter()
-                .map(|service| {
-                    OUTCOMES
-                        .iter()
-                        .map(|outcome| calls.with_label_values(&[service.as_str(), outcome]))
-                        .collect()
-                })
-                .collect(),
-            served: Service::ALL
-                .iter()
-                .map(|service| served.with_label_values(&[service.as_str()]))
-                .collect(),
-        })))
+        Ok(Self(Arc::new(Handles::register(registry)?)))
     }
 
     pub(super) fn lane(&self, lane: Lane) -> &LaneMetrics {

@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
-use super::group::{Group, ProposeFault};
+use super::fault::ProposeFault;
+use super::group::Group;
 
 /// How long a command may wait for admission. It never waits for more than half of its remaining time.
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(4);

@@ -7,8 +7,8 @@ use std::time::Duration;
 use openraft::ServerState;
 use tokio::sync::watch;
 
-use super::fault::StorageFault;
-use super::group::{Group, Inner, OpenFault};
+use super::fault::{OpenFault, StorageFault};
+use super::group::{Group, Inner};
 
 /// Stands for election as soon as the node may vote.
 async fn campaign_later(group: Weak<Inner>, mut votes: watch::Receiver<bool>) {

@@ -1,8 +1,9 @@
-//! Storage errors of a Raft group.
+//! The errors of a Raft group: storage, startup, proposals and reads.
 
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use orama_proto::{GroupId, NodeId};
 
@@ -99,6 +100,72 @@ impl StorageFault {
             source,
         }
     }
+}
+
+/// A group cannot be opened.
+#[derive(Debug, thiserror::Error)]
+pub enum OpenFault {
+    #[error(transparent)]
+    Storage(#[from] StorageFault),
+    #[error("no leader after {0:?}")]
+    NotReady(Duration),
+}
+
+/// A proposal failed, or its outcome is unknown.
+#[derive(Debug, thiserror::Error)]
+pub enum ProposeFault {
+    #[error("there is no leader")]
+    NoLeader,
+    #[error("the disk is full")]
+    Full,
+    #[error("the group has stopped: {0}")]
+    Stopped(String),
+    /// The proposal was submitted, but no response arrived in time. It may still be committed.
+    #[error("the outcome is unknown: {0}")]
+    Unknown(String),
+    #[error("{0} bytes exceed the size limit of a log entry")]
+    TooLarge(usize),
+    /// The leader's disk machine rejected the command. Nothing was appended.
+    #[error("the leader rejected the change: {0}")]
+    // RENAME Refused Rejected
+    Refused(String),
+    /// The leader did not admit the command in time, and nothing was appended. Contains the retry delay.
+    #[error("the leader is throttling writes")]
+    Busy(Duration),
+}
+
+impl ProposeFault {
+    /// Every [`label`](Self::label).
+    pub(super) const LABELS: [&str; 7] = [
+        "no_leader",
+        "full",
+        "stopped",
+        "unknown",
+        "too_large",
+        "refused",
+        "busy",
+    ];
+
+    pub(super) fn label(&self) -> &'static str {
+        match self {
+            Self::NoLeader => "no_leader",
+            Self::Full => "full",
+            Self::Stopped(_) => "stopped",
+            Self::Unknown(_) => "unknown",
+            Self::TooLarge(_) => "too_large",
+            Self::Refused(_) => "refused",
+            Self::Busy(_) => "busy",
+        }
+    }
+}
+
+/// A read index was not obtained, or not reached here in time.
+#[derive(Debug, thiserror::Error)]
+pub enum ReadFault {
+    #[error("no leader could be reached in time")]
+    NoLeader,
+    #[error("the group has stopped: {0}")]
+    Stopped(String),
 }
 
 /// Why a running group stopped. Only the first reason is recorded.

@@ -69,7 +69,7 @@ impl Group {
         let is_sole_voter = now.membership_config.voter_ids().eq([me]);
         let acked_at = now.last_quorum_acked.as_ref();
         let is_valid = is_sole_voter || acked_at.is_some_and(|at| at.elapsed() < LEASE);
-        let transferred = self.inner.transferred.load(Ordering::Acquire) == term;
+        let transferred = self.inner.transfer_term.load(Ordering::Acquire) == term;
         (is_valid && !transferred).then_some(term)
     }
 

@@ -199,7 +199,7 @@ fn golden_messages_to_the_leader() {
         ("stopped", GroupResponse::Stopped("why".into())),
         ("too-large", GroupResponse::TooLarge(70_000)),
         ("unknown", GroupResponse::Unknown("why".into())),
-        ("refused", GroupResponse::Refused("why".into())),
+        ("refused", GroupResponse::Rejected("why".into())),
         ("busy", GroupResponse::Busy(70_000)),
     ];
     has_every_variant(responses.iter().map(|(_, it)| it));

@@ -11,8 +11,8 @@ use tokio::sync::{Semaphore, watch};
 
 use super::apply_pool::ApplyPool;
 use super::disk_machine::Backend;
-use super::fault::StorageFault;
-use super::group::{Group, GroupOptions, OpenFault, Shared, close};
+use super::fault::{OpenFault, StorageFault};
+use super::group::{Group, GroupOptions, Shared, close};
 use super::link::Links;
 use super::metrics::Metrics;
 use super::propose::IN_FLIGHT_BYTES_MAX;

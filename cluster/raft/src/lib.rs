@@ -47,6 +47,7 @@ mod resume;
 mod send;
 mod serve;
 mod snapshot;
+mod start;
 #[cfg(test)]
 mod suite;
 #[doc(hidden)]
@@ -63,10 +64,8 @@ pub use disk_machine::{
     Backend, CommandLog, CommittedEntry, DiskMachine, Manifest, QueueKey, Resumed, Route,
 };
 pub use divergence::LogDivergence;
-pub use fault::StorageFault;
-pub use group::{
-    ENTRY_MAX_BYTES, Group, GroupOptions, GroupView, OpenFault, ProposeFault, ReadFault,
-};
+pub use fault::{OpenFault, ProposeFault, ReadFault, StorageFault};
+pub use group::{ENTRY_MAX_BYTES, Group, GroupOptions, GroupView};
 pub use group_export::ExportedGroups;
 pub use groups::{Begin, Groups};
 #[doc(hidden)]

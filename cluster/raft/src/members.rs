@@ -12,7 +12,8 @@ use openraft::raft::ClientWriteResponse;
 use orama_proto::NodeId;
 use tokio::sync::watch;
 
-use super::group::{Group, GroupView, ProposeFault};
+use super::fault::ProposeFault;
+use super::group::{Group, GroupView};
 use super::types::Types;
 
 /// How long a change of members may take to be committed (two entries at most).

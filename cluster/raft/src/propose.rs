@@ -11,7 +11,8 @@ use orama_proto::NodeId;
 use serde_bytes::ByteBuf;
 
 use super::admission::{InFlight, NotAdmitted};
-use super::group::{Committed, ENTRY_MAX_BYTES, Group, ProposeFault};
+use super::fault::ProposeFault;
+use super::group::{Committed, ENTRY_MAX_BYTES, Group};
 use super::types::Command;
 use super::wire::{self, GroupRequest, GroupResponse};
 use orama_mesh::{CallError, Lane, Service};
@@ -222,7 +223,7 @@ impl Group {
             // A stopped leader has appended nothing, and the other voters will elect a new leader.
             Ok(GroupResponse::NotLeader | GroupResponse::Stopped(_)) => Attempt::NotLeader(None),
             Ok(GroupResponse::Full) => Attempt::Done(Err(ProposeFault::Full)),
-            Ok(GroupResponse::Refused(why)) => Attempt::Done(Err(ProposeFault::Refused(why))),
+            Ok(GroupResponse::Rejected(why)) => Attempt::Done(Err(ProposeFault::Refused(why))),
             Ok(GroupResponse::Busy(millis)) => {
                 let retry_after = Duration::from_millis(millis);
                 Attempt::Done(Err(ProposeFault::Busy(retry_after)))
@@ -295,7 +296,7 @@ impl Group {
                 ProposeFault::Stopped(why) => GroupResponse::Unknown(why),
                 ProposeFault::Unknown(why) => GroupResponse::Unknown(why),
                 ProposeFault::TooLarge(bytes) => GroupResponse::TooLarge(bytes as u64),
-                ProposeFault::Refused(why) => GroupResponse::Refused(why),
+                ProposeFault::Refused(why) => GroupResponse::Rejected(why),
             },
         }
     }

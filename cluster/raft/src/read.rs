@@ -24,7 +24,8 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::disk_machine::QueueKey;
-use super::group::{Group, ReadFault};
+use super::fault::ReadFault;
+use super::group::Group;
 use super::timing::LEASE;
 use super::types::{RaftMembers, Types, VoteRecord};
 use super::wire::{GroupRequest, GroupResponse};

@@ -9,12 +9,13 @@ use orama_proto::{GroupId, NodeId};
 use tempfile::TempDir;
 
 use super::disk_machine::Backend;
-use super::group::{GroupOptions, begin};
+use super::group::GroupOptions;
 use super::groups::{Begin, Groups};
 use super::log::{GroupLog, RaftLog};
 use super::machine::{Applied, GroupMachine, Machine, Published};
 use super::metrics::Metrics;
 use super::recover::{Paths, Storage, recover};
+use super::start::initialize_log;
 use super::types::Types;
 
 /// The suite never applies a command.
@@ -78,7 +79,7 @@ async fn group_starts_after_a_crash_before_its_first_election() {
     };
     let metrics = || Metrics::register(&prometheus::Registry::new()).unwrap();
     let log = RaftLog::open(&paths.log, &metrics()).unwrap();
-    begin(log.group(GroupId(3)).unwrap(), NodeId(7))
+    initialize_log(log.group(GroupId(3)).unwrap(), NodeId(7))
         .await
         .unwrap();
     log.close().await.unwrap();

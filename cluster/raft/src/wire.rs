@@ -151,8 +151,7 @@ pub(super) enum GroupResponse {
     /// The command may have been committed.
     Unknown(String),
     /// The leader rejected the command. Nothing was appended.
-    // RENAME Refused Rejected
-    Refused(String),
+    Rejected(String),
     /// The command was throttled and not appended. Contains the retry delay in milliseconds. Older releases treat this
     /// response as an unknown outcome.
     Busy(u64),

@@ -23,7 +23,8 @@ use tempfile::TempDir;
 
 use self::fake_network::{FakeNetwork, Fate};
 use super::disk_machine::Backend;
-use super::group::{Committed, Group, GroupOptions, ProposeFault};
+use super::fault::ProposeFault;
+use super::group::{Committed, Group, GroupOptions};
 use super::groups::{Begin, Groups};
 use super::link::Link;
 use super::machine::{Applied, Machine};
