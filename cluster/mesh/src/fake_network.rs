@@ -26,7 +26,7 @@ pub struct Packet {
 /// The injected outcome of a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[allow(dead_code, reason = "each crate's tests meet some of them")]
-// RENAME Fate Delivery
+// RENAME Fate CallOutcome
 pub enum Fate {
     /// The call succeeds.
     Arrives,

@@ -50,6 +50,7 @@ use redial::Redialler;
 use shared::Shared;
 use transport::{Command, Driver};
 
+// SHIM: delete both constants together with `Mesh::find`.
 /// The error message of [`Mesh::find`] for this node's own address.
 pub const ITSELF: &str = "the address points at this node itself";
 /// The error message of [`Mesh::find`] for a node of another cluster.
@@ -59,7 +60,8 @@ pub use key::NodeKey;
 pub use link_health::{LinkState, LinkStates};
 pub use secrets::ClusterSecrets;
 pub use types::{
-    BoxFuture, CallError, Declined, Handler, Incoming, Lane, MeshError, MeshOptions, Peer, Service,
+    BoxFuture, CallError, Declined, DialError, Handler, Incoming, Lane, MeshError, MeshOptions,
+    Peer, Service,
 };
 
 /// The capacity of the swarm task's command queue.
@@ -177,15 +179,21 @@ impl Mesh {
     ///
     /// # Errors
     /// The connection was refused or failed, the secret is wrong, or the address is this node's own.
-    pub async fn find(&self, address: SocketAddr, deadline: Instant) -> Result<Peer, String> {
+    pub async fn dial(&self, address: SocketAddr, deadline: Instant) -> Result<Peer, DialError> {
         let found = redial::find(&self.shared, addresses::from_socket_addr(address));
         let node = timeout_at(deadline.into(), found)
             .await
-            .map_err(|_| format!("{address} did not respond in time"))??;
+            .map_err(|_| DialError::Failed(format!("{address} did not respond in time")))??;
         self.shared
             .links
             .peer(node)
-            .ok_or_else(|| format!("the link to {address} broke"))
+            .ok_or_else(|| DialError::Failed(format!("the link to {address} broke")))
+    }
+    // SHIM: in membership/seed_search.rs, call `dial` and compare with `DialError::OwnAddress` and `OtherCluster`.
+    pub async fn find(&self, address: SocketAddr, deadline: Instant) -> Result<Peer, String> {
+        self.dial(address, deadline)
+            .await
+            .map_err(|e| e.to_string())
     }
     /// The directly connected peers, ordered by id.
     pub fn peers(&self) -> Vec<Peer> {

@@ -18,7 +18,7 @@ use super::hello::Hello;
 use super::lane::{Client, Failure, Server};
 use super::metrics::Metrics;
 use super::shared::Shared;
-use super::{CallError, Lane, Peer, Service};
+use super::{CallError, DialError, Lane, Peer, Service};
 
 /// Why a link ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,6 +32,7 @@ pub(super) struct CloseReason {
 }
 
 impl CloseReason {
+    const OTHER_CLUSTER: &str = "foreign";
     /// All reason labels, including the labels of [`FrameError`](super::frame::FrameError).
     pub(super) const REASONS: [&str; 17] = [
         "broken",
@@ -46,7 +47,7 @@ impl CloseReason {
         "not_introduced",
         "hello",
         "refused",
-        "foreign",
+        Self::OTHER_CLUSTER,
         "greeting_malformed",
         "frame_too_long",
         "frame_malformed",
@@ -83,6 +84,9 @@ impl CloseReason {
     pub(super) fn stopping() -> Self {
         Self::intentional("stopping", "the peer is shutting down")
     }
+    pub(super) fn other_cluster() -> Self {
+        Self::failure(Self::OTHER_CLUSTER, DialError::OtherCluster.to_string())
+    }
     pub(super) fn silent() -> Self {
         Self::failure("silent", "the peer does not respond")
     }
@@ -94,6 +98,15 @@ impl CloseReason {
     }
     pub(super) fn shutdown() -> Self {
         Self::intentional("shutdown", "this node is shutting down")
+    }
+}
+
+impl From<CloseReason> for DialError {
+    fn from(close: CloseReason) -> Self {
+        match close.reason {
+            CloseReason::OTHER_CLUSTER => Self::OtherCluster,
+            _ => Self::Failed(close.text),
+        }
     }
 }
 

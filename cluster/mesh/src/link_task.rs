@@ -326,7 +326,7 @@ fn reject_other_cluster(
             "a node of another cluster has the same secret; its link is closed"
         );
     }
-    close_soon(link, CloseReason::failure("foreign", crate::FOREIGN));
+    close_soon(link, CloseReason::other_cluster());
     true
 }
 

@@ -13,9 +13,9 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, sleep_until};
 
-use super::addresses;
 use super::shared::Shared;
 use super::transport::{Command, Dialled};
+use super::{DialError, addresses};
 
 /// The initial and maximum backoff.
 const REDIAL_DELAY_MIN: Duration = Duration::from_millis(100);
@@ -275,13 +275,14 @@ pub(super) async fn dial(
 }
 
 /// Connects to an address, and returns the peer's id after the handshake.
-pub(super) async fn find(shared: &Shared, address: Multiaddr) -> Result<NodeId, String> {
-    match dial(shared, address, None).await? {
+pub(super) async fn find(shared: &Shared, address: Multiaddr) -> Result<NodeId, DialError> {
+    let dialled = dial(shared, address, None).await;
+    match dialled.map_err(DialError::Failed)? {
         Dialled::Link(link) => {
-            link.established().await.map_err(|end| end.text)?;
+            link.established().await?;
             Ok(link.node)
         }
         Dialled::Linked(node) => Ok(node),
-        Dialled::Itself => Err(super::ITSELF.into()),
+        Dialled::Itself => Err(DialError::OwnAddress),
     }
 }

@@ -248,6 +248,18 @@ pub struct Peer {
     pub cluster: Option<ClusterId>,
 }
 
+/// Why [`Mesh::dial`](crate::Mesh::dial) found no peer at an address.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum DialError {
+    #[error("the address points at this node itself")]
+    OwnAddress,
+    #[error("the peer belongs to another cluster")]
+    OtherCluster,
+    /// The connection, admission or handshake failed or timed out.
+    #[error("{0}")]
+    Failed(String),
+}
+
 /// Why the mesh cannot start.
 #[derive(Debug, thiserror::Error)]
 pub enum MeshError {

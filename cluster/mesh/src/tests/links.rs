@@ -7,7 +7,18 @@ const OLD: &str = "the secret of yesterday";
 const NEW: &str = "the secret of tomorrow";
 
 async fn find(from: &Node, to: &Node) -> Result<Peer, String> {
-    from.mesh.find(to.socket(), test_deadline()).await
+    let peer = from.mesh.dial(to.socket(), test_deadline()).await;
+    peer.map_err(|error| error.to_string())
+}
+
+#[test]
+fn close_reasons_convert_to_dial_errors() {
+    assert_eq!(
+        DialError::from(CloseReason::other_cluster()),
+        DialError::OtherCluster
+    );
+    let error = DialError::from(CloseReason::broken("reset".into()));
+    assert_eq!(error, DialError::Failed("reset".into()));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -50,8 +61,8 @@ async fn wrong_secret_fails_admission_on_both_sides() {
 #[tokio::test(flavor = "multi_thread")]
 async fn node_does_not_connect_to_its_own_identity() {
     let a = start().await;
-    let error = a.mesh.find(a.socket(), test_deadline()).await.unwrap_err();
-    assert!(error.contains("this node itself"), "{error}");
+    let error = a.mesh.dial(a.socket(), test_deadline()).await.unwrap_err();
+    assert_eq!(error, DialError::OwnAddress);
     // A copy of the data directory elsewhere is no peer either.
     let copy = start_as(a.key.clone(), SECRET, "/ip4/127.0.0.1/tcp/0").await;
     let error = find(&a, &copy).await.unwrap_err();
@@ -60,22 +71,22 @@ async fn node_does_not_connect_to_its_own_identity() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn find_reports_closed_ports_and_timeouts() {
+async fn dial_reports_closed_ports_and_timeouts() {
     let a = start().await;
     let b = start().await;
     let socket = b.socket();
     b.mesh.shutdown().await;
-    let error = a.mesh.find(socket, test_deadline()).await.unwrap_err();
-    assert!(error.contains("refused"), "{error}");
+    let error = a.mesh.dial(socket, test_deadline()).await.unwrap_err();
+    assert!(error.to_string().contains("refused"), "{error}");
     // A listener that accepts connections but never responds.
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let deadline = Instant::now() + Duration::from_millis(300);
     let error = a
         .mesh
-        .find(silent.local_addr().unwrap(), deadline)
+        .dial(silent.local_addr().unwrap(), deadline)
         .await
         .unwrap_err();
-    assert!(error.contains("in time"), "{error}");
+    assert!(error.to_string().contains("in time"), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
