@@ -2,20 +2,19 @@
 //!
 //! ```text
 //! LOCK         held exclusively while a process uses the directory; holds its pid
-//! node-key     the node's key on the mesh, and so who it is: drawn once, never changed
-//! FORMAT       number of the layout; written last, so it vouches for node-key
-//! starts       counts the starts of the node and of the others (`crate::membership`)
-//! erased-raft  the deletions that are erased from log and snapshots (`crate::membership`)
-//! worker       the directory is a worker's: it has no data, and is begun anew at each start
-//! left         the node has left its cluster for good, and others have what it held
-//! erased       the deletions of namespaces that are erased here (`crate::membership`)
-//! recovered    the node was recovered from quorum loss (`crate::recovery`)
+//! node-key     the node's key and identity on the mesh; generated once, never changed
+//! FORMAT       the layout's version; written last, so it proves that node-key is complete
+//! starts       the start counters of this node and its peers (see `membership`)
+//! erased-raft  the deletions that are erased from log and snapshots (see `membership`)
+//! worker       marks a worker's directory, which has no data and is reset at each start
+//! left         the node has left its cluster permanently, and other nodes have its data
+//! erased       the deletions of namespaces that are erased here (see `membership`)
+//! recovered    the node was recovered from quorum loss (see `recovery`)
 //! raft/ state/ snapshots/ databases/ blobs/ files/ compiled/ journal.redb    see the methods
 //! ```
 //!
-//! A directory without `FORMAT` is one whose creation was interrupted, or a
-//! new one. One with `FORMAT` and without a readable identity is refused: a
-//! node that came back under a new identity would vote twice.
+//! A directory without `FORMAT` is new, or its creation was interrupted. A directory with `FORMAT` but without a
+//! readable key is rejected, because a node that returned under a new identity would vote twice.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind, Read, Write};
@@ -30,13 +29,13 @@ use orama_raft::Paths;
 use xxhash_rust::xxh3::xxh3_64;
 use zeroize::Zeroizing;
 
-/// The layout this program reads and writes.
+/// The version of the layout that this binary reads and writes.
 const FORMAT: u32 = 3;
-/// Longest of the small files that is read: they hold one short line.
+/// The read limit for the small files, which hold one short line each.
 const SMALL_FILE_MAX: u64 = 256;
 /// The file with the node's key.
 const KEY_FILE: &str = "node-key";
-/// The file that says that the node has left its cluster.
+/// The file that marks a node that has left its cluster.
 const LEFT_FILE: &str = "left";
 /// The file that marks the directory of a worker.
 const WORKER_FILE: &str = "worker";
@@ -48,32 +47,32 @@ pub enum DataDirError {
     #[error("the data directory {path} is in use by another node process{}", pid.map(|p| format!(" (pid {p})")).unwrap_or_default())]
     InUse {
         path: PathBuf,
-        /// The holder, when it could be read.
+        /// The process that holds the lock, if known.
         pid: Option<u32>,
     },
-    /// Written by a version of this program that is not known here.
+    /// The directory has a format that this binary does not support.
     #[error("the data directory {path} has format {found}, this binary reads format {known}{}", if *older { "; that format was never released: start with an empty data directory and deploy again, or \
         use the binary that wrote it" } else { "" })]
     Format {
         path: PathBuf,
         found: String,
         known: u32,
-        /// It is one of the layouts before the first release, which nothing migrates.
+        /// Whether the format predates the first release. Such formats are not migrated.
         older: bool,
     },
-    /// Nobody has ever run a node on it.
+    /// No node has ever used the directory.
     #[error("{path} is not a node's data directory: it has no FORMAT file")]
     NoNode { path: PathBuf },
     /// A recovery was interrupted, or failed.
     #[error(
         "the recovery of the data directory {path} did not finish: run `orama node recover --yes` on it again"
     )]
-    HalfRecovered { path: PathBuf },
+    RecoveryUnfinished { path: PathBuf },
     /// A recovery gave its contents to another node.
     #[error(
         "a recovery moved the data in {path} to another node: start this node with an empty directory"
     )]
-    GivenAway { path: PathBuf },
+    Transferred { path: PathBuf },
     /// A worker was started on the directory of a node with data, or the other way round.
     #[error("the data directory {path} belongs to a {}: choose another directory", if *worker { "worker, which holds no data" } else { "node with data, which a worker would delete" })]
     OtherKind { path: PathBuf, worker: bool },
@@ -99,30 +98,32 @@ pub struct DataDir {
     path: PathBuf,
     key: NodeKey,
     node_id: NodeId,
-    /// Its lock goes when the file is closed, by the kernel even after a kill.
+    /// Closing the file releases the lock. The kernel does that even after a kill.
     _lock: File,
 }
 
 impl DataDir {
     /// Opens or creates the directory (mode 0700) and takes its lock.
     pub fn open(path: &Path) -> Result<Self, DataDirError> {
-        let dir = Self::enter(path, false)?;
+        let dir = Self::lock_and_open(path, false)?;
         mark::check(path)?;
         Ok(dir)
     }
 
-    /// The same for a worker, which begins anew at each start: it gets a new identity, and only modules stay.
+    /// Opens a worker's directory, which is reset at each start: the worker gets a new identity, and keeps only its
+    /// modules.
     pub fn open_for_worker(path: &Path) -> Result<Self, DataDirError> {
-        Self::enter(path, true)
+        Self::lock_and_open(path, true)
     }
 
-    /// Notes that the node has left its cluster, and that others have what the directory holds.
+    /// Records that the node has left its cluster, and that other nodes have its data.
+    // RENAME note_left mark_left
     pub fn note_left(path: &Path) -> Result<(), DataDirError> {
         write_small(path, LEFT_FILE, "").map_err(|e| DataDirError::io(path, e))
     }
 
-    /// Moves a directory aside that has that note, so that the node begins anew. It becomes `PATH.left`, in place of
-    /// one that left before.
+    /// If the node has left its cluster, renames its directory to `PATH.left`, so that it starts as a new node. An
+    /// earlier `PATH.left` is deleted.
     pub fn set_aside_if_left(path: &Path) -> Result<(), DataDirError> {
         if !path.join(LEFT_FILE).exists() {
             return Ok(());
@@ -144,16 +145,16 @@ impl DataDir {
         if !aside.join(LEFT_FILE).exists() {
             return Ok(());
         }
-        // The note goes last, so that an interrupted removal is continued.
+        // The marker is deleted last, so that an interrupted removal is retried.
         remove_all_but(&aside, &[LEFT_FILE])?;
         fs::remove_dir_all(&aside)
     }
 
-    /// Opens the directory of a node that has run, to look into it or to recover it.
+    /// Opens an existing node's directory for inspection or recovery.
     pub fn open_existing(path: &Path) -> Result<Self, DataDirError> {
         let format = path.join("FORMAT");
         match format.try_exists() {
-            Ok(true) => Self::enter(path, false),
+            Ok(true) => Self::lock_and_open(path, false),
             Ok(false) => Err(DataDirError::NoNode {
                 path: path.to_owned(),
             }),
@@ -161,7 +162,7 @@ impl DataDir {
         }
     }
 
-    fn enter(path: &Path, worker: bool) -> Result<Self, DataDirError> {
+    fn lock_and_open(path: &Path, worker: bool) -> Result<Self, DataDirError> {
         make_dir(path).map_err(|e| DataDirError::io(path, e))?;
         warn_when_open_to_others(path);
         let lock = take_lock(path)?;
@@ -173,9 +174,9 @@ impl DataDir {
             });
         }
         if worker {
-            clear(path).map_err(|e| DataDirError::io(path, e))?;
+            reset_for_worker(path).map_err(|e| DataDirError::io(path, e))?;
         }
-        let key = read_or_begin(path)?;
+        let key = read_or_initialize(path)?;
         let dir = Self {
             path: path.to_owned(),
             node_id: key.node_id(),
@@ -200,15 +201,15 @@ impl DataDir {
     pub fn path(&self) -> &Path {
         &self.path
     }
-    /// This node's identity: it follows from its key.
+    /// This node's identity, which is derived from its key.
     pub fn node_id(&self) -> NodeId {
         self.node_id
     }
-    /// This node's key on the mesh, made with the directory.
+    /// This node's key on the mesh, generated when the directory was created.
     pub fn key(&self) -> &NodeKey {
         &self.key
     }
-    /// Where the groups have what they store.
+    /// The storage paths of the Raft groups.
     pub(crate) fn groups(&self) -> Paths {
         Paths {
             log: self.raft_log(),
@@ -251,16 +252,16 @@ impl DataDir {
     }
 }
 
-/// Marks the directory as a worker's, and deletes what an earlier one left but its modules.
-fn clear(dir: &Path) -> io::Result<()> {
-    const STAYS: [&str; 5] = ["LOCK", "FORMAT", WORKER_FILE, "blobs", "compiled"];
+/// Marks the directory as a worker's, and deletes everything from an earlier run except modules.
+fn reset_for_worker(dir: &Path) -> io::Result<()> {
+    const PRESERVED: [&str; 5] = ["LOCK", "FORMAT", WORKER_FILE, "blobs", "compiled"];
     write_small(dir, WORKER_FILE, "")?;
     if !dir.join("FORMAT").exists() {
-        // It is new, or nobody's data directory, which is refused below.
+        // The directory is new or is not a data directory. The caller rejects the latter.
         return Ok(());
     }
-    remove_all_but(dir, &STAYS)?;
-    let key = draw_key()?;
+    remove_all_but(dir, &PRESERVED)?;
+    let key = generate_key()?;
     write_small(dir, KEY_FILE, &key_line(key.expose()))
 }
 
@@ -268,7 +269,7 @@ fn remove_all_but(dir: &Path, names: &[&str]) -> io::Result<()> {
     for entry in fs::read_dir(dir)? {
         let entry = entry?;
         let name = entry.file_name();
-        if names.iter().any(|stays| name == *stays) || name == "lost+found" {
+        if names.iter().any(|preserved| name == *preserved) || name == "lost+found" {
             continue;
         }
         match entry.file_type()?.is_dir() {
@@ -304,7 +305,7 @@ fn take_lock(dir: &Path) -> Result<File, DataDirError> {
     match file.try_lock() {
         Ok(()) => {}
         Err(TryLockError::WouldBlock) => {
-            // The holder may be between its lock and its pid, then nobody is named.
+            // The holder may not have written its pid yet.
             let pid = read_small(&path)
                 .ok()
                 .and_then(|text| text.trim().parse().ok());
@@ -315,7 +316,7 @@ fn take_lock(dir: &Path) -> Result<File, DataDirError> {
         }
         Err(TryLockError::Error(e)) => return Err(io(e)),
     }
-    // The lock is what counts. A full disk must not keep a node from starting.
+    // The pid is only informational. A full disk must not keep a node from starting.
     if let Err(error) = file
         .set_len(0)
         .and_then(|()| writeln!(file, "{}", std::process::id()))
@@ -325,8 +326,8 @@ fn take_lock(dir: &Path) -> Result<File, DataDirError> {
     Ok(file)
 }
 
-/// Answers the identity of an existing directory, or makes a new one of an empty one.
-fn read_or_begin(dir: &Path) -> Result<NodeKey, DataDirError> {
+/// Reads the key of an existing directory, or initializes an empty directory with a new key.
+fn read_or_initialize(dir: &Path) -> Result<NodeKey, DataDirError> {
     let format_path = dir.join("FORMAT");
     let key_path = dir.join(KEY_FILE);
     let wrong_format = |found: &str| DataDirError::Format {
@@ -346,16 +347,16 @@ fn read_or_begin(dir: &Path) -> Result<NodeKey, DataDirError> {
         Err(e) if e.kind() == ErrorKind::NotFound => {}
         Err(e) => return Err(DataDirError::io(&format_path, e)),
     }
-    if let Some(stranger) = first_stranger(dir).map_err(|e| DataDirError::io(dir, e))? {
+    if let Some(unexpected) = first_unexpected_file(dir).map_err(|e| DataDirError::io(dir, e))? {
         return Err(wrong_format(&format!(
-            "none (it contains {stranger:?} and no FORMAT file, so it is not a data directory)"
+            "none (it contains {unexpected:?} and no FORMAT file, so it is not a data directory)"
         )));
     }
     let key = match read_key(&key_path) {
         Ok(key) => key,
-        // Nothing else exists yet, so nobody knows this node: a torn file is drawn again.
+        // No peer can know this node yet, so a partly written key is safe to replace.
         Err(e) if matches!(e.kind(), ErrorKind::NotFound | ErrorKind::InvalidData) => {
-            let key = draw_key().map_err(|e| DataDirError::io(&key_path, e))?;
+            let key = generate_key().map_err(|e| DataDirError::io(&key_path, e))?;
             write_small(dir, KEY_FILE, &key_line(key.expose()))
                 .map_err(|e| DataDirError::io(&key_path, e))?;
             key
@@ -367,10 +368,10 @@ fn read_or_begin(dir: &Path) -> Result<NodeKey, DataDirError> {
     Ok(key)
 }
 
-/// A file that no interrupted start of ours explains. Hidden ones and
-/// `lost+found` belong to the file system and are nobody's data.
-fn first_stranger(dir: &Path) -> io::Result<Option<String>> {
-    const OURS: [&str; 6] = [
+/// Finds a file that an interrupted initialization cannot have left. Hidden files and `lost+found` belong to the file
+/// system, and are ignored.
+fn first_unexpected_file(dir: &Path) -> io::Result<Option<String>> {
+    const EXPECTED: [&str; 6] = [
         "LOCK",
         KEY_FILE,
         "node-key.new",
@@ -380,26 +381,26 @@ fn first_stranger(dir: &Path) -> io::Result<Option<String>> {
     ];
     for entry in fs::read_dir(dir)? {
         let name = entry?.file_name().to_string_lossy().into_owned();
-        if !OURS.contains(&name.as_str()) && name != "lost+found" && !name.starts_with('.') {
+        if !EXPECTED.contains(&name.as_str()) && name != "lost+found" && !name.starts_with('.') {
             return Ok(Some(name));
         }
     }
     Ok(None)
 }
 
-fn draw_key() -> io::Result<NodeKey> {
+fn generate_key() -> io::Result<NodeKey> {
     loop {
         let key = NodeKey::generate()?;
-        // Zero reads as "no node" in places; one draw in 2^64 is thrown away.
+        // Some code reads id 0 as "no node", so one key in 2^64 is discarded.
         if key.node_id() != NodeId(0) {
             return Ok(key);
         }
     }
 }
 
-/// The key in hexadecimal digits, and a checksum that guards against rot.
+/// The key in hexadecimal, with a checksum that detects corruption.
 fn key_line(seed: &[u8; 32]) -> Zeroizing<String> {
-    // Reserved at once: a string that grows leaves copies behind.
+    // The string is preallocated, because growing it would leave copies of the key in memory.
     let mut line = Zeroizing::new(String::with_capacity(2 * seed.len() + 18));
     for byte in seed {
         for digit in [byte >> 4, byte & 15] {
@@ -428,7 +429,7 @@ fn read_key(path: &Path) -> io::Result<NodeKey> {
 }
 
 pub(crate) fn read_small(path: &Path) -> io::Result<String> {
-    // Reserved at once: the key passes through here.
+    // The string is preallocated, because it may hold the key.
     let mut text = String::with_capacity(SMALL_FILE_MAX as usize);
     File::open(path)?
         .take(SMALL_FILE_MAX)
@@ -436,7 +437,7 @@ pub(crate) fn read_small(path: &Path) -> io::Result<String> {
     Ok(text)
 }
 
-/// Writes a small file that is there whole or not at all, power cut or not.
+/// Writes a small file atomically and durably.
 pub(crate) fn write_small(dir: &Path, name: &str, text: &str) -> io::Result<()> {
     let new = dir.join(format!("{name}.new"));
     let mut file = OpenOptions::new()

@@ -1,4 +1,4 @@
-//! What a data directory is made of, and which ones are refused.
+//! Tests of creating, locking and validating a data directory.
 
 use super::*;
 
@@ -7,7 +7,7 @@ fn mode(path: &Path) -> u32 {
 }
 
 #[test]
-fn it_is_made_private_and_keeps_its_identity() {
+fn a_new_directory_is_private_and_keeps_its_identity() {
     let temp = tempfile::tempdir().unwrap();
     let path = temp.path().join("a/b");
     let first = DataDir::open(&path).unwrap();
@@ -35,7 +35,7 @@ fn it_is_made_private_and_keeps_its_identity() {
 }
 
 #[test]
-fn a_second_opener_is_told_who_holds_it() {
+fn the_lock_error_names_the_holding_process() {
     let temp = tempfile::tempdir().unwrap();
     let first = DataDir::open(temp.path()).unwrap();
     let error = DataDir::open(temp.path()).unwrap_err();
@@ -53,7 +53,7 @@ fn a_second_opener_is_told_who_holds_it() {
 }
 
 #[test]
-fn an_unknown_format_is_refused_and_left_alone() {
+fn an_unknown_format_is_rejected_and_left_unchanged() {
     let temp = tempfile::tempdir().unwrap();
     drop(DataDir::open(temp.path()).unwrap());
     for found in ["1\n", "2\n", "4\n", "", "one"] {
@@ -74,7 +74,7 @@ fn an_unknown_format_is_refused_and_left_alone() {
 }
 
 #[test]
-fn a_directory_of_someone_else_is_refused() {
+fn a_directory_with_unrelated_files_is_rejected() {
     let temp = tempfile::tempdir().unwrap();
     fs::write(temp.path().join("thesis.tex"), "x").unwrap();
     let error = DataDir::open(temp.path()).unwrap_err().to_string();
@@ -91,9 +91,9 @@ fn a_fresh_volume_is_accepted() {
 }
 
 #[test]
-fn an_interrupted_creation_is_taken_up() {
+fn an_interrupted_creation_is_resumed() {
     let temp = tempfile::tempdir().unwrap();
-    // Died while writing the identity, then before FORMAT.
+    // The first crash happens while the key is written, and the second before FORMAT is written.
     fs::write(temp.path().join("node-key.new"), "12").unwrap();
     fs::write(temp.path().join("node-key"), "12").unwrap();
     let id = DataDir::open(temp.path()).unwrap().node_id();
@@ -113,7 +113,7 @@ fn an_interrupted_creation_is_taken_up() {
 }
 
 #[test]
-fn a_lost_or_damaged_identity_is_refused() {
+fn a_missing_or_damaged_key_is_rejected() {
     let temp = tempfile::tempdir().unwrap();
     drop(DataDir::open(temp.path()).unwrap());
     let file = temp.path().join("node-key");
@@ -131,7 +131,7 @@ fn a_lost_or_damaged_identity_is_refused() {
 }
 
 #[test]
-fn what_cannot_be_a_directory_is_named() {
+fn the_error_for_an_unusable_directory_names_its_path() {
     let temp = tempfile::tempdir().unwrap();
     let file = temp.path().join("file");
     fs::write(&file, "").unwrap();
@@ -144,7 +144,7 @@ fn what_cannot_be_a_directory_is_named() {
 }
 
 #[test]
-fn a_worker_begins_anew_and_touches_no_data() {
+fn a_worker_resets_its_own_directory_but_never_a_members() {
     let dir = tempfile::tempdir().unwrap();
     let first = DataDir::open_for_worker(dir.path()).unwrap();
     let (id, module) = (first.node_id(), first.compiled().join("module"));
@@ -157,24 +157,24 @@ fn a_worker_begins_anew_and_touches_no_data() {
     assert!(module.exists() && !second.state().join("old").exists());
     assert!(!dir.path().join("log-begun").exists());
     drop(second);
-    let refused = DataDir::open(dir.path()).unwrap_err();
+    let error = DataDir::open(dir.path()).unwrap_err();
     assert!(matches!(
-        refused,
+        error,
         DataDirError::OtherKind { worker: true, .. }
     ));
 
     let member = tempfile::tempdir().unwrap();
     let id = DataDir::open(member.path()).unwrap().node_id();
-    let refused = DataDir::open_for_worker(member.path()).unwrap_err();
+    let error = DataDir::open_for_worker(member.path()).unwrap_err();
     assert!(matches!(
-        refused,
+        error,
         DataDirError::OtherKind { worker: false, .. }
     ));
     assert_eq!(DataDir::open(member.path()).unwrap().node_id(), id);
 }
 
 #[test]
-fn only_a_node_that_has_left_begins_anew() {
+fn a_directory_is_set_aside_only_after_its_node_has_left() {
     let home = tempfile::tempdir().unwrap();
     let path = home.path().join("data");
     let id = DataDir::open(&path).unwrap().node_id();

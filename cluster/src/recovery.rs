@@ -22,7 +22,7 @@ use crate::meta::MetaMachine;
 use crate::{data, meta};
 use orama_raft::{OfflineStorage, StorageFault};
 
-/// A directory cannot be looked into, or its node cannot be recovered.
+/// A directory cannot be inspected, or its node cannot be recovered.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoveryError {
     #[error(transparent)]
@@ -33,7 +33,7 @@ pub enum RecoveryError {
     /// The node never belonged to a cluster.
     #[error("{0} holds no cluster data: its node never joined a cluster")]
     NoCluster(PathBuf),
-    /// The directories are not of one cluster.
+    /// The directories belong to different clusters.
     #[error(
         "{one} belongs to cluster {ours}, and {other} to cluster {theirs}: pass directories of one cluster"
     )]
@@ -43,7 +43,7 @@ pub enum RecoveryError {
         other: PathBuf,
         theirs: String,
     },
-    /// Groups that the cluster had are in none of the directories.
+    /// Some of the cluster's groups are in none of the directories.
     #[error(
         "there is no copy of {}: find a directory that has one, or accept the loss of all its databases with {}",
         list(missing),
@@ -71,69 +71,70 @@ fn flags(groups: &[GroupId]) -> String {
     flags.join(" ")
 }
 
-/// How far a copy of a group is. The greater one has more.
+/// The progress of a replica. A greater value is more recent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ReplicaProgress {
     /// The term of its last entry.
     pub term: u64,
-    /// The number of its last entry.
+    /// The index of its last entry.
     pub index: u64,
-    /// When its newest change was made, as far as the log still has one.
+    /// The time of its newest change, if the log still has a change.
     pub at: Option<Timestamp>,
 }
 
-/// What a directory has of a group.
+/// The state of one group in a directory.
 #[derive(Debug, Clone)]
 pub struct GroupReport {
     pub group: GroupId,
-    /// `None` without a copy.
+    /// `None` if the directory has no replica.
+    // RENAME reached progress
     pub reached: Option<ReplicaProgress>,
-    /// Whether the group was ever begun. One that was not lacks nothing.
+    /// Whether the group was ever initialized. If not, it has no data to lose.
     pub formed: bool,
-    /// The namespaces whose databases it has.
+    /// The namespaces whose databases are in this group.
     pub namespaces: Vec<Namespace>,
 }
 
-/// What a directory has of its cluster.
+/// The result of inspecting a data directory.
 #[derive(Debug, Clone)]
 pub struct DirectoryReport {
     pub path: PathBuf,
     pub node: NodeId,
-    /// The members and groups that its metadata know.
+    /// The members and groups in the directory's metadata.
     pub topology: Arc<Topology>,
     /// `meta` first.
     pub groups: Vec<GroupReport>,
 }
 
 impl DirectoryReport {
-    fn reached(&self, group: GroupId) -> Option<ReplicaProgress> {
+    fn progress(&self, group: GroupId) -> Option<ReplicaProgress> {
         self.groups.iter().find(|g| g.group == group)?.reached
     }
 }
 
-/// Looks into the directory of a node that does not run. Changes nothing in it. Blocks.
+/// Inspects the directory of a stopped node, without changing it. Blocks.
 pub fn inspect(path: &Path) -> Result<DirectoryReport, RecoveryError> {
-    look_into(&DataDir::open_existing(path)?)
+    inspect_dir(&DataDir::open_existing(path)?)
 }
 
-fn look_into(dir: &DataDir) -> Result<DirectoryReport, RecoveryError> {
+fn inspect_dir(dir: &DataDir) -> Result<DirectoryReport, RecoveryError> {
     let path = dir.path().to_owned();
-    let remains = OfflineStorage::open(&dir.groups())?;
+    let storage = OfflineStorage::open(&dir.groups())?;
     let machine = MetaMachine::default();
-    remains.load(GroupId::META, &machine)?;
+    storage.load(GroupId::META, &machine)?;
     let (topology, namespaces) = meta::recovered::contents(&machine);
     if topology.cluster.is_none() {
         return Err(RecoveryError::NoCluster(path));
     }
     let mut groups = Vec::new();
     for group in (0..=topology.data_groups).map(GroupId) {
-        let copy = remains.copy(group)?;
+        let copy = storage.copy(group)?;
         let time_of = match group {
             GroupId::META => meta::recovered::time_of,
             _ => data::recovered::time_of,
         };
         let placement = topology.groups.get(&group);
-        let inside = namespaces.iter().filter(|(_, of)| *of == group);
+        let in_group = namespaces.iter().filter(|(_, owner)| *owner == group);
         groups.push(GroupReport {
             group,
             reached: copy.map(|copy| ReplicaProgress {
@@ -142,7 +143,7 @@ fn look_into(dir: &DataDir) -> Result<DirectoryReport, RecoveryError> {
                 at: copy.newest.as_deref().and_then(time_of),
             }),
             formed: group == GroupId::META || placement.is_some_and(|p| p.formed),
-            namespaces: inside.map(|(name, _)| name.clone()).collect(),
+            namespaces: in_group.map(|(name, _)| name.clone()).collect(),
         });
     }
     Ok(DirectoryReport {
@@ -153,8 +154,7 @@ fn look_into(dir: &DataDir) -> Result<DirectoryReport, RecoveryError> {
     })
 }
 
-/// The groups that the cluster had and of which no directory has a copy, by the metadata of the one to start
-/// from.
+/// The formed groups, according to the metadata in `from`, that have a replica in none of the directories.
 pub fn missing<'a>(
     from: &'a DirectoryReport,
     all: &'a [DirectoryReport],
@@ -163,23 +163,26 @@ pub fn missing<'a>(
     groups.filter(|g| g.formed && furthest(all, g.group).is_none())
 }
 
-/// The directory that is furthest for a group; the first of equal ones. `None` when none has it.
+/// The directory with the most recent replica of a group, or `None` without any replica. The first directory wins a
+/// tie.
+// RENAME furthest most_recent
 pub fn furthest(all: &[DirectoryReport], group: GroupId) -> Option<&DirectoryReport> {
-    let with = all
+    let source = all
         .iter()
         .rev()
-        .filter(|left| left.reached(group).is_some());
-    with.max_by_key(|left| left.reached(group))
+        .filter(|report| report.progress(group).is_some());
+    source.max_by_key(|report| report.progress(group))
 }
 
-fn of_one_cluster(all: &[DirectoryReport]) -> Result<(), RecoveryError> {
-    let cluster = |left: &DirectoryReport| {
-        left.topology
+fn require_same_cluster(all: &[DirectoryReport]) -> Result<(), RecoveryError> {
+    let cluster = |report: &DirectoryReport| {
+        report
+            .topology
             .cluster
             .map_or_else(String::new, |c| c.to_string())
     };
     let first = all.first();
-    let other = first.and_then(|first| all.iter().find(|left| cluster(left) != cluster(first)));
+    let other = first.and_then(|first| all.iter().find(|report| cluster(report) != cluster(first)));
     match first.zip(other) {
         None => Ok(()),
         Some((first, other)) => Err(RecoveryError::DifferentClusters {
@@ -191,31 +194,32 @@ fn of_one_cluster(all: &[DirectoryReport]) -> Result<(), RecoveryError> {
     }
 }
 
-/// The directory to start from: as far as any for the metadata, which no other one can give it, and among
-/// equal ones for the most groups.
+/// The directory to recover from. It must have the most recent metadata, which cannot be imported from another
+/// directory. A tie goes to the directory that is most recent for the most groups.
 ///
 /// # Errors
 /// [`RecoveryError::DifferentClusters`].
 pub fn best(all: &[DirectoryReport]) -> Result<Option<&DirectoryReport>, RecoveryError> {
-    of_one_cluster(all)?;
+    require_same_cluster(all)?;
     let groups: BTreeSet<GroupId> = all
         .iter()
         .flat_map(|l| &l.groups)
         .map(|g| g.group)
         .collect();
-    let leads = |left: &DirectoryReport| {
+    let up_to_date_groups = |report: &DirectoryReport| {
         let equal = |group: &&GroupId| {
-            let reached = left.reached(**group);
-            reached.is_some() && reached == furthest(all, **group).and_then(|l| l.reached(**group))
+            let progress = report.progress(**group);
+            progress.is_some()
+                && progress == furthest(all, **group).and_then(|l| l.progress(**group))
         };
         groups.iter().filter(equal).count()
     };
     let all = all.iter().rev();
-    Ok(all.max_by_key(|left| (left.reached(GroupId::META), leads(left))))
+    Ok(all.max_by_key(|report| (report.progress(GroupId::META), up_to_date_groups(report))))
 }
 
-/// Lets a recovered node delete again what its metadata do not know. It may run meanwhile. Answers
-/// whether anything was kept.
+/// Lets a recovered node resume deleting data that its metadata does not list. The node may be running. Returns whether
+/// that cleanup was paused.
 pub fn finish(path: &Path) -> Result<bool, RecoveryError> {
     Ok(mark::remove(path)?)
 }

@@ -14,30 +14,28 @@ use parking_lot::{Mutex, MutexGuard};
 use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::Errno;
 
-use super::layout::{Header, Split, Stored};
+use super::layout::{Header, OpenBlob, Split};
 use super::metrics::Metrics;
 use super::{BLOB_MAX_BYTES, BlobError, CORRUPT_KEPT};
 use crate::disk::leaves;
 use crate::disk::{make_dir, sync_dir};
 
-/// Enough that two blobs in use at once seldom share a lock.
+/// The number of locks. It is large enough that two blobs in use at once seldom share a lock.
 const STRIPES: usize = 64;
 
 /// Directories and locks of the store.
 #[derive(Debug)]
 pub(super) struct Files {
     dir: PathBuf,
-    /// Whoever writes, sets aside or removes a blob's file holds its lock, so
-    /// that each sees the file as the one before left it.
+    /// A blob's lock is held while its file is written, set aside or removed, which serializes these operations.
     stripes: Vec<Mutex<()>>,
-    /// Counts the puts of split blobs. Whoever writes, sets aside or removes a shared part holds this lock, which
-    /// is taken after a blob's.
+    /// Counts the puts of split blobs. This lock is held while a shared part is written, set aside or removed. It is
+    /// taken after a blob's lock.
     split_puts: Mutex<u64>,
     /// Bytes that must stay free on the disk.
     reserve: u64,
-    /// Held while room is looked for and taken, so that writers that come
-    /// together do not all count on the same room.
-    room: Mutex<()>,
+    /// Held while disk space is checked and reserved, so that concurrent writers do not count on the same space.
+    allocation: Mutex<()>,
     /// Counts temporary files, so that no two writers share one.
     next_temp: AtomicU64,
     metrics: Metrics,
@@ -48,7 +46,7 @@ impl Files {
         let files = Self {
             dir: dir.to_owned(),
             reserve,
-            room: Mutex::new(()),
+            allocation: Mutex::new(()),
             split_puts: Mutex::new(0),
             stripes: (0..STRIPES).map(|_| Mutex::new(())).collect(),
             next_temp: AtomicU64::new(0),
@@ -57,7 +55,7 @@ impl Files {
         make_dir(&files.temp_dir())?;
         make_dir(&files.corrupt_dir())?;
         make_dir(&files.shared_dir())?;
-        // The data directory's lock says that nobody is writing these now.
+        // The data directory's lock guarantees that no other process is writing these files.
         for entry in fs::read_dir(files.temp_dir())? {
             fs::remove_file(entry?.path())?;
         }
@@ -79,7 +77,7 @@ impl Files {
     }
     pub(super) fn path(&self, cid: ContentId) -> PathBuf {
         let name = cid.to_string();
-        // The end of the text is hash, its start is the same for all.
+        // All ids share a prefix, so the shard comes from the end, which is part of the hash.
         let shard = name.get(name.len().saturating_sub(2)..).unwrap_or_default();
         self.dir.join(shard).join(&name)
     }
@@ -87,7 +85,7 @@ impl Files {
         self.stripes[usize::from(cid.digest()[0]) % STRIPES].lock()
     }
 
-    /// Stores the bytes durably. Answers whether they had to be written.
+    /// Stores the bytes durably. Returns whether they had to be written.
     pub(super) fn put(
         &self,
         cid: ContentId,
@@ -102,20 +100,24 @@ impl Files {
             )));
         }
         let path = self.path(cid);
-        let _held = self.lock(cid);
-        let set_aside = |what: &str| self.set_aside_blob(cid, &path, what);
-        if self.confirm(cid, &path, bytes, set_aside).map_err(failed)? {
+        let _guard = self.lock(cid);
+        let set_aside = |problem: &str| self.set_aside_blob(cid, &path, problem);
+        if self
+            .refresh_if_equal(cid, &path, bytes, set_aside)
+            .map_err(failed)?
+        {
             return Ok(false);
         }
-        let written = match may_split.then(|| Split::of(cid, bytes)).flatten() {
+        let written = match may_split.then(|| Split::new(cid, bytes)).flatten() {
             Some(split) => self.write_split(&path, &split),
             None => self.write(&path, bytes),
         };
         written.map(|()| true).map_err(failed)
     }
 
-    /// Whether these bytes are stored already. If so they are made durable and young; other bytes are set aside.
-    fn confirm(
+    /// Whether these bytes are already stored. A matching file is fsynced and gets a new mtime. A different file is set
+    /// aside.
+    fn refresh_if_equal(
         &self,
         cid: ContentId,
         path: &Path,
@@ -123,16 +125,16 @@ impl Files {
         set_aside: impl FnOnce(&str) -> io::Result<()>,
     ) -> io::Result<bool> {
         match self.read(cid, path) {
-            // Compared in full: a deploy must not be answered on the word of a rotten file.
-            Ok(there) if there == bytes => {
+            // The whole file is compared, so that a corrupt file cannot make a deploy succeed.
+            Ok(existing) if existing == bytes => {
                 refresh(path)?;
                 sync_dir(path.parent().unwrap_or(&self.dir))?;
                 return Ok(true);
             }
             Err(e) if e.kind() == ErrorKind::NotFound => {}
-            Ok(there) => set_aside(&format!("hashes to {}", ContentId::of(&there)))?,
+            Ok(existing) => set_aside(&format!("hashes to {}", ContentId::of(&existing)))?,
             Err(e) if is_damage(&e) => set_aside(&format!("cannot be read: {e}"))?,
-            // Out of descriptors or memory, not permitted: the blob may be whole.
+            // After a lack of descriptors, memory or permission, the blob may still be intact.
             Err(e) => return Err(e),
         }
         Ok(false)
@@ -143,8 +145,8 @@ impl Files {
         let mut puts = self.split_puts.lock();
         *puts += 1;
         let (id, shared) = (split.shared_id, self.shared_path(split.shared_id));
-        let set_aside = |what: &str| self.set_aside(id, &shared, what);
-        if !self.confirm(id, &shared, &split.shared, set_aside)? {
+        let set_aside = |problem: &str| self.set_aside(id, &shared, problem);
+        if !self.refresh_if_equal(id, &shared, &split.shared, set_aside)? {
             self.write(&shared, &split.shared)?;
         }
         self.write(path, &split.own)
@@ -154,24 +156,24 @@ impl Files {
         let number = self.next_temp.fetch_add(1, Ordering::Relaxed);
         let temp = self.temp_dir().join(number.to_string());
         let written = self
-            .begin(&temp, bytes.len() as u64)
+            .create_temp(&temp, bytes.len() as u64)
             .and_then(|file| write_synced(file, bytes))
             .and_then(|()| self.publish(&temp, path, path.parent().unwrap_or(&self.dir)));
         if written.is_err() {
-            // Fails when the rename was done already; then the blob is whole and merely unwanted.
+            // This fails if the rename succeeded. The blob is then complete, and merely unreferenced.
             let _ = fs::remove_file(&temp);
         }
         written
     }
 
-    /// At most one byte more than a blob may have: such a file is corrupt whatever follows.
+    /// Reads at most one byte past the size limit, because a longer file is corrupt anyway.
     fn read(&self, cid: ContentId, path: &Path) -> io::Result<Vec<u8>> {
-        Stored::open(cid, path, &self.shared_dir())?.read(0, BLOB_MAX_BYTES + 1)
+        OpenBlob::open(cid, path, &self.shared_dir())?.read(0, BLOB_MAX_BYTES + 1)
     }
 
-    /// Makes a temporary file with room for `bytes`, if the reserve stays.
-    fn begin(&self, temp: &Path, bytes: u64) -> io::Result<File> {
-        let _held = self.room.lock();
+    /// Creates a temporary file and allocates `bytes` for it, unless that would use the disk's reserve.
+    fn create_temp(&self, temp: &Path, bytes: u64) -> io::Result<File> {
+        let _guard = self.allocation.lock();
         if !leaves(&self.dir, bytes, self.reserve) {
             return Err(ErrorKind::StorageFull.into());
         }
@@ -182,7 +184,7 @@ impl Files {
             .open(temp)?;
         if bytes > 0 {
             match fallocate(&file, FallocateFlags::empty(), 0, bytes) {
-                // Not every file system can; then others may count on this room too.
+                // Some file systems cannot preallocate. Other writers may then count on the same space.
                 Ok(()) | Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => {}
                 Err(e) => return Err(e.into()),
             }
@@ -199,7 +201,7 @@ impl Files {
         sync_dir(shard)
     }
 
-    /// Reads and verifies.
+    /// Reads and verifies a blob.
     pub(super) fn get(&self, cid: ContentId) -> Result<Bytes, BlobError> {
         let path = self.path(cid);
         let failed = |e: io::Error| match e.kind() {
@@ -210,8 +212,8 @@ impl Files {
         if ContentId::of(&bytes) == cid {
             return Ok(bytes.into());
         }
-        // A put may be replacing the file at this moment: judge it again under the lock.
-        let _held = self.lock(cid);
+        // A put may be replacing the file right now, so check again under the lock.
+        let _guard = self.lock(cid);
         let bytes = self.read(cid, &path).map_err(failed)?;
         let found = ContentId::of(&bytes);
         if found == cid {
@@ -223,7 +225,7 @@ impl Files {
     }
 
     pub(super) fn size(&self, cid: ContentId) -> Result<Option<u64>, BlobError> {
-        match Stored::open(cid, &self.path(cid), &self.shared_dir()) {
+        match OpenBlob::open(cid, &self.path(cid), &self.shared_dir()) {
             Ok(stored) => Ok(Some(stored.size())),
             Err(e) if e.kind() == ErrorKind::IsADirectory => Ok(None),
             Err(e) if e.kind() == ErrorKind::NotFound => Ok(None),
@@ -231,7 +233,7 @@ impl Files {
         }
     }
 
-    /// A piece of the blob, unverified, and the blob's size.
+    /// Returns an unverified range of the blob, and the blob's size.
     pub(super) fn read_at(
         &self,
         cid: ContentId,
@@ -242,11 +244,11 @@ impl Files {
             ErrorKind::NotFound => BlobError::Missing(cid),
             _ => failure(cid, e),
         };
-        let stored = Stored::open(cid, &self.path(cid), &self.shared_dir()).map_err(failed)?;
+        let stored = OpenBlob::open(cid, &self.path(cid), &self.shared_dir()).map_err(failed)?;
         Ok((stored.read(offset, len).map_err(failed)?, stored.size()))
     }
 
-    /// Verifies the file, makes it durable and young.
+    /// Verifies and fsyncs the file, and updates its mtime.
     pub(super) fn hold(&self, cid: ContentId) -> Result<(), BlobError> {
         let path = self.path(cid);
         let shard = path.parent().unwrap_or(&self.dir);
@@ -254,7 +256,7 @@ impl Files {
             ErrorKind::NotFound => BlobError::Missing(cid),
             _ => failure(cid, e),
         };
-        let _held = self.lock(cid);
+        let _guard = self.lock(cid);
         let found = ContentId::of(&self.read(cid, &path).map_err(failed)?);
         if found == cid {
             return refresh(&path)
@@ -266,38 +268,38 @@ impl Files {
         Err(BlobError::Corrupt { cid, found })
     }
 
-    pub(super) fn has_room(&self, bytes: u64) -> bool {
+    pub(super) fn has_space(&self, bytes: u64) -> bool {
         leaves(&self.dir, bytes, self.reserve)
     }
 
     /// Sets aside the shared part of a damaged blob if that is at fault, and otherwise the blob's own file. Intact
     /// own files stay, so that restoring the shared part repairs all of their blobs.
-    fn set_aside_blob(&self, cid: ContentId, path: &Path, what: &str) -> io::Result<()> {
+    fn set_aside_blob(&self, cid: ContentId, path: &Path, problem: &str) -> io::Result<()> {
         let Ok(Some(id)) = shared_part(cid, path) else {
-            return self.set_aside(cid, path, what);
+            return self.set_aside(cid, path, problem);
         };
-        let (_held, shared) = (self.split_puts.lock(), self.shared_path(id));
+        let (_guard, shared) = (self.split_puts.lock(), self.shared_path(id));
         match self.read(id, &shared).map(|bytes| ContentId::of(&bytes)) {
             Ok(found) if found != id => self.set_aside(id, &shared, &format!("hashes to {found}")),
             Ok(_) => match self.read(cid, path) {
                 // Another blob's put has repaired the shared part meanwhile.
                 Ok(bytes) if ContentId::of(&bytes) == cid => Ok(()),
-                _ => self.set_aside(cid, path, what),
+                _ => self.set_aside(cid, path, problem),
             },
             Err(e) if e.kind() == ErrorKind::NotFound => Ok(()),
-            Err(e) if is_damage(&e) => self.set_aside(id, &shared, what),
+            Err(e) if is_damage(&e) => self.set_aside(id, &shared, problem),
             Err(e) => Err(e),
         }
     }
 
     /// Moves a damaged file aside for inspection, so that it is no longer read as a blob.
-    fn set_aside(&self, cid: ContentId, path: &Path, what: &str) -> io::Result<()> {
+    fn set_aside(&self, cid: ContentId, path: &Path, problem: &str) -> io::Result<()> {
         let kept = self
             .corrupt_dir()
             .join(format!("{cid}.{}", unix_seconds(SystemTime::now())));
         fs::rename(path, &kept)?;
         self.metrics.corrupt.inc();
-        tracing::warn!(blob = %cid, kept = %kept.display(), "a blob's file {what}; it was set aside");
+        tracing::warn!(blob = %cid, kept = %kept.display(), "a blob's file {problem}; it was set aside");
         if let Err(error) = self.trim_corrupt() {
             tracing::warn!(%error, "cannot delete old damaged blobs that were set aside");
         }
@@ -314,7 +316,7 @@ impl Files {
         kept.sort();
         let surplus = kept.len().saturating_sub(CORRUPT_KEPT);
         for (_, path) in kept.drain(..surplus) {
-            // Another blob's set-aside may have removed it first.
+            // A concurrent call may have removed the file already.
             match fs::remove_file(&path) {
                 Err(e) if e.kind() != ErrorKind::NotFound => return Err(e),
                 _ => {}
@@ -328,7 +330,7 @@ impl Files {
             let path = entry?.path();
             let name = path.file_stem().unwrap_or_default().to_string_lossy();
             if ContentId::parse(&name).is_ok_and(|cid| !keep.contains(&cid)) {
-                // A directory in the place of a blob is set aside too.
+                // A directory that had a blob's name may have been set aside too.
                 match path.is_dir() {
                     true => fs::remove_dir_all(&path)?,
                     false => fs::remove_file(&path)?,
@@ -354,7 +356,7 @@ impl Files {
                 } else if !unused_parts.is_empty() {
                     match shared_part(cid, &path) {
                         Ok(used) => unused_parts.retain(|(id, _)| Some(*id) != used),
-                        // It might need any of them.
+                        // The unreadable blob might need any of the shared parts.
                         Err(_) => unused_parts.clear(),
                     }
                 }
@@ -376,21 +378,21 @@ impl Files {
 
     /// The age is read under the lock under which a put refreshes it.
     fn remove_if_old(&self, cid: ContentId, path: &Path, min_age: Duration) -> io::Result<bool> {
-        let _held = self.lock(cid);
-        let gone = |e: io::Error| match e.kind() {
+        let _guard = self.lock(cid);
+        let ignore_missing = |e: io::Error| match e.kind() {
             ErrorKind::NotFound => Ok(false),
             _ => Err(e),
         };
         let modified = match fs::metadata(path).and_then(|m| m.modified()) {
             Ok(at) => at,
-            Err(e) => return gone(e),
+            Err(e) => return ignore_missing(e),
         };
-        // A time in the future (the clock was set back) counts as young.
+        // An mtime in the future (the clock was set back) counts as age zero.
         let age = modified.elapsed().unwrap_or_default();
         if age < min_age {
             return Ok(false);
         }
-        fs::remove_file(path).map_or_else(gone, |()| Ok(true))
+        fs::remove_file(path).map_or_else(ignore_missing, |()| Ok(true))
     }
 }
 
@@ -420,8 +422,7 @@ fn list(dir: &Path) -> io::Result<Vec<(ContentId, PathBuf)>> {
     Ok(files)
 }
 
-/// Whether a failed read says something about the file: a sector that cannot
-/// be read, or something else under its name.
+/// Whether a read error means that the file is damaged: a sector is unreadable, or the path is a directory.
 pub(super) fn is_damage(error: &io::Error) -> bool {
     let disk = Some(Errno::IO.raw_os_error());
     error.raw_os_error() == disk || error.kind() == ErrorKind::IsADirectory
@@ -432,8 +433,8 @@ fn write_synced(mut file: File, bytes: &[u8]) -> io::Result<()> {
     file.sync_all()
 }
 
-/// Makes the file young, so that no sweep takes it before it is referred to,
-/// and durable, in case the put that made it was cut off before its fsync.
+/// Updates the file's mtime, so that no sweep removes it before it is referenced. Also fsyncs it, in case the put that
+/// created it was interrupted.
 fn refresh(path: &Path) -> io::Result<()> {
     let file = OpenOptions::new().write(true).open(path)?;
     file.set_modified(SystemTime::now())?;

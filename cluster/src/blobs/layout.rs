@@ -28,7 +28,7 @@ pub(super) struct Split {
 
 impl Split {
     /// Splits a script after the engine and the runtime's files. `None` for any other blob.
-    pub(super) fn of(cid: ContentId, blob: &[u8]) -> Option<Self> {
+    pub(super) fn new(cid: ContentId, blob: &[u8]) -> Option<Self> {
         // The section's size differs between scripts, so the shared part has a gap there.
         let gap = script_section_size(blob)?;
         let mut files = blob[gap.end..].windows(FIRST_OWN_FILE.len());
@@ -95,13 +95,13 @@ impl Header {
 }
 
 /// The open files of a blob. Damaged files yield wrong bytes, which the caller's hash detects.
-pub(super) struct Stored {
+pub(super) struct OpenBlob {
     files: Vec<File>,
     /// The blob in order, as ranges of `files`.
-    pieces: Vec<(usize, Range<u64>)>,
+    segments: Vec<(usize, Range<u64>)>,
 }
 
-impl Stored {
+impl OpenBlob {
     /// Fails with `NotFound` also when the shared part is missing.
     pub(super) fn open(cid: ContentId, path: &Path, shared_dir: &Path) -> io::Result<Self> {
         let own = File::open(path)?;
@@ -109,7 +109,7 @@ impl Stored {
         let Some(header) = Header::read(cid, &own)? else {
             return Ok(Self {
                 files: vec![own],
-                pieces: vec![(0, 0..own_len)],
+                segments: vec![(0, 0..own_len)],
             });
         };
         let shared = File::open(shared_dir.join(header.shared_id.to_string()))?;
@@ -118,7 +118,7 @@ impl Stored {
         let gap_end = (HEADER_BYTES as u64 + header.gap_len).min(own_len);
         Ok(Self {
             files: vec![own, shared],
-            pieces: vec![
+            segments: vec![
                 (1, 0..gap_at),
                 (0, HEADER_BYTES as u64..gap_end),
                 (1, gap_at..shared_len),
@@ -129,7 +129,7 @@ impl Stored {
 
     /// The size of the blob.
     pub(super) fn size(&self) -> u64 {
-        let lengths = self.pieces.iter().map(|(_, range)| length(range));
+        let lengths = self.segments.iter().map(|(_, range)| length(range));
         lengths.sum()
     }
 
@@ -138,12 +138,12 @@ impl Stored {
         let at_most = |bytes: u64, limit: usize| usize::try_from(bytes).unwrap_or(limit).min(limit);
         let mut bytes = vec![0; at_most(self.size().saturating_sub(offset), len)];
         let mut unfilled = bytes.as_mut_slice();
-        for (file, range) in &self.pieces {
+        for (file, range) in &self.segments {
             let skipped = offset.min(length(range));
             offset -= skipped;
             let taken = at_most(length(range) - skipped, unfilled.len());
-            let (piece, rest) = unfilled.split_at_mut(taken);
-            self.files[*file].read_exact_at(piece, range.start + skipped)?;
+            let (segment, rest) = unfilled.split_at_mut(taken);
+            self.files[*file].read_exact_at(segment, range.start + skipped)?;
             unfilled = rest;
         }
         Ok(bytes)

@@ -73,7 +73,7 @@ impl Metrics {
         Ok(metrics)
     }
 
-    /// Counts a put; `Ok(true)` wrote `len` bytes, `Ok(false)` found them there.
+    /// Counts a put. `Ok(true)` means that `len` bytes were written, and `Ok(false)` that they were already stored.
     pub(super) fn put(&self, since: Instant, len: usize, result: &Result<bool, BlobError>) {
         let result = match result {
             Ok(true) => {

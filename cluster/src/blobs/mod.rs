@@ -34,7 +34,7 @@ use crate::membership::Cluster;
 
 /// Largest blob: twice the largest module.
 pub const BLOB_MAX_BYTES: usize = 64 * 1024 * 1024;
-/// Calls that touch the disk at once; the others wait. Bounds memory and threads.
+/// The maximum number of concurrent disk operations, which bounds memory and threads. Further calls wait.
 pub const BLOB_CONCURRENCY: usize = 8;
 /// The number of damaged files kept for inspection. The oldest are deleted first.
 pub const CORRUPT_KEPT: usize = 16;
@@ -45,7 +45,7 @@ pub enum BlobError {
     /// There is no such blob here.
     #[error("blob {0} is not on this node")]
     Missing(ContentId),
-    /// The file's bytes are not what its name says.
+    /// The file's contents do not match its content id.
     #[error("blob {cid} is corrupt: its bytes hash to {found}")]
     Corrupt {
         cid: ContentId,
@@ -73,7 +73,7 @@ pub struct BlobStore {
 }
 
 impl BlobStore {
-    /// Opens the directory, removing what an interrupted write left.
+    /// Opens the directory, and removes the temporary files of interrupted writes.
     pub fn open(dir: &Path, registry: &prometheus::Registry) -> Result<Self, std::io::Error> {
         Self::open_with(dir, BULK_RESERVED_BYTES, registry)
     }
@@ -92,9 +92,8 @@ impl BlobStore {
         })
     }
 
-    /// Stores the bytes; when this returns they survive a power cut. Bytes
-    /// that are here already are compared, not written again, and count as
-    /// new for [`BlobStore::sweep`].
+    /// Stores the bytes durably. An existing blob is compared instead of rewritten, and its age for
+    /// [`BlobStore::sweep`] is reset.
     ///
     /// # Errors
     /// [`BlobError::Full`] or [`BlobError::Io`]; nothing is left behind.
@@ -109,7 +108,7 @@ impl BlobStore {
                 result.map(|_| cid)
             })
             .await;
-        // Only a panic or a runtime that is going down ends here; the id was never computed.
+        // This only happens after a panic or during shutdown. The real id is then unknown.
         outcome.unwrap_or_else(|source| {
             Err(BlobError::Io {
                 cid: ContentId::of(&[]),
@@ -152,8 +151,8 @@ impl BlobStore {
             .unwrap_or_else(|source| Err(BlobError::Io { cid, source }))
     }
 
-    /// Up to [`BLOB_CHUNK_BYTES`] from `offset` on, and the size of the whole. Verifies
-    /// the whole at offset 0, so that a peer does not fetch a rotten file to its end.
+    /// Returns up to [`BLOB_CHUNK_BYTES`] at `offset`, and the blob's size. At offset 0 the whole blob is verified
+    /// first, so that no peer downloads a corrupt file.
     pub(crate) async fn chunk(
         &self,
         cid: ContentId,
@@ -169,21 +168,19 @@ impl BlobStore {
             .unwrap_or_else(|source| Err(BlobError::Io { cid, source }))
     }
 
-    /// Verifies the blob, and makes it durable and new for [`BlobStore::sweep`],
-    /// as if it had been put again.
+    /// Verifies and fsyncs the blob, and resets its age for [`BlobStore::sweep`], as a repeated put would.
     pub(crate) async fn hold(&self, cid: ContentId) -> Result<(), BlobError> {
         self.blocking(move |files| files.hold(cid))
             .await
             .unwrap_or_else(|source| Err(BlobError::Io { cid, source }))
     }
 
-    /// Whether a blob of so many bytes fits, and leaves the metadata its room.
-    pub(crate) fn has_room(&self, bytes: u64) -> bool {
-        self.files.has_room(bytes)
+    /// Whether a blob of this size fits without using the space reserved for the metadata.
+    pub(crate) fn has_space(&self, bytes: u64) -> bool {
+        self.files.has_space(bytes)
     }
 
-    /// Removes blobs that `keep` does not want and that are older than `min_age`.
-    /// Answers how many.
+    /// Removes blobs that are not in `keep` and are older than `min_age`. Returns their number.
     ///
     /// `min_age` must be longer than a deploy takes from its put to its commit:
     /// until then nothing refers to the blob but the deploy itself.
@@ -196,7 +193,7 @@ impl BlobStore {
             .await?
     }
 
-    /// Like [`BlobStore::sweep`], and also deletes the damaged files of blobs that `keep` does not want.
+    /// Like [`BlobStore::sweep`], and also deletes the damaged files of blobs that are not in `keep`.
     pub async fn erase(&self, keep: HashSet<ContentId>, min_age: Duration) -> io::Result<()> {
         self.blocking(move |files| {
             files.sweep(&keep, min_age)?;
@@ -205,8 +202,7 @@ impl BlobStore {
         .await?
     }
 
-    /// Runs `work` on a blocking thread. It holds its permit itself and runs
-    /// to its end even when the caller goes away.
+    /// Runs `work` on a blocking thread. The thread owns the permit, and finishes even if the caller is cancelled.
     async fn blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Files) -> T + Send + 'static,

@@ -5,8 +5,8 @@ mod fetch;
 mod metrics;
 mod peers;
 mod pull;
+mod replicate;
 mod serve;
-mod spread;
 #[cfg(test)]
 mod tests;
 
@@ -19,7 +19,7 @@ use orama_proto::ContentId;
 use self::fetch::Fetches;
 use self::metrics::Metrics;
 use self::peers::Peers;
-use self::serve::Serve;
+use self::serve::BlobHandler;
 use super::files::is_damage;
 use super::{BlobError, BlobStore};
 use crate::membership::Cluster;
@@ -45,14 +45,13 @@ struct Inner {
     peers: Arc<dyn Peers>,
     fetches: Fetches,
     metrics: Metrics,
-    /// Transfers go on when whoever asked for them has gone, and when the thread that
-    /// asked is stopped.
+    /// Runs the transfers, so that they outlive their callers and the callers' threads.
     runtime: tokio::runtime::Handle,
 }
 
 impl BlobNet {
-    /// Serves this node's blobs to its peers and finds theirs. Must be called on a
-    /// tokio runtime that lives as long as the node.
+    /// Starts serving blobs to peers and fetching blobs from them. Must be called on a tokio runtime that runs as long
+    /// as the node.
     pub fn start(
         store: BlobStore,
         cluster: Cluster,
@@ -84,9 +83,9 @@ impl BlobNet {
         })
     }
 
-    /// Holds the blobs weakly: the mesh must not keep them, nor they it.
-    fn handler(&self) -> Serve {
-        Serve(Arc::downgrade(&self.inner))
+    /// The handler holds a weak reference, which avoids a reference cycle with the mesh.
+    fn handler(&self) -> BlobHandler {
+        BlobHandler(Arc::downgrade(&self.inner))
     }
 
     /// The blobs of this node.
@@ -94,51 +93,54 @@ impl BlobNet {
         &self.inner.store
     }
 
-    /// The blob: from here, else from any linked member that has it, verified and kept.
-    /// Calls for the same blob share one transfer.
+    /// Reads a blob locally, or else fetches, verifies and stores it from a linked member. Calls for the same blob
+    /// share one transfer.
     ///
     /// # Errors
-    /// [`BlobError::Missing`] when nobody that can be reached has it, or the error of
-    /// this node's own copy or disk.
+    /// [`BlobError::Missing`] if no reachable node has the blob, or the error of this node's own copy or disk.
     pub async fn get(&self, cid: ContentId) -> Result<Bytes, BlobError> {
         match self.inner.store.get(cid).await {
-            Err(error) if worth_fetching(&error) => self.elsewhere(cid, error).await,
+            Err(error) if worth_fetching(&error) => self.fetch_from_peers(cid, error).await,
             other => other,
         }
     }
 
-    /// Fetches the blob when its file is not here. Does not verify a file that is.
+    /// Fetches the blob if its file is missing. An existing file is not verified.
     pub async fn ensure(&self, cid: ContentId) -> Result<(), BlobError> {
         if self.inner.store.contains(cid).await {
             return Ok(());
         }
         let missing = BlobError::Missing(cid);
-        self.elsewhere(cid, missing).await.map(drop)
+        self.fetch_from_peers(cid, missing).await.map(drop)
     }
 
-    async fn elsewhere(&self, cid: ContentId, here: BlobError) -> Result<Bytes, BlobError> {
-        // Alone there is nobody to ask: the answer is that of this node's disk.
+    async fn fetch_from_peers(
+        &self,
+        cid: ContentId,
+        local_error: BlobError,
+    ) -> Result<Bytes, BlobError> {
+        // Without peers, the local error is final.
         if self.inner.peers.linked().is_empty() {
-            return Err(here);
+            return Err(local_error);
         }
         match self.inner.fetch(cid, None).await {
-            Err(BlobError::Missing(_)) => Err(here),
+            Err(BlobError::Missing(_)) => Err(local_error),
             other => other,
         }
     }
 
-    /// Answers when a majority of the metadata group's voters hold the blob past
-    /// fdatasync, this node included when it is one; the blob must have been put
-    /// here. The others go on fetching it until the deadline.
+    /// Returns once a quorum of the metadata group's voters has stored the blob durably. This node counts if it is a
+    /// voter, so the blob must have been put here first. The remaining voters keep fetching until the deadline.
     ///
     /// # Errors
     /// [`TooFewCopies`] at the deadline.
+    // RENAME spread replicate
     pub async fn spread(&self, cid: ContentId, deadline: Instant) -> Result<(), TooFewCopies> {
-        self.inner.spread(cid, deadline).await
+        self.inner.replicate(cid, deadline).await
     }
 }
 
-/// Whether a peer's copy would do better than this error.
+/// Whether fetching a peer's copy could resolve this error.
 fn worth_fetching(error: &BlobError) -> bool {
     match error {
         BlobError::Missing(_) | BlobError::Corrupt { .. } => true,

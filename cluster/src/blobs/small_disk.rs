@@ -1,4 +1,4 @@
-//! A file system that is really full, for tests: a tmpfs of a given size.
+//! A tmpfs of a given size, for tests that need a full disk.
 
 use std::path::Path;
 use std::process::Command;
@@ -7,7 +7,7 @@ use std::process::Command;
 pub(crate) struct SmallDisk(tempfile::TempDir);
 
 impl SmallDisk {
-    /// Mounts a disk of `kib` kibibytes. Needs root: where this fails, so does the test.
+    /// Mounts a disk of `kib` kibibytes. This needs root, and panics without it.
     pub(crate) fn mount(kib: u32) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let run = Command::new("mount")
@@ -30,7 +30,7 @@ impl SmallDisk {
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        // Lazy: a failed test may still hold files open.
+        // The unmount is lazy, because a failed test may still have open files.
         let _ = Command::new("umount").arg("-l").arg(self.path()).status();
     }
 }

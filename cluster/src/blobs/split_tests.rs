@@ -92,7 +92,7 @@ fn one_put_repairs_the_shared_part_for_all_blobs() {
     files.put(b, &b_bytes, true).unwrap();
     assert_eq!(files.get(a).unwrap(), a_bytes);
 
-    // A new script is the first to meet the damage.
+    // The put of a new script also detects and repairs the damage.
     fs::write(&shared, "damaged").unwrap();
     let (c, c_bytes) = script(1, b"c");
     files.put(c, &c_bytes, true).unwrap();
@@ -114,7 +114,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 32, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
     #[test]
-    fn any_range_is_read_back_and_any_damage_stays_with_its_blob(
+    fn ranges_read_back_and_a_corrupt_blob_keeps_its_shared_part(
         source in prop::collection::vec(any::<u8>(), 0..200),
         offset in 900..1300_usize,
         len in 0..400_usize,
@@ -146,7 +146,7 @@ proptest! {
             bytes[at] = byte;
         }
         bytes.truncate(bytes.len() - cut);
-        if let Some(split) = Split::of(ContentId::of(&bytes), &bytes) {
+        if let Some(split) = Split::new(ContentId::of(&bytes), &bytes) {
             prop_assert_eq!(split.shared.len() + split.own.len(), bytes.len() + 126);
         }
     }

@@ -30,18 +30,18 @@ use stored::StoredFile;
 pub use read::OpenFile;
 pub use write::Writer;
 
-/// How many files stay open for reading the next piece.
-const OPEN: usize = 64;
+/// How many files are kept open between reads of their chunks.
+const OPEN_FILES_MAX: usize = 64;
 /// The directory of files that are not complete yet.
 const TEMPORARY: &str = "tmp";
 
 /// Why a file cannot be stored or read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FileError {
-    /// There is no room for the file.
+    /// The disk has no space for the file.
     #[error("the node's disk is full")]
     Full,
-    /// No node that can be reached has it whole.
+    /// No reachable node has an intact copy.
     #[error("no reachable node has the file")]
     Missing,
     /// The disk failed, for this reason.
@@ -50,7 +50,7 @@ pub enum FileError {
 }
 
 impl FileError {
-    fn of(error: io::Error) -> Self {
+    fn from_io(error: io::Error) -> Self {
         match error.kind() {
             ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Self::Full,
             ErrorKind::NotFound => Self::Missing,
@@ -65,16 +65,16 @@ struct Inner {
     dir: PathBuf,
     cluster: Cluster,
     /// Held while a file is moved to its final path, has its age reset, or is deleted.
-    changing: Mutex<()>,
+    change_lock: Mutex<()>,
     open: Mutex<VecDeque<(Key, Arc<StoredFile>)>>,
     /// Damaged copies that are being replaced, with the node that has them.
-    mending: Mutex<HashSet<(NodeId, Key)>>,
-    /// Pieces that each node may be asked for at once; who comes first is served first.
-    asking: Mutex<HashMap<NodeId, Arc<Semaphore>>>,
+    repairing: Mutex<HashSet<(NodeId, Key)>>,
+    /// Limits the concurrent chunk requests to each node. Requests wait in FIFO order.
+    request_slots: Mutex<HashMap<NodeId, Arc<Semaphore>>>,
     next_temporary: AtomicU64,
 }
 
-/// The files of this node, and the way to those of the others. Cheap to clone.
+/// Access to the stored files on this node and on its peers. Cheap to clone.
 #[derive(Clone)]
 pub struct Files(Arc<Inner>);
 
@@ -83,24 +83,24 @@ impl Files {
     pub fn open(dir: &Path, cluster: Cluster) -> io::Result<Self> {
         let temporary = dir.join(TEMPORARY);
         make_dir(&temporary)?;
-        // What a crash has left of files that never became whole.
+        // Delete incomplete files that a crash left behind.
         for entry in fs::read_dir(&temporary)? {
             fs::remove_file(entry?.path())?;
         }
         let files = Self(Arc::new(Inner {
             dir: dir.to_owned(),
             cluster,
-            changing: Mutex::new(()),
+            change_lock: Mutex::new(()),
             open: Mutex::default(),
-            mending: Mutex::default(),
-            asking: Mutex::default(),
+            repairing: Mutex::default(),
+            request_slots: Mutex::default(),
             next_temporary: AtomicU64::new(0),
         }));
         net::serve(&files.0);
         Ok(files)
     }
 
-    /// Begins to store a file.
+    /// Starts writing a file.
     pub fn write(&self) -> Result<Writer, FileError> {
         Writer::begin(self)
     }
@@ -109,8 +109,8 @@ impl Files {
         &self.0.dir
     }
 
-    fn changing(&self) -> &Mutex<()> {
-        &self.0.changing
+    fn change_lock(&self) -> &Mutex<()> {
+        &self.0.change_lock
     }
 
     fn temporary(&self) -> PathBuf {
@@ -118,13 +118,17 @@ impl Files {
         self.0.dir.join(TEMPORARY).join(number.to_string())
     }
 
-    fn path(&self, of: &DatabaseId, id: FileId) -> PathBuf {
-        self.0.dir.join(of.to_string()).join(id.to_string())
+    fn path(&self, database: &DatabaseId, id: FileId) -> PathBuf {
+        self.0.dir.join(database.to_string()).join(id.to_string())
     }
 
-    /// The file on this node's disk.
-    async fn stored(&self, of: &DatabaseId, id: FileId) -> Result<Arc<StoredFile>, FileError> {
-        let key = (of.clone(), id);
+    /// Opens a file on this node's disk, or returns its cached handle.
+    async fn stored(
+        &self,
+        database: &DatabaseId,
+        id: FileId,
+    ) -> Result<Arc<StoredFile>, FileError> {
+        let key = (database.clone(), id);
         {
             let mut open = self.0.open.lock();
             if let Some(at) = open.iter().position(|(known, _)| *known == key)
@@ -135,7 +139,7 @@ impl Files {
                 return Ok(file);
             }
         }
-        let path = self.path(of, id);
+        let path = self.path(database, id);
         let opened = tokio::task::spawn_blocking(move || StoredFile::open(&path, id)).await;
         let opened = opened.map_err(|e| FileError::Disk(e.to_string()))?;
         if let Err(error) = &opened
@@ -143,28 +147,28 @@ impl Files {
         {
             tracing::error!(file = %id, %error, "a stored file is damaged; its other copies are used");
         }
-        let file = Arc::new(opened.map_err(FileError::of)?);
+        let file = Arc::new(opened.map_err(FileError::from_io)?);
         let mut open = self.0.open.lock();
         open.push_back((key, Arc::clone(&file)));
-        if open.len() > OPEN {
+        if open.len() > OPEN_FILES_MAX {
             open.pop_front();
         }
         Ok(file)
     }
 
-    fn close(&self, of: &DatabaseId, id: FileId) {
+    fn close(&self, database: &DatabaseId, id: FileId) {
         let mut open = self.0.open.lock();
-        open.retain(|((space, file), _)| space != of || *file != id);
+        open.retain(|((namespace, file), _)| namespace != database || *file != id);
     }
 
     /// The names of the namespaces' directories. Blocks.
     pub fn directories(&self) -> io::Result<Vec<String>> {
         let mut all = Vec::new();
-        for space in fs::read_dir(&self.0.dir)? {
-            let space = space?;
-            let name = space.file_name().to_string_lossy().into_owned();
+        for namespace in fs::read_dir(&self.0.dir)? {
+            let namespace = namespace?;
+            let name = namespace.file_name().to_string_lossy().into_owned();
             // A disk may have directories of its own, such as `lost+found`, which the node cannot read.
-            if name.contains('@') && space.file_type()?.is_dir() {
+            if name.contains('@') && namespace.file_type()?.is_dir() {
                 all.push(name);
             }
         }
@@ -190,37 +194,39 @@ impl Files {
         Ok(all)
     }
 
-    /// Deletes a file here, unless it was stored again or made young within `age`. Blocks.
-    pub fn delete(&self, of: &DatabaseId, id: FileId, age: Duration) -> io::Result<bool> {
-        let path = self.path(of, id);
-        let _held = self.0.changing.lock();
+    /// Deletes a local file, unless it was rewritten or refreshed within `age`. Blocks.
+    pub fn delete(&self, database: &DatabaseId, id: FileId, age: Duration) -> io::Result<bool> {
+        let path = self.path(database, id);
+        let _guard = self.0.change_lock.lock();
         if !is_older(&path, age) {
             return Ok(false);
         }
         fs::remove_file(&path)?;
-        self.close(of, id);
+        self.close(database, id);
         Ok(true)
     }
 
-    /// Deletes everything of a namespace that is gone. Blocks.
+    /// Deletes all files of a deleted namespace. Blocks.
     pub fn delete_all(&self, directory: &str) -> io::Result<()> {
         fs::remove_dir_all(self.0.dir.join(directory))?;
         // An open file would keep its space on the disk.
         let mut open = self.0.open.lock();
-        open.retain(|((space, _), _)| space.to_string() != directory);
+        open.retain(|((namespace, _), _)| namespace.to_string() != directory);
         Ok(())
     }
 
-    /// Keeps a file from being deleted for a while: somebody is about to refer to it.
-    fn refresh(&self, of: &DatabaseId, id: FileId) -> io::Result<()> {
-        let _held = self.0.changing.lock();
-        let file = fs::OpenOptions::new().write(true).open(self.path(of, id))?;
+    /// Updates a file's mtime, so that it is not deleted before a new record refers to it.
+    fn refresh(&self, database: &DatabaseId, id: FileId) -> io::Result<()> {
+        let _guard = self.0.change_lock.lock();
+        let file = fs::OpenOptions::new()
+            .write(true)
+            .open(self.path(database, id))?;
         file.set_modified(SystemTime::now())
     }
 }
 
-/// A time in the future, when the clock was set back, counts as young.
+/// An mtime in the future (the clock was set back) counts as age zero.
 fn is_older(path: &Path, age: Duration) -> bool {
-    let modified = fs::metadata(path).and_then(|facts| facts.modified());
+    let modified = fs::metadata(path).and_then(|metadata| metadata.modified());
     modified.is_ok_and(|at| at.elapsed().unwrap_or_default() >= age)
 }

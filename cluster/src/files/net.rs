@@ -16,17 +16,17 @@ use super::wire::{self, Request, RequestKind, Response};
 use super::{FileError, Files, Inner, Writer};
 use orama_mesh::{BoxFuture, CallError, Declined, Handler, Incoming, Lane, Service};
 
-/// How long a node may take to describe a file or to send a piece of it.
+/// How long a node may take to send a file's index or one chunk.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long another node may take to fetch a whole file.
 const COPY_TIMEOUT: Duration = Duration::from_secs(600);
-/// How many pieces are requested at once: a link takes no more on this lane.
-const AHEAD: usize = 3;
-/// Pause before a piece is requested again when the link was full.
+/// The maximum number of concurrent chunk requests to a node. The bulk lane accepts no more.
+const CHUNKS_IN_FLIGHT: usize = 3;
+/// The delay before a chunk is requested again from a busy link.
 const BUSY_RETRY_DELAY: Duration = Duration::from_millis(5);
 
 impl Files {
-    async fn ask(
+    async fn call(
         &self,
         node: NodeId,
         lane: Lane,
@@ -43,8 +43,8 @@ impl Files {
         loop {
             let call = mesh.call(node, lane, Service::Files, body.clone(), deadline);
             match call.await {
-                Ok(answer) => {
-                    return match wire::decode(&answer).map_err(unreachable)? {
+                Ok(response) => {
+                    return match wire::decode(&response).map_err(unreachable)? {
                         Response::Missing => Err(FileError::Missing),
                         Response::Full => Err(FileError::Full),
                         response => Ok(response),
@@ -58,52 +58,52 @@ impl Files {
         }
     }
 
-    pub(super) async fn index_of(
+    pub(super) async fn fetch_index(
         &self,
         node: NodeId,
-        of: &DatabaseId,
+        database: &DatabaseId,
         id: FileId,
     ) -> Result<Index, FileError> {
         let request = Request {
-            of: of.clone(),
+            database: database.clone(),
             id,
             kind: RequestKind::Index,
         };
         match self
-            .ask(node, Lane::Calls, &request, REQUEST_TIMEOUT)
+            .call(node, Lane::Calls, &request, REQUEST_TIMEOUT)
             .await?
         {
             Response::Index { bytes, digests } => {
-                Index::checked(id, bytes, &digests).ok_or(FileError::Missing)
+                Index::verified(id, bytes, &digests).ok_or(FileError::Missing)
             }
             _ => Err(FileError::Missing),
         }
     }
 
-    pub(super) async fn piece_of(
+    pub(super) async fn fetch_chunk(
         &self,
         node: NodeId,
-        of: &DatabaseId,
+        database: &DatabaseId,
         id: FileId,
-        piece: u64,
+        chunk: u64,
     ) -> Result<Bytes, FileError> {
         let request = Request {
-            of: of.clone(),
+            database: database.clone(),
             id,
-            kind: RequestKind::Piece(piece),
+            kind: RequestKind::Chunk(chunk),
         };
-        let asking = {
-            let mut asking = self.0.asking.lock();
-            let new = || Arc::new(Semaphore::new(AHEAD));
-            Arc::clone(asking.entry(node).or_insert_with(new))
+        let request_slots = {
+            let mut request_slots = self.0.request_slots.lock();
+            let new = || Arc::new(Semaphore::new(CHUNKS_IN_FLIGHT));
+            Arc::clone(request_slots.entry(node).or_insert_with(new))
         };
-        // Its time begins with its turn: many who read at once are slow, and not refused.
-        let _turn = asking.acquire_owned().await;
+        // The timeout starts after this wait, so many concurrent readers slow down instead of failing.
+        let _permit = request_slots.acquire_owned().await;
         match self
-            .ask(node, Lane::Bulk, &request, REQUEST_TIMEOUT)
+            .call(node, Lane::Bulk, &request, REQUEST_TIMEOUT)
             .await?
         {
-            Response::Piece(bytes) => Ok(bytes.into_vec().into()),
+            Response::Chunk(bytes) => Ok(bytes.into_vec().into()),
             _ => Err(FileError::Missing),
         }
     }
@@ -112,35 +112,34 @@ impl Files {
     pub async fn copy_to(
         &self,
         node: NodeId,
-        of: &DatabaseId,
+        database: &DatabaseId,
         id: FileId,
         from: NodeId,
     ) -> Result<(), FileError> {
         if node == self.0.cluster.node_id() {
-            return self.get_copy(of, id, from).await;
+            return self.get_copy(database, id, from).await;
         }
         let request = Request {
-            of: of.clone(),
+            database: database.clone(),
             id,
             kind: RequestKind::Copy(from),
         };
-        match self.ask(node, Lane::Calls, &request, COPY_TIMEOUT).await? {
+        match self.call(node, Lane::Calls, &request, COPY_TIMEOUT).await? {
             Response::Done => Ok(()),
             _ => Err(FileError::Missing),
         }
     }
 
-    /// Makes a node replace its damaged or missing copy by one from another node. Each file is
-    /// replaced once at a time.
+    /// Makes a node replace its damaged or missing copy from another node. Only one repair of a copy runs at a time.
     pub(super) fn repair_copy(
         &self,
         node: NodeId,
-        of: &DatabaseId,
+        database: &DatabaseId,
         id: FileId,
         holders: &[NodeId],
     ) {
-        let which = (node, (of.clone(), id));
-        if !self.0.mending.lock().insert(which.clone()) {
+        let repair = (node, (database.clone(), id));
+        if !self.0.repairing.lock().insert(repair.clone()) {
             return;
         }
         let files = self.clone();
@@ -150,69 +149,76 @@ impl Files {
             .filter(|other| *other != node)
             .collect();
         tokio::spawn(async move {
-            let (_, (of, id)) = &which;
+            let (_, (database, id)) = &repair;
             for from in others {
-                if files.copy_to(node, of, *id, from).await.is_ok() {
+                if files.copy_to(node, database, *id, from).await.is_ok() {
                     tracing::info!(file = %id, %node, %from, "a damaged copy of a file was replaced");
                     break;
                 }
             }
-            files.0.mending.lock().remove(&which);
+            files.0.repairing.lock().remove(&repair);
         });
     }
 
-    /// Gets a copy of a file from another node. One that is here and sound is enough.
-    async fn get_copy(&self, of: &DatabaseId, id: FileId, from: NodeId) -> Result<(), FileError> {
-        let here = self.0.cluster.node_id();
-        if self.refresh(of, id).is_ok()
-            && let Ok(file) = self.read(of, id, vec![here]).await
-            && is_whole(&file).await
+    /// Fetches a file from another node, unless this node has an intact copy.
+    async fn get_copy(
+        &self,
+        database: &DatabaseId,
+        id: FileId,
+        from: NodeId,
+    ) -> Result<(), FileError> {
+        let local = self.0.cluster.node_id();
+        if self.refresh(database, id).is_ok()
+            && let Ok(file) = self.read(database, id, vec![local]).await
+            && is_intact(&file).await
         {
             return Ok(());
         }
-        let file = self.read(of, id, vec![from]).await?;
+        let file = self.read(database, id, vec![from]).await?;
         let mut writer: Writer = self.write()?;
-        let pieces = file.range(0, file.bytes()).map(|(piece, ..)| {
+        let chunks = file.range(0, file.bytes()).map(|(chunk, ..)| {
             let file = file.clone();
-            async move { file.piece(piece).await }
+            async move { file.piece(chunk).await }
         });
-        let mut pieces = futures::stream::iter(pieces).buffered(AHEAD);
-        while let Some(piece) = pieces.next().await {
-            writer.write(piece?).await?;
+        let mut chunks = futures::stream::iter(chunks).buffered(CHUNKS_IN_FLIGHT);
+        while let Some(chunk) = chunks.next().await {
+            writer.write(chunk?).await?;
         }
-        let (written, _) = writer.finish(of).await?;
+        let (written, _) = writer.finish(database).await?;
         match written == id {
             true => Ok(()),
             false => Err(FileError::Missing),
         }
     }
 
-    async fn answer(&self, request: Request) -> Result<Response, FileError> {
+    async fn handle(&self, request: Request) -> Result<Response, FileError> {
         match request.kind {
             RequestKind::Index => {
-                let file = self.stored(&request.of, request.id).await?;
+                let file = self.stored(&request.database, request.id).await?;
                 let digests = file.index.digests.as_flattened().to_vec();
                 Ok(Response::Index {
                     bytes: file.index.bytes,
                     digests: ByteBuf::from(digests),
                 })
             }
-            RequestKind::Piece(piece) => {
-                let bytes = self.piece_here(&request.of, request.id, piece).await?;
-                Ok(Response::Piece(ByteBuf::from(bytes.to_vec())))
+            RequestKind::Chunk(chunk) => {
+                let bytes = self
+                    .read_local_chunk(&request.database, request.id, chunk)
+                    .await?;
+                Ok(Response::Chunk(ByteBuf::from(bytes.to_vec())))
             }
             RequestKind::Copy(from) => {
-                self.get_copy(&request.of, request.id, from).await?;
+                self.get_copy(&request.database, request.id, from).await?;
                 Ok(Response::Done)
             }
         }
     }
 }
 
-/// Whether all pieces of a file can be read.
-async fn is_whole(file: &super::OpenFile) -> bool {
-    for (piece, ..) in file.range(0, file.bytes()) {
-        if file.piece(piece).await.is_err() {
+/// Whether all chunks of a file can be read.
+async fn is_intact(file: &super::OpenFile) -> bool {
+    for (chunk, ..) in file.range(0, file.bytes()) {
+        if file.piece(chunk).await.is_err() {
             return false;
         }
     }
@@ -238,7 +244,7 @@ impl Handler for Server {
                 ));
             }
             let request: Request = wire::decode(&incoming.body).map_err(Declined)?;
-            let response = match Files(inner).answer(request).await {
+            let response = match Files(inner).handle(request).await {
                 Ok(response) => response,
                 Err(FileError::Full) => Response::Full,
                 Err(FileError::Missing) => Response::Missing,

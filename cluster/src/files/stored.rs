@@ -1,4 +1,4 @@
-//! A file on this node's disk: its bytes, and behind them what each piece must hash to.
+//! The format of a stored file: its bytes, followed by a trailer with the hash of each chunk.
 //!
 //! ```text
 //! bytes ‖ a sha2-256 digest for each MiB ‖ length of the bytes ‖ xxh3 of digests and length ‖ "ORAMAF1\n"
@@ -15,9 +15,9 @@ use orama_proto::limits::FILE_MAX_BYTES;
 use xxhash_rust::xxh3::xxh3_64;
 
 const MAGIC: &[u8; 8] = b"ORAMAF1\n";
-const END_BYTES: u64 = 24;
+const FOOTER_BYTES: u64 = 24;
 
-/// The length of a file and the digests of its pieces.
+/// The length of a file and the digests of its chunks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Index {
     pub(super) bytes: u64,
@@ -25,11 +25,11 @@ pub(super) struct Index {
 }
 
 impl Index {
-    /// One that another node sent, or that stood on the disk; `None` when it is not this file's.
-    pub(super) fn checked(id: FileId, bytes: u64, digests: &[u8]) -> Option<Self> {
+    /// Verifies an index from a peer or from disk. Returns `None` if it does not match the file's id.
+    pub(super) fn verified(id: FileId, bytes: u64, digests: &[u8]) -> Option<Self> {
         let (digests, rest) = digests.as_chunks::<32>();
-        let pieces = bytes.div_ceil(PIECE_BYTES as u64);
-        let whole = rest.is_empty() && digests.len() as u64 == pieces;
+        let chunks = bytes.div_ceil(PIECE_BYTES as u64);
+        let whole = rest.is_empty() && digests.len() as u64 == chunks;
         (whole && FileId::of_pieces(digests, bytes) == id).then(|| Self {
             bytes,
             digests: digests.to_vec(),
@@ -40,23 +40,23 @@ impl Index {
         FileId::of_pieces(&self.digests, self.bytes)
     }
 
-    /// Bytes of a piece; 0 behind the end.
-    pub(super) fn piece_bytes(&self, piece: u64) -> usize {
+    /// The length of a chunk, or 0 past the end of the file.
+    pub(super) fn chunk_bytes(&self, chunk: u64) -> usize {
         let left = self
             .bytes
-            .saturating_sub(piece.saturating_mul(PIECE_BYTES as u64));
+            .saturating_sub(chunk.saturating_mul(PIECE_BYTES as u64));
         usize::try_from(left).unwrap_or(usize::MAX).min(PIECE_BYTES)
     }
 
-    /// Whether this is the piece.
-    pub(super) fn fits(&self, piece: u64, bytes: &[u8]) -> bool {
-        let digest = usize::try_from(piece)
+    /// Whether the bytes have the chunk's length and digest.
+    pub(super) fn matches(&self, chunk: u64, bytes: &[u8]) -> bool {
+        let digest = usize::try_from(chunk)
             .ok()
             .and_then(|at| self.digests.get(at));
-        bytes.len() == self.piece_bytes(piece) && digest == Some(&sha256(bytes))
+        bytes.len() == self.chunk_bytes(chunk) && digest == Some(&sha256(bytes))
     }
 
-    /// Writes what stands behind the bytes.
+    /// Writes the file's trailer.
     pub(super) fn write(&self, mut to: impl Write) -> io::Result<()> {
         let mut end = self.digests.as_flattened().to_vec();
         end.extend_from_slice(&self.bytes.to_le_bytes());
@@ -67,7 +67,7 @@ impl Index {
     }
 }
 
-/// An open file. It can be read although it is deleted meanwhile.
+/// An open file. It stays readable after it is deleted.
 #[derive(Debug)]
 pub(super) struct StoredFile {
     file: File,
@@ -82,9 +82,9 @@ impl StoredFile {
     pub(super) fn open(path: &Path, id: FileId) -> io::Result<Self> {
         let file = File::open(path)?;
         let length = file.metadata()?.len();
-        let mut end = [0; END_BYTES as usize];
+        let mut end = [0; FOOTER_BYTES as usize];
         let at = length
-            .checked_sub(END_BYTES)
+            .checked_sub(FOOTER_BYTES)
             .ok_or_else(|| damaged("it is too short"))?;
         file.read_exact_at(&mut end, at)?;
         let number = |at: usize| {
@@ -96,26 +96,26 @@ impl StoredFile {
         if &end[16..] != MAGIC || bytes > FILE_MAX_BYTES.max(at) {
             return Err(damaged("its trailer is invalid"));
         }
-        let pieces = bytes.div_ceil(PIECE_BYTES as u64);
-        if bytes + 32 * pieces != at {
+        let chunks = bytes.div_ceil(PIECE_BYTES as u64);
+        if bytes + 32 * chunks != at {
             return Err(damaged("its length does not match its trailer"));
         }
-        let mut index = vec![0; usize::try_from(32 * pieces).unwrap_or(0) + 8];
+        let mut index = vec![0; usize::try_from(32 * chunks).unwrap_or(0) + 8];
         file.read_exact_at(&mut index, bytes)?;
         if xxh3_64(&index) != sum {
             return Err(damaged("its chunk index is damaged"));
         }
         let digests = &index[..index.len() - 8];
-        let index = Index::checked(id, bytes, digests);
+        let index = Index::verified(id, bytes, digests);
         let index = index.ok_or_else(|| damaged("it is a different file"))?;
         Ok(Self { file, index })
     }
 
-    /// A piece as it stands there. Whoever uses it checks it.
-    pub(super) fn piece(&self, piece: u64) -> io::Result<Bytes> {
-        let mut bytes = vec![0; self.index.piece_bytes(piece)];
+    /// Reads a chunk. The caller must verify it.
+    pub(super) fn chunk(&self, chunk: u64) -> io::Result<Bytes> {
+        let mut bytes = vec![0; self.index.chunk_bytes(chunk)];
         self.file
-            .read_exact_at(&mut bytes, piece.saturating_mul(PIECE_BYTES as u64))?;
+            .read_exact_at(&mut bytes, chunk.saturating_mul(PIECE_BYTES as u64))?;
         Ok(bytes.into())
     }
 }

@@ -1,4 +1,4 @@
-//! Files on disk: what was cut off leaves nothing, and what is damaged is noticed.
+//! Tests of stored files: round trips, interrupted writes, corruption and formats.
 
 use std::fs;
 use std::os::unix::fs::FileExt;
@@ -17,14 +17,14 @@ use super::*;
 use crate::golden::{Golden, has_every_variant};
 use crate::{ClusterOptions, DataDir};
 
-fn of() -> DatabaseId {
+fn database() -> DatabaseId {
     DatabaseId {
         namespace: Namespace::parse("shop").unwrap(),
         born: Timestamp(7),
     }
 }
 
-async fn alone(dir: &Path) -> (Cluster, Files) {
+async fn single_node(dir: &Path) -> (Cluster, Files) {
     let data = DataDir::open(&dir.join("node")).unwrap();
     let options = ClusterOptions::default();
     let cluster = Cluster::start(&data, options, &Registry::new()).await;
@@ -35,55 +35,55 @@ async fn alone(dir: &Path) -> (Cluster, Files) {
 
 async fn store(files: &Files, content: &[u8]) -> FileId {
     let mut writer = files.write().unwrap();
-    // In chunks as odd as a network's.
+    // The writes are unaligned, as they are from a network.
     for chunk in content.chunks(70_001) {
         writer.write(Bytes::copy_from_slice(chunk)).await.unwrap();
     }
-    let (id, bytes) = writer.finish(&of()).await.unwrap();
+    let (id, bytes) = writer.finish(&database()).await.unwrap();
     assert_eq!(bytes, content.len() as u64);
     id
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn files_come_back_piece_by_piece_and_damage_is_noticed() {
+async fn files_are_read_in_chunks_and_corruption_is_detected() {
     let dir = tempfile::tempdir().unwrap();
-    let (cluster, files) = alone(dir.path()).await;
-    let here = vec![cluster.node_id()];
+    let (cluster, files) = single_node(dir.path()).await;
+    let local = vec![cluster.node_id()];
     for bytes in [0, 1, PIECE_BYTES, PIECE_BYTES + 1, 3 * PIECE_BYTES + 5] {
         let content: Vec<u8> = (0..bytes).map(|at| (at % 251) as u8).collect();
         let id = store(&files, &content).await;
-        let file = files.read(&of(), id, here.clone()).await.unwrap();
+        let file = files.read(&database(), id, local.clone()).await.unwrap();
         assert_eq!(file.bytes(), bytes as u64);
         let mut read = Vec::new();
-        for (piece, from, until) in file.range(0, file.bytes()) {
-            read.extend_from_slice(&file.piece(piece).await.unwrap()[from..until]);
+        for (chunk, from, until) in file.range(0, file.bytes()) {
+            read.extend_from_slice(&file.piece(chunk).await.unwrap()[from..until]);
         }
         assert_eq!(read, content);
     }
     let content = vec![7; 2 * PIECE_BYTES];
     let id = store(&files, &content).await;
-    let file = files.read(&of(), id, here.clone()).await.unwrap();
+    let file = files.read(&database(), id, local.clone()).await.unwrap();
     let parts: Vec<_> = file
         .range(PIECE_BYTES as u64 - 2, PIECE_BYTES as u64 + 3)
         .collect();
     assert_eq!(parts, [(0, PIECE_BYTES - 2, PIECE_BYTES), (1, 0, 3)]);
     let on_disk = fs::OpenOptions::new()
         .write(true)
-        .open(files.path(&of(), id));
+        .open(files.path(&database(), id));
     on_disk.unwrap().write_all_at(b"x", 5).unwrap();
     assert_eq!(file.piece(0).await, Err(FileError::Missing));
     assert_eq!(file.piece(1).await.unwrap().len(), PIECE_BYTES);
-    // Storing it again mends it.
+    // Storing the file again repairs it.
     assert_eq!(store(&files, &content).await, id);
-    files.close(&of(), id);
+    files.close(&database(), id);
     assert!(file.piece(0).await.is_ok());
     cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_cut_off_leaves_nothing() {
+async fn interrupted_writes_and_deletions_leave_no_files() {
     let dir = tempfile::tempdir().unwrap();
-    let (cluster, files) = alone(dir.path()).await;
+    let (cluster, files) = single_node(dir.path()).await;
     let temporary = || fs::read_dir(files.dir().join(TEMPORARY)).unwrap().count();
     let mut writer = files.write().unwrap();
     writer.write(vec![1; 3 * PIECE_BYTES].into()).await.unwrap();
@@ -92,38 +92,46 @@ async fn what_was_cut_off_leaves_nothing() {
     assert_eq!(temporary(), 0);
     let id = store(&files, b"kept").await;
     assert!(files.list(Duration::from_secs(60)).unwrap()[0].1.is_empty());
-    assert!(!files.delete(&of(), id, Duration::from_secs(60)).unwrap());
+    assert!(
+        !files
+            .delete(&database(), id, Duration::from_secs(60))
+            .unwrap()
+    );
     let listed = files.list(Duration::ZERO).unwrap();
-    assert_eq!(listed, [(of().to_string(), HashSet::from([id]))]);
-    assert!(files.delete(&of(), id, Duration::ZERO).unwrap());
-    let missing = files.read(&of(), id, vec![cluster.node_id()]).await;
+    assert_eq!(listed, [(database().to_string(), HashSet::from([id]))]);
+    assert!(files.delete(&database(), id, Duration::ZERO).unwrap());
+    let missing = files.read(&database(), id, vec![cluster.node_id()]).await;
     assert!(matches!(missing, Err(FileError::Missing)));
-    // What a crash has left is removed at the next start.
+    // Temporary files from a crash are removed at the next start.
     fs::write(files.dir().join(TEMPORARY).join("9"), "half").unwrap();
     Files::open(files.dir(), cluster.clone()).unwrap();
     assert_eq!(temporary(), 0);
     cluster.shutdown().await;
 }
 
-fn again<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Vec<u8> {
+fn reencode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Vec<u8> {
     encode(&decode::<T>(bytes).unwrap()).unwrap().to_vec()
 }
 
 #[test]
-fn golden_questions_about_files() {
+fn golden_file_messages() {
     let mut golden = Golden::open("files");
     let id = FileId::of_pieces(&[[1; 32], [2; 32]], 2 << 20);
-    let asks = [
+    let requests = [
         ("index", RequestKind::Index),
-        ("piece", RequestKind::Piece(3)),
+        ("piece", RequestKind::Chunk(3)),
         ("copy", RequestKind::Copy(NodeId(5))),
     ];
-    has_every_variant(asks.iter().map(|(_, it)| it));
-    for (sample, kind) in asks {
-        let request = Request { of: of(), id, kind };
-        golden.holds(sample, &encode(&request).unwrap(), again::<Request>);
+    has_every_variant(requests.iter().map(|(_, it)| it));
+    for (sample, kind) in requests {
+        let request = Request {
+            database: database(),
+            id,
+            kind,
+        };
+        golden.holds(sample, &encode(&request).unwrap(), reencode::<Request>);
     }
-    let answers = [
+    let responses = [
         (
             "told-index",
             Response::Index {
@@ -131,14 +139,14 @@ fn golden_questions_about_files() {
                 digests: ByteBuf::from([1; 32]),
             },
         ),
-        ("told-piece", Response::Piece(ByteBuf::from([1, 2]))),
+        ("told-piece", Response::Chunk(ByteBuf::from([1, 2]))),
         ("done", Response::Done),
         ("missing", Response::Missing),
         ("full", Response::Full),
     ];
-    has_every_variant(answers.iter().map(|(_, it)| it));
-    for (sample, answer) in answers {
-        golden.holds(sample, &encode(&answer).unwrap(), again::<Response>);
+    has_every_variant(responses.iter().map(|(_, it)| it));
+    for (sample, response) in responses {
+        golden.holds(sample, &encode(&response).unwrap(), reencode::<Response>);
     }
 }
 
@@ -156,8 +164,8 @@ fn golden_files_on_disk() {
         let path = dir.path().join("f");
         fs::write(&path, bytes).unwrap();
         let file = StoredFile::open(&path, index.id()).unwrap();
-        let mut again = file.piece(0).unwrap().to_vec();
-        file.index.write(&mut again).unwrap();
-        again
+        let mut reencode = file.chunk(0).unwrap().to_vec();
+        file.index.write(&mut reencode).unwrap();
+        reencode
     });
 }

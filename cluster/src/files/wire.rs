@@ -13,34 +13,34 @@ const VERSION: u8 = 1;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Request {
     /// The database whose namespace owns the file.
-    pub(super) of: DatabaseId,
+    pub(super) database: DatabaseId,
     pub(super) id: FileId,
     pub(super) kind: RequestKind,
 }
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(super) enum RequestKind {
-    /// Asks for the length of the file and the digests of its pieces.
+    /// Requests the length of the file and the digests of its chunks.
     Index,
-    /// Asks for a piece, counted from 0.
-    Piece(u64),
+    /// Requests a chunk, counted from 0.
+    Chunk(u64),
     /// Asks the receiver to fetch a copy from this node.
     Copy(NodeId),
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) enum Response {
-    /// Its length, and the digests of its pieces.
+    /// The length of the file and the digests of its chunks.
     Index {
         bytes: u64,
         digests: ByteBuf,
     },
-    Piece(ByteBuf),
+    Chunk(ByteBuf),
     /// The receiver has the copy.
     Done,
     /// The receiver does not have the file.
     Missing,
-    /// There is no room for it.
+    /// The receiver has no space for the file.
     Full,
 }
 

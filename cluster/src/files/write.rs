@@ -14,37 +14,37 @@ use super::stored::Index;
 use super::{FileError, Files};
 use crate::disk::{has_space_for_files, make_dir, sync_dir};
 
-/// A file that is being stored. It is deleted if this is dropped before the end.
+/// A file that is being written. Dropping the writer before [`Self::finish`] deletes the file.
 pub struct Writer {
     files: Files,
     /// The temporary path, until the file is complete.
-    temporary: Temporary,
+    temporary: TempFileGuard,
     index: Index,
-    piece: BytesMut,
-    /// The previous piece, while it is being written.
-    writing: Option<JoinHandle<io::Result<Piece>>>,
+    chunk: BytesMut,
+    /// The background write of the previous chunk.
+    writing: Option<JoinHandle<io::Result<WrittenChunk>>>,
     file: Option<File>,
 }
 
-/// The file with another piece in it, and the piece's digest.
-type Piece = (File, [u8; 32]);
+/// The file after a chunk was appended, and that chunk's digest.
+type WrittenChunk = (File, [u8; 32]);
 
 /// Deletes an incomplete file.
-struct Temporary(PathBuf);
+struct TempFileGuard(PathBuf);
 
-impl Drop for Temporary {
+impl Drop for TempFileGuard {
     fn drop(&mut self) {
-        // Gone already when the file is whole.
+        // A finished file has been renamed, so this may fail.
         let _ = fs::remove_file(&self.0);
     }
 }
 
-fn write_piece(mut file: File, dir: &Path, piece: &[u8]) -> io::Result<Piece> {
-    if !has_space_for_files(dir, piece.len() as u64) {
+fn write_chunk(mut file: File, dir: &Path, chunk: &[u8]) -> io::Result<WrittenChunk> {
+    if !has_space_for_files(dir, chunk.len() as u64) {
         return Err(ErrorKind::StorageFull.into());
     }
-    file.write_all(piece)?;
-    Ok((file, sha256(piece)))
+    file.write_all(chunk)?;
+    Ok((file, sha256(chunk)))
 }
 
 impl Writer {
@@ -54,69 +54,69 @@ impl Writer {
         let file = open.write(true).create_new(true).mode(0o600).open(&path);
         Ok(Self {
             files: files.clone(),
-            temporary: Temporary(path),
+            temporary: TempFileGuard(path),
             index: Index {
                 bytes: 0,
                 digests: Vec::new(),
             },
-            piece: BytesMut::with_capacity(PIECE_BYTES),
+            chunk: BytesMut::with_capacity(PIECE_BYTES),
             writing: None,
-            file: Some(file.map_err(FileError::of)?),
+            file: Some(file.map_err(FileError::from_io)?),
         })
     }
 
-    /// Bytes that came so far.
+    /// The number of bytes received so far.
     pub fn bytes(&self) -> u64 {
         self.index.bytes
     }
 
-    /// Takes the next bytes.
+    /// Appends bytes to the file.
     pub async fn write(&mut self, mut bytes: Bytes) -> Result<(), FileError> {
         self.index.bytes += bytes.len() as u64;
         while !bytes.is_empty() {
-            let fits = bytes.len().min(PIECE_BYTES - self.piece.len());
-            self.piece.extend_from_slice(&bytes.split_to(fits));
-            if self.piece.len() == PIECE_BYTES {
-                self.put_piece().await?;
+            let fits = bytes.len().min(PIECE_BYTES - self.chunk.len());
+            self.chunk.extend_from_slice(&bytes.split_to(fits));
+            if self.chunk.len() == PIECE_BYTES {
+                self.flush_chunk().await?;
             }
         }
         Ok(())
     }
 
-    /// Writes a piece in the background while the next one arrives.
-    async fn put_piece(&mut self) -> Result<(), FileError> {
+    /// Writes a chunk in the background while the next chunk arrives.
+    async fn flush_chunk(&mut self) -> Result<(), FileError> {
         let next = BytesMut::with_capacity(PIECE_BYTES);
-        let piece = std::mem::replace(&mut self.piece, next).freeze();
-        let Some(file) = self.settle().await? else {
+        let chunk = std::mem::replace(&mut self.chunk, next).freeze();
+        let Some(file) = self.wait_for_write().await? else {
             return Err(FileError::Disk("the upload was already aborted".into()));
         };
         let dir = self.files.dir().to_owned();
-        let write = move || write_piece(file, &dir, &piece);
+        let write = move || write_chunk(file, &dir, &chunk);
         self.writing = Some(tokio::task::spawn_blocking(write));
         Ok(())
     }
 
-    /// Waits for the piece that is being written.
-    async fn settle(&mut self) -> Result<Option<File>, FileError> {
+    /// Waits for the background write, and returns the file.
+    async fn wait_for_write(&mut self) -> Result<Option<File>, FileError> {
         if let Some(writing) = self.writing.take() {
             let written = writing.await.map_err(|e| FileError::Disk(e.to_string()))?;
-            let (file, digest) = written.map_err(FileError::of)?;
+            let (file, digest) = written.map_err(FileError::from_io)?;
             self.index.digests.push(digest);
             self.file = Some(file);
         }
         Ok(self.file.take())
     }
 
-    /// Stores the file under its name. When this answers it survives a crash of the node.
-    pub async fn finish(mut self, of: &DatabaseId) -> Result<(FileId, u64), FileError> {
-        if !self.piece.is_empty() {
-            self.put_piece().await?;
+    /// Stores the file durably under its id.
+    pub async fn finish(mut self, database: &DatabaseId) -> Result<(FileId, u64), FileError> {
+        if !self.chunk.is_empty() {
+            self.flush_chunk().await?;
         }
-        let Some(file) = self.settle().await? else {
+        let Some(file) = self.wait_for_write().await? else {
             return Err(FileError::Disk("the upload was already aborted".into()));
         };
         let id = self.index.id();
-        let path = self.files.path(of, id);
+        let path = self.files.path(database, id);
         let files = self.files.clone();
         let work = move || {
             self.index.write(&file)?;
@@ -126,16 +126,16 @@ impl Writer {
                 make_dir(dir)?;
                 sync_dir(self.files.dir())?;
             }
-            let _held = self.files.changing().lock();
+            let _guard = self.files.change_lock().lock();
             fs::rename(&self.temporary.0, &path)?;
             sync_dir(dir)?;
             Ok(self.index.bytes)
         };
         let stored = tokio::task::spawn_blocking(work).await;
         let stored = stored.map_err(|e| FileError::Disk(e.to_string()))?;
-        let bytes = stored.map_err(FileError::of)?;
-        // One that was there before, and perhaps damaged, is read no more.
-        files.close(of, id);
+        let bytes = stored.map_err(FileError::from_io)?;
+        // A cached handle would still read the replaced file, which may be damaged.
+        files.close(database, id);
         Ok((id, bytes))
     }
 }

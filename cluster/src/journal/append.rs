@@ -9,7 +9,7 @@ use super::chunk::{self, Entry};
 use super::file::{self, Fault};
 use super::tables::{self, Totals, Write};
 
-/// A function's part of a batch, encoded before the writer is taken.
+/// One function's records of a batch. They are encoded before the write transaction starts.
 pub(super) struct Part {
     prefix: Vec<u8>,
     /// Keys and values, in order.
@@ -17,7 +17,7 @@ pub(super) struct Part {
 }
 
 impl Part {
-    /// Bytes of its values.
+    /// The total size of the chunks' values.
     pub(super) fn bytes(&self) -> u64 {
         self.chunks
             .iter()
@@ -26,8 +26,7 @@ impl Part {
     }
 }
 
-/// Sorts the records by function and id and cuts them into chunks. Of those
-/// with the same function and id the last one counts.
+/// Sorts the records by function and id, and splits them into chunks. Among duplicates, the last record wins.
 pub(super) fn parts(records: &[InvocationRecord]) -> Result<Vec<Part>, JournalError> {
     let mut sorted: Vec<&InvocationRecord> = records.iter().collect();
     sorted.sort_by(|a, b| {
@@ -90,7 +89,7 @@ pub(super) fn append(db: &Database, parts: &[Part]) -> Result<(), Fault> {
         for part in parts {
             let mut total = write.totals(&part.prefix)?;
             for (key, value) in &part.chunks {
-                forget(&mut write, &part.prefix, value, &mut total)?;
+                remove_duplicates(&mut write, &part.prefix, value, &mut total)?;
                 write.put(key, value, &mut total)?;
             }
             write.set_totals(&part.prefix, total)?;
@@ -99,23 +98,23 @@ pub(super) fn append(db: &Database, parts: &[Part]) -> Result<(), Fault> {
     Ok(txn.commit()?)
 }
 
-/// Takes the records of a new chunk out of the chunks that have them already.
-fn forget(
+/// Removes the records of a new chunk from any existing chunks.
+fn remove_duplicates(
     write: &mut Write<'_>,
     prefix: &[u8],
     value: &[u8],
     total: &mut Totals,
 ) -> Result<(), Fault> {
-    let ids: Vec<_> = chunk::glance(value).map(|e| e.id).collect();
+    let ids: Vec<_> = chunk::read_unchecked(value).map(|e| e.id).collect();
     let (Some(first), Some(last)) = (ids.first(), ids.last()) else {
         return Ok(());
     };
     let mut changed = Vec::new();
-    let range = tables::reaching(prefix, first, last);
+    let range = tables::overlapping(prefix, first, last);
     for row in write.chunks.range::<&[u8]>(tables::borrowed(&range))? {
         let (old_key, old) = row?;
-        // Reaching into each other is usual, sharing a record is not.
-        if share(&ids, old.value())
+        // Chunks often overlap in time, but rarely share a record.
+        if contains_any(&ids, old.value())
             && let Some(mut entries) = chunk::read(old_key.value(), old.value())
         {
             entries.retain(|e| ids.binary_search(&e.id).is_err());
@@ -124,7 +123,7 @@ fn forget(
         }
     }
     for (old_key, left) in changed {
-        write.take(&old_key, total)?;
+        write.remove(&old_key, total)?;
         if let Some((key, value)) = left {
             write.put(&key, &value, total)?;
         }
@@ -132,10 +131,10 @@ fn forget(
     Ok(())
 }
 
-/// Whether a chunk has one of these ids; both are in order.
-fn share(ids: &[&[u8]], old: &[u8]) -> bool {
+/// Whether a chunk contains any of these ids. Both must be sorted.
+fn contains_any(ids: &[&[u8]], old: &[u8]) -> bool {
     let mut ids = ids.iter().peekable();
-    for entry in chunk::glance(old) {
+    for entry in chunk::read_unchecked(old) {
         while ids.next_if(|id| **id < entry.id).is_some() {}
         match ids.peek() {
             Some(id) if **id == entry.id => return true,

@@ -1,30 +1,28 @@
-//! A chunk: some records of one function, neighbours in time, in one row.
+//! A chunk is one row with consecutive records of one function.
 //!
-//! A row costs the engine about the same whatever is in it, so many records
-//! share one. The value, all numbers little-endian:
+//! A row costs redb about the same regardless of its contents, so many records share a row. The value has this layout,
+//! with little-endian numbers:
 //!
-//! | bytes | what |
+//! | bytes | field |
 //! |---|---|
 //! | 1 | [`VERSION`] |
 //! | 2 | number of records |
-//! | 8 | xxh3 of the key and everything behind this field |
+//! | 8 | xxh3 of the key and everything after this field |
 //! | … | the records, oldest first: three u32 lengths, then id, request id and the encoded record |
 //!
-//! Id and request id stand beside the record so that looking for one decodes nothing.
+//! The id and the request id are stored outside the record, so that searching for them decodes nothing.
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::tables;
 
-/// Records in one chunk, at most.
+/// The maximum number of records in a chunk.
 pub(super) const CHUNK_RECORDS: usize = 64;
-/// Bytes of a chunk's records, at most, unless it is a single one. With key
-/// and headers that is a little less than 64 KiB: the engine's pages are
-/// powers of two, and one byte more would take twice the space.
+/// The maximum size of a chunk with several records. With key and headers, this is just under 64 KiB. redb's page sizes
+/// are powers of two, so a larger chunk would take twice the space.
 pub(super) const CHUNK_BYTES: usize = 63 * 1024;
-/// Milliseconds between the first and the last record of a chunk, at most. It
-/// bounds how far chunks reach into each other, thus how many are looked at
-/// beyond the one that was asked for.
+/// The maximum time between a chunk's first and last record. It bounds how far chunks overlap, and so how many extra
+/// chunks a lookup reads.
 pub(super) const CHUNK_SPAN_MS: u64 = 100;
 
 const VERSION: u8 = 1;
@@ -37,7 +35,7 @@ const LENGTHS: usize = 3 * 4;
 pub(super) struct Entry<'a> {
     pub(super) id: &'a [u8],
     pub(super) request_id: &'a [u8],
-    /// As `orama_proto::record` encodes it.
+    /// The record, encoded by `orama_proto::record`.
     pub(super) record: &'a [u8],
 }
 
@@ -47,13 +45,13 @@ impl Entry<'_> {
     }
 }
 
-/// How many of `entries`, which are in order, make the first chunk.
+/// How many of the sorted `entries` go into the first chunk.
 pub(super) fn first_chunk(entries: &[Entry<'_>]) -> usize {
     let begin = entries.first().and_then(|e| tables::millis_of(e.id));
     let mut bytes = 0;
     let fits = |(n, entry): &(usize, &Entry<'_>)| {
         bytes += entry.size();
-        // The span of an id without a time is not known: it stays alone.
+        // An id without a timestamp gets a chunk of its own.
         let near = || match (begin, tables::millis_of(entry.id)) {
             (Some(begin), Some(at)) => at.saturating_sub(begin) <= CHUNK_SPAN_MS,
             _ => false,
@@ -63,7 +61,7 @@ pub(super) fn first_chunk(entries: &[Entry<'_>]) -> usize {
     entries.iter().enumerate().take_while(fits).count()
 }
 
-/// Key and value of a chunk of these records, oldest first.
+/// Encodes records, oldest first, as a chunk's key and value.
 pub(super) fn write(prefix: &[u8], entries: &[Entry<'_>]) -> (Vec<u8>, Vec<u8>) {
     let last = entries.last().map_or(&[][..], |e| e.id);
     let key = [prefix, last].concat();
@@ -76,7 +74,7 @@ pub(super) fn write(prefix: &[u8], entries: &[Entry<'_>]) -> (Vec<u8>, Vec<u8>) 
     for entry in entries {
         let parts = [entry.id, entry.request_id, entry.record];
         for part in parts {
-            // Records are far smaller, by their own limit.
+            // The size limit of records is far below `u32::MAX`.
             let length = u32::try_from(part.len()).unwrap_or(u32::MAX);
             value.extend_from_slice(&length.to_le_bytes());
         }
@@ -96,7 +94,7 @@ fn checksum(key: &[u8], value: &[u8]) -> [u8; 8] {
     xxh3_64_with_seed(body, xxh3_64(key)).to_le_bytes()
 }
 
-/// The number of records as the chunk says it, not checked; 1 when that cannot be.
+/// The unverified record count from a chunk's header, or 1 if it is implausible.
 pub(super) fn count(value: &[u8]) -> u64 {
     match *value {
         [VERSION, low, high, ..] => match u16::from_le_bytes([low, high]) {
@@ -107,9 +105,9 @@ pub(super) fn count(value: &[u8]) -> u64 {
     }
 }
 
-/// The records of a chunk, oldest first, not checked: nothing but a comparison
-/// may be done with them. Ends where the bytes make no sense.
-pub(super) fn glance(value: &[u8]) -> impl Iterator<Item = Entry<'_>> {
+/// The unverified records of a chunk, oldest first. Use them only for comparisons. The iterator stops at malformed
+/// bytes.
+pub(super) fn read_unchecked(value: &[u8]) -> impl Iterator<Item = Entry<'_>> {
     let mut rest = value.get(HEADER..).unwrap_or_default();
     std::iter::from_fn(move || {
         let id_len = length(&mut rest)?;
@@ -124,17 +122,17 @@ pub(super) fn glance(value: &[u8]) -> impl Iterator<Item = Entry<'_>> {
 }
 
 fn length(rest: &mut &[u8]) -> Option<usize> {
-    let (bytes, behind) = rest.split_first_chunk()?;
-    *rest = behind;
+    let (bytes, tail) = rest.split_first_chunk()?;
+    *rest = tail;
     usize::try_from(u32::from_le_bytes(*bytes)).ok()
 }
 
-/// The records of a chunk, oldest first; nothing when it is not as it was written.
+/// The records of a chunk, oldest first. Returns `None` if the chunk is corrupt.
 pub(super) fn read<'a>(key: &[u8], value: &'a [u8]) -> Option<Vec<Entry<'a>>> {
     let sum = value.get(HEADER - 8..HEADER)?;
     if value.first() != Some(&VERSION) || *sum != checksum(key, value) {
         return None;
     }
-    let entries: Vec<_> = glance(value).collect();
+    let entries: Vec<_> = read_unchecked(value).collect();
     (entries.len() as u64 == count(value)).then_some(entries)
 }

@@ -1,10 +1,8 @@
-//! The journal's file: opened, watched, opened again, set aside.
+//! Opens the journal's file, and recovers from I/O errors and corruption.
 //!
-//! redb latches the first failed read or write and refuses everything after
-//! it; only opening the file again helps. And it trusts the pages it wrote: a
-//! page that was altered since may make it panic. So every use goes through
-//! [`JournalFile::with`], which opens again after an I/O error and begins a
-//! new file after damage.
+//! After its first failed read or write, redb rejects every operation until the file is reopened. It may also panic on
+//! a corrupt page. Every access therefore goes through [`JournalFile::with`], which reopens the file after an I/O
+//! error, and replaces it after corruption.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -21,16 +19,16 @@ use crate::disk::sync_dir;
 
 /// The size of the page cache in bytes. Most queries read the newest records.
 const CACHE_BYTES: usize = 32 * 1024 * 1024;
-/// Damaged files kept; the oldest go first.
+/// The number of damaged files that are kept. The oldest are deleted first.
 const DAMAGED_KEPT: usize = 4;
 
-/// Why a use of the file failed, by what to do about it.
+/// A failure of the file, classified by how to recover from it.
 #[derive(Debug)]
 pub(super) enum Fault {
     Full,
-    /// The engine will not go on with this handle.
+    /// The handle is unusable, and the file must be reopened.
     Broken(String),
-    /// The file's contents are wrong.
+    /// The file is corrupt.
     Damaged(String),
 }
 
@@ -38,7 +36,7 @@ impl From<Fault> for JournalError {
     fn from(fault: Fault) -> Self {
         match fault {
             Fault::Full => Self::Full,
-            Fault::Broken(what) | Fault::Damaged(what) => Self::Storage(what),
+            Fault::Broken(reason) | Fault::Damaged(reason) => Self::Storage(reason),
         }
     }
 }
@@ -49,7 +47,7 @@ impl From<redb::Error> for Fault {
         match error {
             E::Io(e) => match e.kind() {
                 ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Self::Full,
-                // Not a redb file, and one that was cut short.
+                // The file is not a redb file, or is truncated.
                 ErrorKind::InvalidData | ErrorKind::UnexpectedEof => Self::Damaged(e.to_string()),
                 _ => Self::Broken(e.to_string()),
             },
@@ -81,8 +79,7 @@ fault_from!(
     redb::DatabaseError
 );
 
-/// A write transaction after whose commit an opening is quick: the engine
-/// otherwise reads the whole file after a crash.
+/// Starts a write transaction with quick repair. Without it, redb reads the whole file after a crash.
 pub(super) fn begin_write(db: &Database) -> Result<WriteTransaction, Fault> {
     let mut txn = db.begin_write()?;
     txn.set_quick_repair(true);
@@ -91,17 +88,17 @@ pub(super) fn begin_write(db: &Database) -> Result<WriteTransaction, Fault> {
 
 #[derive(Debug)]
 struct Slot {
-    /// None while it could not be opened again.
+    /// `None` after reopening has failed.
     db: Option<Database>,
-    /// Counts openings, so that of many that met one fault only the first acts.
-    opening: u64,
+    /// Counts reopenings, so that only the first thread that sees a fault recovers from it.
+    generation: u64,
 }
 
-/// The journal's file and the means to open it again.
+/// The journal's file, which is reopened after a fault.
 #[derive(Debug)]
 pub(super) struct JournalFile {
     path: PathBuf,
-    /// Users hold it shared for one transaction, an opening holds it alone. All of them block.
+    /// A transaction holds this lock shared, and reopening holds it exclusively. Both block.
     slot: RwLock<Slot>,
     set_aside: AtomicU64,
 }
@@ -112,11 +109,11 @@ impl JournalFile {
             path: path.to_owned(),
             slot: RwLock::new(Slot {
                 db: None,
-                opening: 0,
+                generation: 0,
             }),
             set_aside: AtomicU64::new(0),
         };
-        let db = file.open_or_begin()?;
+        let db = file.open_or_replace()?;
         file.slot.write().db = Some(db);
         Ok(file)
     }
@@ -125,28 +122,28 @@ impl JournalFile {
         self.set_aside.load(Ordering::Relaxed)
     }
 
-    /// Runs `work` on the open file; after a fault once more, on the file
-    /// opened again or begun anew. `work` must do no harm when repeated.
+    /// Runs `work` on the open file. After a fault, it reopens or replaces the file and retries, so `work` must be
+    /// idempotent.
     pub(super) fn with<T>(
         &self,
         work: impl Fn(&Database) -> Result<T, Fault>,
     ) -> Result<T, JournalError> {
         let mut last = None;
-        // Opening again takes a turn itself: it may find the handle closed by another's fault.
+        // One attempt may be spent on reopening a handle that another thread's fault closed.
         for _ in 0..3 {
             let slot = self.slot.read();
-            let opening = slot.opening;
+            let generation = slot.generation;
             let fault = match &slot.db {
-                Some(db) => match guarded(|| work(db)) {
+                Some(db) => match catch_corruption(|| work(db)) {
                     Ok(value) => return Ok(value),
                     Err(fault) => Some(fault),
                 },
                 None => None,
             };
             drop(slot);
-            self.recover(opening, fault.as_ref())?;
+            self.recover(generation, fault.as_ref())?;
             match fault {
-                // No use in trying at once; the handle is fresh for when there is space.
+                // An immediate retry is pointless. The new handle works once there is space.
                 Some(Fault::Full) => return Err(JournalError::Full),
                 Some(fault) => last = Some(fault),
                 None => {}
@@ -159,34 +156,34 @@ impl JournalFile {
     }
 
     /// Replaces the handle that failed, unless another thread did already.
-    fn recover(&self, opening: u64, fault: Option<&Fault>) -> Result<(), JournalError> {
+    fn recover(&self, generation: u64, fault: Option<&Fault>) -> Result<(), JournalError> {
         let mut slot = self.slot.write();
-        if slot.opening != opening {
+        if slot.generation != generation {
             return Ok(());
         }
-        slot.opening += 1;
+        slot.generation += 1;
         close(slot.db.take());
-        if let Some(Fault::Damaged(what)) = fault {
-            self.move_aside(what)?;
-        } else if let Some(Fault::Broken(what)) = fault {
-            tracing::warn!(file = %self.path.display(), error = %what, "the journal failed; reopening it");
+        if let Some(Fault::Damaged(reason)) = fault {
+            self.move_aside(reason)?;
+        } else if let Some(Fault::Broken(reason)) = fault {
+            tracing::warn!(file = %self.path.display(), error = %reason, "the journal failed; reopening it");
         }
-        slot.db = Some(self.open_or_begin()?);
+        slot.db = Some(self.open_or_replace()?);
         Ok(())
     }
 
-    fn open_or_begin(&self) -> Result<Database, JournalError> {
+    fn open_or_replace(&self) -> Result<Database, JournalError> {
         match open_once(&self.path) {
-            Err(Fault::Damaged(what)) => {
-                self.move_aside(&what)?;
+            Err(Fault::Damaged(reason)) => {
+                self.move_aside(&reason)?;
                 open_once(&self.path)
             }
             other => other,
         }
         .map_err(|fault| match fault {
             Fault::Full => JournalError::Full,
-            Fault::Broken(what) | Fault::Damaged(what) => {
-                JournalError::Storage(format!("{}: {what}", self.path.display()))
+            Fault::Broken(reason) | Fault::Damaged(reason) => {
+                JournalError::Storage(format!("{}: {reason}", self.path.display()))
             }
         })
     }
@@ -224,7 +221,7 @@ impl JournalFile {
     pub(super) fn switch_to<T>(&self, copy: Database, held: T) -> Result<(), JournalError> {
         let mut slot = self.slot.write();
         fs::rename(self.copy_path(), &self.path).map_err(|e| self.failed(&e))?;
-        slot.opening += 1;
+        slot.generation += 1;
         let old = slot.db.replace(copy);
         let synced = sync_dir(self.dir());
         drop((slot, held));
@@ -241,7 +238,7 @@ impl JournalFile {
     }
 
     /// Renames the file to keep it for inspection, and stops using it.
-    fn move_aside(&self, what: &str) -> Result<(), JournalError> {
+    fn move_aside(&self, reason: &str) -> Result<(), JournalError> {
         let failed = |e: std::io::Error| self.failed(&e);
         let stem = self.damaged_stem();
         let mut at = SystemTime::now()
@@ -256,7 +253,7 @@ impl JournalFile {
         fs::rename(&self.path, &aside).map_err(failed)?;
         self.set_aside.fetch_add(1, Ordering::Relaxed);
         tracing::warn!(
-            kept = %aside.display(), error = %what,
+            kept = %aside.display(), error = %reason,
             "the journal is damaged; it was set aside and a new one created, so earlier \
              invocation records are not shown"
         );
@@ -289,7 +286,7 @@ impl JournalFile {
 }
 
 fn open_once(path: &Path) -> Result<Database, Fault> {
-    guarded(|| {
+    catch_corruption(|| {
         let db = Database::builder()
             .set_cache_size(CACHE_BYTES)
             .create(path)?;
@@ -298,23 +295,22 @@ fn open_once(path: &Path) -> Result<Database, Fault> {
     })
 }
 
-/// Closing writes, and may find damage again.
+/// Closing writes to the file, and may run into corruption again.
 pub(super) fn close(db: Option<Database>) {
-    let _ = guarded(|| {
+    let _ = catch_corruption(|| {
         drop(db);
         Ok(())
     });
 }
 
-/// A panic of the engine is damage: it has no other reason to panic, and the
-/// handle is not used again.
-pub(super) fn guarded<T>(work: impl FnOnce() -> Result<T, Fault>) -> Result<T, Fault> {
+/// Treats a panic as corruption, which is redb's only reason to panic. The handle is not used afterwards.
+pub(super) fn catch_corruption<T>(work: impl FnOnce() -> Result<T, Fault>) -> Result<T, Fault> {
     catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|panic| {
-        let what = panic
+        let reason = panic
             .downcast_ref::<String>()
             .map(String::as_str)
             .or_else(|| panic.downcast_ref::<&str>().copied())
             .unwrap_or("the storage engine panicked");
-        Err(Fault::Damaged(what.to_owned()))
+        Err(Fault::Damaged(reason.to_owned()))
     })
 }

@@ -1,4 +1,4 @@
-//! What the journal's file holds stays what it is.
+//! Golden tests of the journal's stored format.
 
 use super::chunk::{self, Entry};
 use crate::golden::Golden;

@@ -1,4 +1,4 @@
-//! Where invocation records are kept: one redb file of this node, not replicated.
+//! The store of invocation records: one redb file per node, which is not replicated.
 //!
 //! See `OVERVIEW.md` beside this file.
 
@@ -28,15 +28,15 @@ use orama_proto::{Namespace, Timestamp};
 use parking_lot::RwLock;
 
 use self::file::JournalFile;
-use self::prune::{BEHIND_ALL, Cut};
+use self::prune::{AFTER_ALL_IDS, PruneRule};
 use self::rewrite::Rewrite;
 use crate::disk::{BULK_RESERVED_BYTES, leaves};
 
-/// What is added before the oldest records are removed, as a part of what may be kept.
-const GROWTH_PART: u64 = 16;
-/// Stored bytes a query answers; the records beyond it, the oldest ones, are left out.
+/// Pruning is due when the size limit divided by this number has been added.
+const PRUNE_GROWTH_DIVISOR: u64 = 16;
+/// The maximum stored size of a query's results. Older records beyond it are omitted.
 pub const QUERY_MAX_BYTES: usize = 16 * 1024 * 1024;
-/// Records removed in one transaction, up to a chunk more, so that appends wait for milliseconds only.
+/// Records removed per transaction, plus at most one chunk. This keeps appends from waiting more than milliseconds.
 pub const PRUNE_BATCH: usize = 10_000;
 
 /// The journal's file cannot be used.
@@ -45,29 +45,30 @@ pub enum JournalError {
     /// The storage engine failed.
     #[error("journal: {0}")]
     Storage(String),
-    /// The disk is full, or so full that the rest is kept for the metadata.
+    /// The disk is full, except perhaps for the space reserved for the metadata.
     #[error("journal: no space left")]
     Full,
 }
 
-/// What a search found.
+/// The result of a search.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+// RENAME Found SearchPage
 pub struct Found {
     /// Newest first.
     pub records: Vec<InvocationRecord>,
-    /// Everything from this id on was searched. `None` when there is nothing older.
+    /// The cursor: this id and all newer ids were searched. `None` if there is nothing older.
     pub next: Option<String>,
-    /// The time of the oldest record that is kept of the namespace or of the function, to about 100 ms.
+    /// The time of the oldest stored record of the namespace or function, accurate to about 100 ms.
     pub since: Option<Timestamp>,
 }
 
-/// What the journal holds and what happened to it, for metrics.
+/// The journal's size and error counts, for metrics.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct JournalStats {
     /// Functions with at least one record.
     pub functions: u64,
     pub records: u64,
-    /// Their stored bytes, without the engine's overhead.
+    /// The stored size of the records, without redb's overhead.
     pub bytes: u64,
     /// Records skipped by queries because they did not decode, since the start.
     pub unreadable: u64,
@@ -87,30 +88,30 @@ struct Inner {
     rewrite: Rewrite,
     /// Held shared while records are removed, and exclusively during a rewrite.
     removing: RwLock<()>,
-    /// The path of the file, and the space that must stay free there.
+    /// The file's directory, and the space that must stay free there.
     dir: PathBuf,
     reserve: u64,
-    /// The bytes of records that are kept.
-    most_bytes: u64,
-    /// Bytes that were added since the last check of that.
+    /// The size limit of all records.
+    max_bytes: u64,
+    /// The bytes added since the last pruning.
     added: AtomicU64,
-    unreadable: Unreadable,
+    unreadable: UnreadableCounter,
 }
 
 impl JournalStore {
-    /// Opens or creates the file. A file that fails its check is set aside
-    /// under a dated name, and a new one begun: records are history, not state.
-    /// The same is done when damage shows later.
+    /// Opens or creates the file. Whenever the file turns out to be damaged, it is set aside under a dated name and
+    /// replaced with an empty file. This is safe because no state depends on the records.
     ///
-    /// It keeps `most_bytes` of records. The functions with the most of them lose their oldest ones first.
+    /// The journal keeps `max_bytes` of records. The functions that use the most space lose their oldest records
+    /// first.
     ///
     /// # Errors
-    /// When neither works, or another process has the file open.
-    pub fn open(file: &Path, most_bytes: u64) -> Result<Self, JournalError> {
-        Self::open_with(file, most_bytes, BULK_RESERVED_BYTES)
+    /// Fails if the file can be neither opened nor replaced, or if another process has it open.
+    pub fn open(file: &Path, max_bytes: u64) -> Result<Self, JournalError> {
+        Self::open_with(file, max_bytes, BULK_RESERVED_BYTES)
     }
 
-    fn open_with(file: &Path, most_bytes: u64, reserve: u64) -> Result<Self, JournalError> {
+    fn open_with(file: &Path, max_bytes: u64, reserve: u64) -> Result<Self, JournalError> {
         Ok(Self {
             inner: Arc::new(Inner {
                 file: JournalFile::open(file)?,
@@ -118,16 +119,16 @@ impl JournalStore {
                 removing: RwLock::default(),
                 dir: file.parent().unwrap_or(Path::new(".")).to_owned(),
                 reserve,
-                most_bytes,
-                // The limit may have been another one.
-                added: AtomicU64::new(most_bytes),
-                unreadable: Unreadable::default(),
+                max_bytes,
+                // The limit may have changed since the last run, so pruning is due at once.
+                added: AtomicU64::new(max_bytes),
+                unreadable: UnreadableCounter::default(),
             }),
         })
     }
 
-    /// Appends records in one commit. A record that is there already (same function and id) is replaced, so a batch
-    /// may be tried again.
+    /// Appends records in one commit. An existing record with the same function and id is replaced, so a batch can be
+    /// retried.
     ///
     /// # Errors
     /// On error, none of the records was stored.
@@ -146,8 +147,8 @@ impl JournalStore {
         Ok(())
     }
 
-    /// The newest matching records, newest first. The search ends after about the time `within`, wherever it is;
-    /// [`Found::next`] says where the next one goes on.
+    /// The newest matching records, newest first. The search stops after about `within`, and the next search can
+    /// continue from [`Found::next`].
     pub fn search(&self, query: &JournalQuery, within: Duration) -> Result<Found, JournalError> {
         let limit = query.limit.min(LOGS_MAX);
         if limit == 0 {
@@ -159,16 +160,16 @@ impl JournalStore {
             .with(|db| query::search(db, query, limit, until, &self.inner.unreadable))
     }
 
-    /// Whether so much was added that [`Self::prune`] is due.
+    /// Whether enough has been added that [`Self::prune`] is due.
     pub fn has_grown(&self) -> bool {
-        self.inner.added.load(Ordering::Relaxed) >= self.inner.most_bytes / GROWTH_PART
+        self.inner.added.load(Ordering::Relaxed) >= self.inner.max_bytes / PRUNE_GROWTH_DIVISOR
     }
 
-    /// Removes records older than `before`, and the oldest ones of the functions with the most bytes when there are
-    /// more bytes than are kept. Returns how many.
+    /// Removes records older than `before`. Above the size limit, it also removes the oldest records of the functions
+    /// that use the most space. Returns the number of removed records.
     ///
-    /// A record's age is the time in its id (UUID v7, whole milliseconds). Exact to the record, except that a
-    /// damaged chunk goes as a whole, with its newest record.
+    /// A record's age is the time in its id (UUID v7, whole milliseconds). The cutoff is exact, except that a damaged
+    /// chunk is removed as a whole when its newest record expires.
     pub fn prune(&self, before: Timestamp) -> Result<u64, JournalError> {
         let Inner { file, added, .. } = &*self.inner;
         // Appends may wait for pruning, so it does not wait for a rewrite.
@@ -176,16 +177,16 @@ impl JournalStore {
             return Ok(0);
         };
         added.store(0, Ordering::Relaxed);
-        let old = Cut::between(&[], first_id_at(before.0 / 1_000).as_bytes());
+        let old = PruneRule::between(&[], first_id_at(before.0 / 1_000).as_bytes());
         let removed = prune::remove(file, &[], &old)?;
-        let too_much = Cut {
-            most_bytes: prune::fair_share(file, self.inner.most_bytes)?,
-            ..Cut::between(&[], &[])
+        let over_limit = PruneRule {
+            max_bytes: prune::fair_share(file, self.inner.max_bytes)?,
+            ..PruneRule::between(&[], &[])
         };
-        Ok(removed + prune::remove(file, &[], &too_much)?)
+        Ok(removed + prune::remove(file, &[], &over_limit)?)
     }
 
-    /// Removes the records of a time.
+    /// Removes the records in a time range.
     ///
     /// # Errors
     /// On error, some records may already have been removed.
@@ -195,12 +196,12 @@ impl JournalStore {
             None => tables::namespace_prefix(&range.namespace),
         };
         let from = range.from.as_deref().unwrap_or_default().as_bytes();
-        let to = range.before.as_deref().map_or(BEHIND_ALL, str::as_bytes);
+        let to = range.before.as_deref().map_or(AFTER_ALL_IDS, str::as_bytes);
         let _removing = self.inner.removing.read();
-        prune::remove(&self.inner.file, &start, &Cut::between(from, to))
+        prune::remove(&self.inner.file, &start, &PruneRule::between(from, to))
     }
 
-    /// Removes everything of a namespace.
+    /// Removes all records of a namespace.
     ///
     /// # Errors
     /// On error, some records may already have been removed.
@@ -213,34 +214,37 @@ impl JournalStore {
         })
     }
 
-    /// Removes every byte of deleted namespaces, by rewriting the file and deleting damaged ones. `born` returns when
-    /// a namespace was created, or `None` if it does not exist. Older records belong to an earlier one of its name.
+    /// Removes every byte of deleted namespaces, by rewriting the file and deleting damaged files. `created_at` returns when
+    /// a namespace was created, or `None` if it does not exist. Older records belong to a deleted namespace of the same
+    /// name.
     ///
     /// # Errors
-    /// [`JournalError::Full`] without room for the new file. The journal stays usable.
+    /// [`JournalError::Full`] if there is no space for the new file. The journal stays usable.
     pub fn erase(
         &self,
-        born: impl Fn(&Namespace) -> Option<Timestamp>,
+        created_at: impl Fn(&Namespace) -> Option<Timestamp>,
     ) -> Result<(), JournalError> {
         let Inner { file, rewrite, .. } = &*self.inner;
         file.remove_damaged()?;
         for namespace in self.sizes()?.into_keys() {
             self.delete(&JournalRange {
-                before: born(&namespace).map(|at| first_id_at(at.0 / 1_000)),
+                before: created_at(&namespace).map(|at| first_id_at(at.0 / 1_000)),
                 namespace,
                 function: None,
                 from: None,
             })?;
         }
-        let _alone = self.inner.removing.write();
+        let _exclusive = self.inner.removing.write();
         // redb rounds the size of a page up to a power of two.
         let bytes = self.stats()?.bytes.saturating_mul(2);
         if !leaves(&self.inner.dir, bytes, self.inner.reserve) {
             return Err(JournalError::Full);
         }
         rewrite.run(file, |name, at| {
-            let born = Namespace::parse(name).ok().and_then(|name| born(&name));
-            born.is_some_and(|born| at >= born)
+            let created_at = Namespace::parse(name)
+                .ok()
+                .and_then(|name| created_at(&name));
+            created_at.is_some_and(|created_at| at >= created_at)
         })
     }
 
@@ -256,11 +260,12 @@ impl JournalStore {
         self.inner.file.with(tables::sizes)
     }
 
-    /// Notes when functions, secrets and files were last used, in one commit. They are remembered for longer than
-    /// records are kept.
+    /// Records when functions, secrets and files were last used, in one commit. These times are kept longer than
+    /// invocation records.
     ///
     /// # Errors
     /// On error, nothing was recorded.
+    // RENAME note_uses record_uses
     pub fn note_uses(&self, uses: &[(Namespace, Used, Timestamp)]) -> Result<(), JournalError> {
         if !leaves(&self.inner.dir, 0, self.inner.reserve) {
             return Err(JournalError::Full);
@@ -269,9 +274,9 @@ impl JournalStore {
         rewrite.add(file, |db| uses::note(db, uses))
     }
 
-    /// When a namespace last used what it has, as far as this node saw it.
+    /// When each function, secret and file of a namespace was last used on this node.
     pub fn uses(&self, namespace: &Namespace) -> Result<Vec<(Used, Timestamp)>, JournalError> {
-        self.inner.file.with(|db| uses::of(db, namespace))
+        self.inner.file.with(|db| uses::list(db, namespace))
     }
 
     /// The number and size of the records. Reads one small row per function.
@@ -283,13 +288,13 @@ impl JournalStore {
     }
 }
 
-/// Records that queries met and could not read.
+/// Counts the records that queries could not read.
 #[derive(Debug, Default)]
-struct Unreadable(AtomicU64);
+struct UnreadableCounter(AtomicU64);
 
-impl Unreadable {
+impl UnreadableCounter {
     fn note(&self, count: u64, key: &[u8], error: &dyn std::fmt::Display) {
-        // Once: a damaged page holds many records, and each query meets them again.
+        // Log only once, because a damaged page holds many records and every query finds them again.
         if self.0.fetch_add(count, Ordering::Relaxed) == 0 {
             let key = String::from_utf8_lossy(key).replace('\0', "/");
             tracing::warn!(record = %key, %error, "skipping unreadable journal records; further ones are only counted");

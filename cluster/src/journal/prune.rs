@@ -10,28 +10,28 @@ use super::tables::{self, CHUNKS, TOTALS, Totals, Write};
 use super::{JournalError, PRUNE_BATCH};
 use orama_proto::invocation::first_id_at;
 
-/// Functions looked at in one read transaction.
+/// The number of functions examined in one read transaction.
 const PAGE: usize = 1_000;
-/// Behind every id, which is text.
-pub(super) const BEHIND_ALL: &[u8] = &[0xff];
+/// Sorts after every id, because ids are text.
+pub(super) const AFTER_ALL_IDS: &[u8] = &[0xff];
 
-/// What is removed of each function.
-pub(super) struct Cut {
-    /// Records with ids from this one on …
+/// Selects the records to remove from each function.
+pub(super) struct PruneRule {
+    /// The first id of the range to remove.
     pub(super) from: Vec<u8>,
-    /// … and before this one.
+    /// The exclusive end of that range.
     pub(super) to: Vec<u8>,
-    /// The oldest chunks go as long as a function has more bytes.
-    pub(super) most_bytes: u64,
+    /// A function's oldest chunks are removed while it exceeds this size.
+    pub(super) max_bytes: u64,
 }
 
-impl Cut {
-    /// Removes records of a time.
+impl PruneRule {
+    /// Selects a range of ids.
     pub(super) fn between(from: &[u8], to: &[u8]) -> Self {
         Self {
             from: from.to_vec(),
             to: to.to_vec(),
-            most_bytes: u64::MAX,
+            max_bytes: u64::MAX,
         }
     }
 
@@ -39,18 +39,18 @@ impl Cut {
         *id >= *self.from && *id < *self.to
     }
 
-    /// Whether a chunk with this newest id, and all behind it, have only records that stay.
+    /// Whether the range ends before the chunk whose newest id is `last`, and so before all later chunks.
     fn ends_before(&self, last: &[u8]) -> bool {
         match tables::millis_of(last) {
             Some(at) => first_id_at(at.saturating_sub(CHUNK_SPAN_MS)).as_bytes() >= &*self.to,
-            // It is alone in its chunk.
+            // An id without a timestamp is alone in its chunk.
             None => *last >= *self.to,
         }
     }
 }
 
-/// The bytes that each function may have so that all together have at most `all`: those that need less leave
-/// the rest to the others. So a function that logs much displaces its own records and not those of others.
+/// The size limit per function that keeps the total within `all`. Small functions leave their unused share to the
+/// others, so a function that logs heavily displaces only its own records.
 pub(super) fn fair_share(file: &JournalFile, all: u64) -> Result<u64, JournalError> {
     let mut sizes = file.with(|db| {
         let totals = db.begin_read()?.open_table(TOTALS)?;
@@ -69,16 +69,20 @@ pub(super) fn fair_share(file: &JournalFile, all: u64) -> Result<u64, JournalErr
     Ok(u64::MAX)
 }
 
-/// Applies a cut to every function whose prefix begins with `start`. Returns how many records were removed.
-pub(super) fn remove(file: &JournalFile, start: &[u8], cut: &Cut) -> Result<u64, JournalError> {
+/// Applies a rule to every function whose prefix begins with `start`. Returns how many records were removed.
+pub(super) fn remove(
+    file: &JournalFile,
+    start: &[u8],
+    rule: &PruneRule,
+) -> Result<u64, JournalError> {
     let end = (!start.is_empty()).then(|| tables::end_of(start));
     let mut removed = 0;
     let mut from = Bound::Included(start.to_vec());
     loop {
-        let page = file.with(|db| page(db, &from, end.as_deref(), cut))?;
+        let page = file.with(|db| page(db, &from, end.as_deref(), rule))?;
         let mut todo = page.prefixes.as_slice();
         while !todo.is_empty() {
-            let (done, count) = file.with(|db| batch(db, todo, cut))?;
+            let (done, count) = file.with(|db| batch(db, todo, rule))?;
             removed += count as u64;
             todo = todo.get(done..).unwrap_or_default();
         }
@@ -96,12 +100,12 @@ struct Page {
     last: Option<Vec<u8>>,
 }
 
-/// Looks for work with a read transaction, so that a journal in order costs no write.
+/// Finds work in a read transaction, so that nothing is written when there is nothing to remove.
 fn page(
     db: &Database,
     from: &Bound<Vec<u8>>,
     end: Option<&[u8]>,
-    cut: &Cut,
+    rule: &PruneRule,
 ) -> Result<Page, Fault> {
     let txn = db.begin_read()?;
     let totals = txn.open_table(TOTALS)?;
@@ -115,7 +119,7 @@ fn page(
     for (seen, row) in totals.range::<&[u8]>((from, end))?.enumerate() {
         let (prefix, total) = row?;
         let prefix = prefix.value();
-        if total.value().1 > cut.most_bytes || has_any(&chunks, prefix, cut)? {
+        if total.value().1 > rule.max_bytes || has_any(&chunks, prefix, rule)? {
             page.prefixes.push(prefix.to_vec());
         }
         if seen + 1 == PAGE {
@@ -126,20 +130,20 @@ fn page(
     Ok(page)
 }
 
-/// Whether a function has a record of the time that is cut out, or no chunk at all.
+/// Whether a function has a record in the range to remove, or has no chunk at all.
 fn has_any(
     chunks: &impl ReadableTable<&'static [u8], &'static [u8]>,
     prefix: &[u8],
-    cut: &Cut,
+    rule: &PruneRule,
 ) -> Result<bool, Fault> {
-    let range = from_on(prefix, &cut.from);
+    let range = chunks_from(prefix, &rule.from);
     let mut rows = chunks.range::<&[u8]>(tables::borrowed(&range))?;
     while let Some((key, value)) = rows.next().transpose()? {
         let last = id_of(prefix, key.value());
-        if cut.removes(last) || chunk::glance(value.value()).any(|e| cut.removes(e.id)) {
+        if rule.removes(last) || chunk::read_unchecked(value.value()).any(|e| rule.removes(e.id)) {
             return Ok(true);
         }
-        if cut.ends_before(last) {
+        if rule.ends_before(last) {
             return Ok(false);
         }
     }
@@ -148,17 +152,17 @@ fn has_any(
     Ok(all.next().transpose()?.is_none())
 }
 
-/// One transaction. Returns how many functions are finished and how many records are gone.
-fn batch(db: &Database, prefixes: &[Vec<u8>], cut: &Cut) -> Result<(usize, usize), Fault> {
+/// Runs one transaction. Returns the numbers of finished functions and of removed records.
+fn batch(db: &Database, prefixes: &[Vec<u8>], rule: &PruneRule) -> Result<(usize, usize), Fault> {
     let txn = file::begin_write(db)?;
     let mut removed = 0;
     let mut done = 0;
     {
         let mut write = Write::open(&txn)?;
         for prefix in prefixes {
-            removed += remove_from(&mut write, prefix, cut, PRUNE_BATCH - removed)?;
+            removed += remove_from(&mut write, prefix, rule, PRUNE_BATCH - removed)?;
             if removed >= PRUNE_BATCH {
-                // Perhaps finished, perhaps not: the next transaction looks again.
+                // This function may have more to remove, so the next transaction starts with it.
                 break;
             }
             done += 1;
@@ -168,41 +172,43 @@ fn batch(db: &Database, prefixes: &[Vec<u8>], cut: &Cut) -> Result<(usize, usize
     Ok((done, removed))
 }
 
-/// Removes from one function until `budget` records are gone, the last chunk whole.
+/// Removes up to `budget` records of one function. The last chunk is finished even if it exceeds the budget.
 fn remove_from(
     write: &mut Write<'_>,
     prefix: &[u8],
-    cut: &Cut,
+    rule: &PruneRule,
     budget: usize,
 ) -> Result<usize, Fault> {
     let mut total = write.totals(prefix)?;
     let mut removed = 0;
     let mut changed = Vec::new();
     let mut left = total;
-    let start = match total.bytes > cut.most_bytes {
+    let start = match total.bytes > rule.max_bytes {
         true => &[][..],
-        false => &cut.from,
+        false => &rule.from,
     };
-    let range = from_on(prefix, start);
+    let range = chunks_from(prefix, start);
     for row in write.chunks.range::<&[u8]>(tables::borrowed(&range))? {
         let (key, value) = row?;
         let (last, value) = (id_of(prefix, key.value()), value.value());
-        let is_too_much = left.bytes > cut.most_bytes;
-        if removed >= budget || (!is_too_much && cut.ends_before(last)) {
+        let is_over_limit = left.bytes > rule.max_bytes;
+        if removed >= budget || (!is_over_limit && rule.ends_before(last)) {
             break;
         }
-        let entries = match is_too_much {
+        let entries = match is_over_limit {
             true => None,
-            // One that is damaged goes with its newest record.
+            // A damaged chunk is removed when its newest record would be.
             false => chunk::read(key.value(), value),
         };
         let (count, kept) = match entries {
             Some(mut entries) => {
                 let count = entries.len();
-                entries.retain(|e| !cut.removes(e.id));
+                entries.retain(|e| !rule.removes(e.id));
                 (count, entries)
             }
-            None if is_too_much || cut.removes(last) => (chunk::count(value) as usize, Vec::new()),
+            None if is_over_limit || rule.removes(last) => {
+                (chunk::count(value) as usize, Vec::new())
+            }
             None => continue,
         };
         if kept.len() < count {
@@ -213,13 +219,13 @@ fn remove_from(
         }
     }
     for (key, kept) in changed {
-        write.take(&key, &mut total)?;
+        write.remove(&key, &mut total)?;
         if let Some((key, value)) = kept {
             write.put(&key, &value, &mut total)?;
         }
     }
     if write.is_empty(prefix)? {
-        // Nothing is left, whatever was counted.
+        // No chunk is left, even if the totals disagree.
         total = Totals::default();
     }
     write.set_totals(prefix, total)?;
@@ -227,7 +233,7 @@ fn remove_from(
 }
 
 /// The chunks of a function that may have this id or a later one.
-fn from_on(prefix: &[u8], id: &[u8]) -> tables::Keys {
+fn chunks_from(prefix: &[u8], id: &[u8]) -> tables::Keys {
     let (_, end) = tables::newer_than(prefix, None);
     (Bound::Included([prefix, id].concat()), end)
 }

@@ -12,22 +12,22 @@ use redb::{Database, ReadableDatabase, ReadableTable};
 use super::chunk::{self, Entry};
 use super::file::Fault;
 use super::tables::{self, CHUNKS, TOTALS};
-use super::{Found, QUERY_MAX_BYTES, Unreadable};
+use super::{Found, QUERY_MAX_BYTES, UnreadableCounter};
 
 /// The newest `limit` matching records, newest first.
 ///
-/// Chunks may reach into each other, but a chunk's key is its newest record: what is newer than the keys of all
-/// chunks that are unread is newer than all their records. The rest waits, at most one chunk for each record
-/// answered and for each function.
+/// Chunks may overlap in time, but a chunk's key is its newest id. A match that is newer than the keys of all unread
+/// chunks can therefore be returned. Other matches are buffered: at most one chunk per returned record and per
+/// function.
 ///
-/// Ends at `until` even if nothing was found, but reads at least one chunk, so that a search that goes on from
-/// `Found::next` gets to its end.
+/// The search stops at `until` even without results. It reads at least one chunk, so that continuing from `Found::next`
+/// always makes progress.
 pub(super) fn search(
     db: &Database,
     query: &JournalQuery,
     limit: usize,
     until: Instant,
-    unreadable: &Unreadable,
+    unreadable: &UnreadableCounter,
 ) -> Result<Found, Fault> {
     let txn = db.begin_read()?;
     let table = txn.open_table(CHUNKS)?;
@@ -38,7 +38,7 @@ pub(super) fn search(
     let mut unread = BinaryHeap::new();
     for (at, prefix) in functions.iter().enumerate() {
         let end = match before {
-            Some(before) => tables::reaching(prefix, before, before).1,
+            Some(before) => tables::overlapping(prefix, before, before).1,
             None => Bound::Excluded(tables::end_of(prefix)),
         };
         unread.extend(newest(&table, prefix, end, query)?.map(|id| (id, at)));
@@ -57,7 +57,7 @@ pub(super) fn search(
             && let Some(found) = waiting.pop()
         {
             match record::decode(RECORD_VERSION, &found.record) {
-                // The first is answered whatever its size.
+                // The first record is returned regardless of its size.
                 Ok(_) if bytes + found.record.len() > QUERY_MAX_BYTES && bytes > 0 => {
                     result.next = result
                         .records
@@ -91,20 +91,20 @@ pub(super) fn search(
             return Err(Fault::Damaged("its keys are not in order".to_owned()));
         }
         unread.extend(older.map(|id| (id, at)));
-        // What is read from here on is older than this chunk's newest record.
+        // All unread records are older than this chunk's newest record.
         if Instant::now() >= until && before.is_none_or(|before| *id < *before) {
             let newest = waiting.pop().filter(|found| found.id == id);
             result
                 .records
                 .extend(newest.and_then(|found| decode(&found.record)));
-            // Text, since every key was made from one.
+            // Ids are text, so this conversion loses nothing.
             result.next = Some(String::from_utf8_lossy(&id).into_owned());
             return Ok(result);
         }
     }
 }
 
-/// The prefixes of the functions that a query is about.
+/// The key prefixes of the functions that a query covers.
 fn functions(
     totals: &impl ReadableTable<&'static [u8], (u64, u64)>,
     query: &JournalQuery,
@@ -133,7 +133,7 @@ fn newest(
     Ok(key.and_then(|key| key.get(prefix.len()..).map(<[u8]>::to_vec)))
 }
 
-/// The engine refuses ranges that end before they begin.
+/// Whether a range is empty. redb rejects ranges that end before they begin.
 fn is_empty((start, end): &tables::Keys) -> bool {
     match (start, end) {
         (Bound::Included(start), Bound::Excluded(end))
@@ -154,11 +154,13 @@ fn open(
     query: &JournalQuery,
     key: &[u8],
     value: &[u8],
-    unreadable: &Unreadable,
+    unreadable: &UnreadableCounter,
     waiting: &mut BinaryHeap<Match>,
 ) {
-    let is_of_one = query.request_id.is_some() || query.trace.is_some();
-    if is_of_one && !chunk::glance(value).any(|entry| is_of_request(query, &entry)) {
+    let filters_by_request = query.request_id.is_some() || query.trace.is_some();
+    if filters_by_request
+        && !chunk::read_unchecked(value).any(|entry| matches_request(query, &entry))
+    {
         return;
     }
     let Some(entries) = chunk::read(key, value) else {
@@ -171,9 +173,11 @@ fn open(
     };
     let after = query.after.as_deref().unwrap_or_default().as_bytes();
     let before = query.before.as_deref().map(str::as_bytes);
-    let is_in_time = |id: &[u8]| id > after && before.is_none_or(|before| id < before);
+    let is_in_range = |id: &[u8]| id > after && before.is_none_or(|before| id < before);
     let matches = entries.into_iter().filter(|entry| {
-        is_in_time(entry.id) && is_of_request(query, entry) && has_content(query, entry.record)
+        is_in_range(entry.id)
+            && matches_request(query, entry)
+            && matches_content(query, entry.record)
     });
     waiting.extend(matches.map(|e| Match {
         id: e.id.to_vec(),
@@ -181,16 +185,16 @@ fn open(
     }));
 }
 
-/// Whether a record is of the request or trace that is asked for. This decodes nothing.
-fn is_of_request(query: &JournalQuery, entry: &Entry<'_>) -> bool {
+/// Whether a record matches the query's request id and trace. This decodes nothing.
+fn matches_request(query: &JournalQuery, entry: &Entry<'_>) -> bool {
     let request = query.request_id.as_ref().map(|id| id.as_str().as_bytes());
     let trace = || RequestId::from(std::str::from_utf8(entry.request_id).ok()?).trace();
     request.is_none_or(|id| entry.request_id == id)
         && (query.trace.is_none() || query.trace == trace())
 }
 
-/// Whether a record has what else is asked for.
-fn has_content(query: &JournalQuery, record: &[u8]) -> bool {
+/// Whether a record matches the query's statuses, version and text.
+fn matches_content(query: &JournalQuery, record: &[u8]) -> bool {
     let JournalQuery {
         statuses,
         version,
@@ -200,7 +204,7 @@ fn has_content(query: &JournalQuery, record: &[u8]) -> bool {
     if statuses.is_empty() && version.is_none() && text.is_none() {
         return true;
     }
-    // One that cannot be read is counted when it is answered, which it is not here.
+    // An unreadable record does not match. It is counted only when a search tries to return it.
     decode(record).is_some_and(|record| {
         let lines = || record.wasm_logs.iter().map(|line| &line.message);
         let has = |text: &String| {

@@ -24,7 +24,7 @@ type Row = (Vec<u8>, Vec<u8>);
 pub(super) struct Rewrite(Mutex<Option<Database>>);
 
 impl Rewrite {
-    /// Adds something to the journal and to its copy. A copy that cannot take it is given up.
+    /// Applies a write to the journal and to its copy. If the write to the copy fails, the copy is abandoned.
     pub(super) fn add(
         &self,
         file: &JournalFile,
@@ -33,7 +33,7 @@ impl Rewrite {
         let mut copy = self.0.lock();
         file.with(&work)?;
         if let Some(db) = &*copy
-            && let Err(fault) = file::guarded(|| work(db))
+            && let Err(fault) = file::catch_corruption(|| work(db))
         {
             tracing::warn!(?fault, "cannot write to the journal's new file");
             file::close(copy.take());
@@ -62,22 +62,22 @@ impl Rewrite {
         file: &JournalFile,
         keep: impl Fn(&str, Timestamp) -> bool,
     ) -> Result<(), JournalError> {
-        let given_up = || JournalError::Storage("its new file could not be written".into());
+        let abandoned = || JournalError::Storage("its new file could not be written".into());
         let db = file.begin_copy()?;
         let mut copy = self.0.lock();
         let used = file.with(|db| uses::rows(db, &keep))?;
-        file::guarded(|| uses::put_rows(&db, &used))?;
+        file::catch_corruption(|| uses::put_rows(&db, &used))?;
         *copy = Some(db);
         let mut after = Bound::Unbounded;
         loop {
             MutexGuard::bump(&mut copy);
-            let db = copy.as_ref().ok_or_else(given_up)?;
+            let db = copy.as_ref().ok_or_else(abandoned)?;
             let mut rows = file.with(|db| read(db, &after))?;
-            file::guarded(|| write(db, &rows))?;
+            file::catch_corruption(|| write(db, &rows))?;
             match rows.pop() {
                 Some((key, _)) => after = Bound::Excluded(key),
                 None => {
-                    let db = copy.take().ok_or_else(given_up)?;
+                    let db = copy.take().ok_or_else(abandoned)?;
                     return file.switch_to(db, copy);
                 }
             }

@@ -7,8 +7,7 @@
 //! | uses | see `uses.rs` | |
 //! | about | `format` | [`FORMAT`] |
 //!
-//! Names hold no zero byte, so a prefix names one function. Ids are UUID v7
-//! text: their order is the order of time.
+//! Names contain no zero byte, so a prefix identifies one function. Ids are UUID v7 text, and so sort by time.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -25,7 +24,7 @@ pub(super) const CHUNKS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::ne
 pub(super) const TOTALS: TableDefinition<'_, &[u8], (u64, u64)> = TableDefinition::new("totals");
 const ABOUT: TableDefinition<'_, &str, u64> = TableDefinition::new("about");
 
-/// The layout of the tables above. 1 had one row per record.
+/// The version of the layout above. Version 1 had one row per record.
 pub(super) const FORMAT: u64 = 2;
 
 /// A range of keys.
@@ -43,12 +42,12 @@ pub(super) fn prefix_of(key: &[u8]) -> &[u8] {
     key.split_at(names.map(<[u8]>::len).sum()).0
 }
 
-/// How the keys of all functions of a namespace begin.
+/// The common key prefix of all functions of a namespace.
 pub(super) fn namespace_prefix(namespace: &Namespace) -> Vec<u8> {
     [namespace.as_str(), "\0"].concat().into_bytes()
 }
 
-/// The first key behind all that begin with `prefix`, which ends in a zero byte.
+/// The first key after all keys with `prefix`, which must end in a zero byte.
 pub(super) fn end_of(prefix: &[u8]) -> Vec<u8> {
     let mut end = prefix.to_vec();
     if let Some(last) = end.last_mut() {
@@ -57,7 +56,7 @@ pub(super) fn end_of(prefix: &[u8]) -> Vec<u8> {
     end
 }
 
-/// The chunks of a function, those with a record behind `after` when that is given.
+/// The key range of a function's chunks. With `after`, only chunks with a newer record are included.
 pub(super) fn newer_than(prefix: &[u8], after: Option<&str>) -> Keys {
     let start = match after {
         Some(id) => Bound::Excluded([prefix, id.as_bytes()].concat()),
@@ -66,21 +65,20 @@ pub(super) fn newer_than(prefix: &[u8], after: Option<&str>) -> Keys {
     (start, Bound::Excluded(end_of(prefix)))
 }
 
-/// The chunks of a function that may hold an id from `first` to `last`, the
-/// ends of one chunk.
-pub(super) fn reaching(prefix: &[u8], first: &[u8], last: &[u8]) -> Keys {
+/// The key range of a function's chunks that may overlap a chunk with the ids from `first` to `last`.
+pub(super) fn overlapping(prefix: &[u8], first: &[u8], last: &[u8]) -> Keys {
     let end = match millis_of(last) {
         Some(at) => {
             let end = first_id_at(at.saturating_add(CHUNK_SPAN_MS + 1));
             Bound::Excluded([prefix, end.as_bytes()].concat())
         }
-        // It is alone in a chunk, wherever it is.
+        // An id without a timestamp is always alone in its chunk.
         None => Bound::Included([prefix, last].concat()),
     };
     (Bound::Included([prefix, first].concat()), end)
 }
 
-/// The same range, borrowed as the engine wants it.
+/// Borrows a range in the form that redb takes.
 pub(super) fn borrowed(range: &Keys) -> (Bound<&[u8]>, Bound<&[u8]>) {
     (
         range.0.as_ref().map(Vec::as_slice),
@@ -88,10 +86,10 @@ pub(super) fn borrowed(range: &Keys) -> (Bound<&[u8]>, Bound<&[u8]>) {
     )
 }
 
-/// The time in a record's id, milliseconds since the epoch. None when it is
-/// not a UUID v7 in the usual spelling, whose order would not be that of time.
+/// The Unix time in a record's id, in milliseconds. `None` unless the id is a canonical UUID v7, because other ids do
+/// not sort by time.
 pub(super) fn millis_of(id: &[u8]) -> Option<u64> {
-    // By hand: it is asked for every record, and a whole UUID is not needed.
+    // This runs for every record, so it avoids parsing the whole UUID.
     let id: &[u8; 36] = id.try_into().ok()?;
     let mut millis = 0;
     for (at, &byte) in id.iter().enumerate() {
@@ -154,14 +152,14 @@ impl<'t> Write<'t> {
         if totals.records == 0 && self.is_empty(prefix)? {
             self.totals.remove(prefix)?;
         } else {
-            // A damaged chunk may have said a wrong number; what has no row is not pruned.
+            // A damaged chunk may have made the count wrong. The row must stay, or pruning would skip the function.
             let records = totals.records.max(1);
             self.totals.insert(prefix, (records, totals.bytes))?;
         }
         Ok(())
     }
 
-    /// Writes a chunk, instead of the one under its key if there is one.
+    /// Writes a chunk, replacing any chunk with the same key.
     pub(super) fn put(
         &mut self,
         key: &[u8],
@@ -177,7 +175,7 @@ impl<'t> Write<'t> {
     }
 
     /// Removes a chunk.
-    pub(super) fn take(&mut self, key: &[u8], total: &mut Totals) -> Result<(), Fault> {
+    pub(super) fn remove(&mut self, key: &[u8], total: &mut Totals) -> Result<(), Fault> {
         if let Some(old) = self.chunks.remove(key)? {
             *total = total.minus(old.value());
         }
@@ -191,31 +189,31 @@ impl<'t> Write<'t> {
     }
 }
 
-/// Makes the tables of a new file and looks at those of an old one. Reads all
-/// totals. Writes to a new file only: an old one must open on a full disk too.
+/// Creates the tables of a new file, and checks an existing file by reading all totals. It never writes to an existing
+/// file, which must open even on a full disk.
 pub(super) fn check(db: &Database) -> Result<(), Fault> {
-    if !is_known(db)? {
-        make(db)?;
+    if !has_current_format(db)? {
+        create_tables(db)?;
     }
     sum(db).map(drop)
 }
 
-/// Whether the file says that its layout is ours; then all tables are there.
-fn is_known(db: &Database) -> Result<bool, Fault> {
-    let look = || -> Result<bool, redb::Error> {
+/// Whether the file has the current format and all its tables.
+fn has_current_format(db: &Database) -> Result<bool, Fault> {
+    let read_format = || -> Result<bool, redb::Error> {
         let txn = db.begin_read()?;
         let format = txn.open_table(ABOUT)?.get("format")?.map(|f| f.value());
         txn.open_table(CHUNKS)?;
         txn.open_table(TOTALS)?;
         Ok(format == Some(FORMAT))
     };
-    match look() {
+    match read_format() {
         Err(redb::Error::TableDoesNotExist(_)) => Ok(false),
         other => Ok(other?),
     }
 }
 
-fn make(db: &Database) -> Result<(), Fault> {
+fn create_tables(db: &Database) -> Result<(), Fault> {
     let txn = super::file::begin_write(db)?;
     {
         let mut about = txn.open_table(ABOUT)?;

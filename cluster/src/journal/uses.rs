@@ -1,7 +1,7 @@
 //! When functions, secrets and files were last used.
 //!
-//! One row each, `namespace 0 kind name`, with the time in microseconds. The table came after the others: files without
-//! it are read as if it were empty, and earlier releases do not look at it.
+//! Each has one row, `namespace 0 kind name`, with the time in microseconds. This table was added later than the
+//! others. A missing table is read as empty, and earlier releases ignore it.
 
 use orama_proto::journal::Used;
 use orama_proto::{FunctionName, Namespace, SecretName, Timestamp};
@@ -11,7 +11,7 @@ use super::file::{self, Fault};
 use super::tables::{end_of, namespace_prefix};
 
 const USES: TableDefinition<'_, &[u8], u64> = TableDefinition::new("uses");
-/// Rows that are kept. Behind it, what was not used for the longest time is forgotten.
+/// The maximum number of rows. Beyond it, the least recently used rows are evicted.
 pub(super) const USES_MAX: usize = 100_000;
 
 pub(super) fn note(db: &Database, uses: &[(Namespace, Used, Timestamp)]) -> Result<(), Fault> {
@@ -30,7 +30,7 @@ pub(super) fn note(db: &Database, uses: &[(Namespace, Used, Timestamp)]) -> Resu
         if table.len()? > USES_MAX as u64 {
             let times = table.iter()?.map(|row| Ok(row?.1.value()));
             let mut times = times.collect::<Result<Vec<u64>, Fault>>()?;
-            // A tenth more goes, so that this is not done each time.
+            // An extra tenth is evicted, so that this scan is rare.
             let surplus = times.len() - USES_MAX + USES_MAX / 10;
             let (_, last, _) = times.select_nth_unstable(surplus);
             let last = *last;
@@ -40,7 +40,7 @@ pub(super) fn note(db: &Database, uses: &[(Namespace, Used, Timestamp)]) -> Resu
     Ok(txn.commit()?)
 }
 
-pub(super) fn of(db: &Database, namespace: &Namespace) -> Result<Vec<(Used, Timestamp)>, Fault> {
+pub(super) fn list(db: &Database, namespace: &Namespace) -> Result<Vec<(Used, Timestamp)>, Fault> {
     let table = match db.begin_read()?.open_table(USES) {
         Err(redb::TableError::TableDoesNotExist(_)) => return Ok(Vec::new()),
         table => table?,
@@ -54,7 +54,7 @@ pub(super) fn of(db: &Database, namespace: &Namespace) -> Result<Vec<(Used, Time
             (Some((b'f', _)), Ok(name)) => FunctionName::parse(&name[1..]).map(Used::Function).ok(),
             (Some((b's', _)), Ok(name)) => SecretName::parse(&name[1..]).map(Used::Secret).ok(),
             (Some((b'o', _)), Ok(name)) => Some(Used::File(name[1..].to_owned())),
-            // A later release may note more.
+            // A later release may record other kinds.
             _ => None,
         };
         uses.extend(used.map(|used| (used, Timestamp(at.value()))));
@@ -83,7 +83,7 @@ pub(super) fn rows(
     Ok(rows)
 }
 
-/// Writes what [`rows`] returned.
+/// Writes the result of [`rows`].
 pub(super) fn put_rows(db: &Database, rows: &[(Vec<u8>, u64)]) -> Result<(), Fault> {
     let txn = file::begin_write(db)?;
     {

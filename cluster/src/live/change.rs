@@ -1,5 +1,5 @@
-//! The changes that callers can ask for, and the effects that the leader turns them into. An effect
-//! depends on no clock, so every copy applies it alike.
+//! The changes that callers can request, and the effects that the leader turns them into. An effect depends on no
+//! clock, so every replica applies it identically.
 
 use std::time::Duration;
 
@@ -10,17 +10,18 @@ use serde::{Deserialize, Serialize};
 use super::key::LiveKey;
 use super::value::LiveValue;
 
-/// Bytes that a queued change takes beside its key and its value.
-const FRAME: usize = 64;
+/// The size of a queued change, excluding its key and value.
+const CHANGE_OVERHEAD_BYTES: usize = 64;
 
 /// A change of an entry.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Change {
-    /// Sets an entry, which expires if a lifetime is given.
+    /// Sets an entry, with an optional TTL.
     Put {
         key: LiveKey,
         value: LiveValue,
-        /// How long the entry lives; `None` means for ever.
+        /// `None` means that the entry never expires.
+        // RENAME lives ttl
         lives: Option<Duration>,
     },
     Remove(LiveKey),
@@ -35,7 +36,8 @@ pub enum Change {
     Own {
         key: LiveKey,
         value: LiveValue,
-        /// How long the entry lives; `None` means as long as the client is connected.
+        /// `None` means that the entry stays as long as the client is connected.
+        // RENAME lives ttl
         lives: Option<Duration>,
         /// The client that owns the entry from now on.
         client: ClientId,
@@ -45,16 +47,19 @@ pub enum Change {
         key: LiveKey,
         client: ClientId,
     },
-    /// Adds to a number, like [`Self::Add`]. If this makes the entry, it expires after this time.
+    /// Adds to a number, like [`Self::Add`]. The TTL applies only if this creates the entry.
+    // RENAME AddFor AddWithTtl
     AddFor {
         key: LiveKey,
         by: i64,
+        // RENAME lives ttl
         lives: Duration,
     },
-    /// Sets an entry, like [`Self::Put`], unless there is one.
+    /// Sets an entry, like [`Self::Put`], unless it exists.
     PutIfAbsent {
         key: LiveKey,
         value: LiveValue,
+        // RENAME lives ttl
         lives: Option<Duration>,
     },
 }
@@ -78,7 +83,7 @@ impl LeaderRequest {
     pub(super) fn size(&self) -> usize {
         match self {
             Self::Change(change) => change.size(),
-            Self::Leave(_) => FRAME,
+            Self::Leave(_) => CHANGE_OVERHEAD_BYTES,
         }
     }
 }
@@ -87,7 +92,7 @@ impl LeaderRequest {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DisconnectedClients {
     Client(ClientId),
-    /// Clients of earlier runs of a node: all that did not connect since this start.
+    /// The clients of all runs of a node except the run `start`.
     Before {
         node: NodeId,
         /// See [`ClientId::start`].
@@ -98,9 +103,9 @@ pub enum DisconnectedClients {
 }
 
 impl DisconnectedClients {
-    pub(super) fn has(&self, client: &ClientId) -> bool {
+    pub(super) fn contains(&self, client: &ClientId) -> bool {
         match self {
-            Self::Client(gone) => gone == client,
+            Self::Client(disconnected) => disconnected == client,
             Self::Before { node, start } => client.node == *node && client.start != *start,
             Self::Node(node) => client.node == *node,
         }
@@ -128,7 +133,7 @@ pub enum RemovalReason {
     Explicit,
     /// The client has disconnected.
     Disconnect,
-    /// Its lifetime ended, or there was no room for it any more.
+    /// The entry expired or was evicted.
     Expired,
 }
 
@@ -145,8 +150,8 @@ impl Change {
         }
     }
 
-    /// The release that every node must have before this is sent to one of them.
-    pub(super) fn since(&self) -> Release {
+    /// The release that every node must run before this change may be sent.
+    pub(super) fn min_release(&self) -> Release {
         match self {
             Self::AddFor { .. } | Self::PutIfAbsent { .. } => Release::CACHE_WINDOWS,
             _ => Release::LIVE,
@@ -160,7 +165,7 @@ impl Change {
             }
             Self::Remove(_) | Self::Add { .. } | Self::AddFor { .. } | Self::Disown { .. } => 0,
         };
-        FRAME + self.key().text().len() + value
+        CHANGE_OVERHEAD_BYTES + self.key().text().len() + value
     }
 }
 
@@ -171,23 +176,25 @@ pub enum ChangeResult {
     /// The entry does not exist any more; `true` if it existed before.
     Removed(bool),
     Number(i64),
-    /// Nothing was changed: the entry is not a whole number.
+    /// Nothing was changed: the entry is not an integer.
+    // RENAME NoNumber NotANumber
     NoNumber,
     /// Nothing was changed: the sum would not fit into 64 bits.
     Overflow,
     /// Nothing was changed: entries of clients have used up their share of the memory.
+    // RENAME NoRoom OutOfMemory
     NoRoom,
     /// Nothing was changed: there is an entry already.
     Exists,
 }
 
-/// One step that every copy applies.
+/// One step that every replica applies.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) enum Effect {
     Put {
         key: LiveKey,
         value: LiveValue,
-        ends: Option<Timestamp>,
+        expires_at: Option<Timestamp>,
     },
     Remove(LiveKey),
     /// Removes every entry whose key has this prefix.
@@ -195,7 +202,7 @@ pub(super) enum Effect {
     Own {
         key: LiveKey,
         value: LiveValue,
-        ends: Option<Timestamp>,
+        expires_at: Option<Timestamp>,
         client: ClientId,
         /// Whether the topic's subscribers are notified.
         notify: bool,
@@ -203,7 +210,7 @@ pub(super) enum Effect {
     Disown {
         key: LiveKey,
         client: ClientId,
-        why: RemovalReason,
+        reason: RemovalReason,
         notify: bool,
     },
 }

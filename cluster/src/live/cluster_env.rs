@@ -6,22 +6,22 @@ use std::time::{Duration, Instant};
 use orama_proto::{GroupId, Namespace, NodeId, Timestamp};
 
 use super::Inner;
-use super::copy::{Copy, Leadership};
-use super::leader::{self, Failure, LeaderEnv, Lost, Members};
+use super::leader::{self, Failure, LeaderEnv, LeadershipLost, Members};
 use super::notice::Notice;
 use super::record::{RECORD_KEY, Record};
+use super::replica::{Leadership, Replica};
 use super::wire::{self, ReplicaCommand, Request, RequestKind, Response};
 use crate::data::{DataError, Expect};
 use orama_mesh::{Lane, Service};
 use orama_raft::Group;
 
-/// How long a copy may take to answer the leader; then it is removed from the holders.
-const ORDER_TIMEOUT: Duration = Duration::from_secs(1);
+/// A replica that does not respond within this time is removed from the holders.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long reading or writing the record of holders may take.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often writing the record is tried when its outcome is unknown.
 const TRIES: usize = 3;
-/// How often it is checked whether this node leads, when no change is announced.
+/// How often leadership is checked in the absence of notifications.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 struct ClusterEnv {
@@ -30,10 +30,10 @@ struct ClusterEnv {
     group: Group,
 }
 
-/// Leads a group's live state whenever this node leads the group. Ends with the group.
-pub(super) async fn follow(inner: Arc<Inner>, id: GroupId, group: Group) -> GroupId {
+/// Leads a group's live state whenever this node leads the group. Returns when the group stops.
+pub(super) async fn lead_when_elected(inner: Arc<Inner>, id: GroupId, group: Group) -> GroupId {
     let local = inner.local(id);
-    let Some(mut work) = local.received.lock().take() else {
+    let Some(mut work) = local.receiver.lock().take() else {
         return id;
     };
     let mut views = group.views();
@@ -59,14 +59,18 @@ pub(super) async fn follow(inner: Arc<Inner>, id: GroupId, group: Group) -> Grou
             () = tokio::time::sleep(CHECK_INTERVAL) => {}
         }
     }
-    // The group's replica here is gone, and so is what belonged to it.
-    *local.copy.write() = Copy::default();
-    *local.received.lock() = Some(work);
+    // This node no longer has the group, so its live state is discarded.
+    *local.replica.write() = Replica::default();
+    *local.receiver.lock() = Some(work);
     id
 }
 
 impl ClusterEnv {
-    async fn replace_record(&self, before: Option<&Record>, record: &Record) -> Result<bool, Lost> {
+    async fn replace_record(
+        &self,
+        before: Option<&Record>,
+        record: &Record,
+    ) -> Result<bool, LeadershipLost> {
         let text = record.to_string();
         for _ in 0..TRIES {
             let expect = before.map_or(Expect::Absent, |before| Expect::Value(before.to_string()));
@@ -75,7 +79,7 @@ impl ClusterEnv {
             let set = data.set_register(self.id, RECORD_KEY, &text, expect, deadline);
             match set.await {
                 Ok(()) => return Ok(true),
-                // It may have been written by a try whose answer was lost.
+                // An earlier attempt may have succeeded although its response was lost.
                 Err(DataError::Differs(found)) => return Ok(found.as_deref() == Some(&text)),
                 Err(error) => {
                     tracing::debug!(group = %self.id, %error, "cannot write the list of live state replicas; retrying");
@@ -85,7 +89,7 @@ impl ClusterEnv {
                 break;
             }
         }
-        Err(Lost)
+        Err(LeadershipLost)
     }
 }
 
@@ -104,17 +108,20 @@ impl LeaderEnv for ClusterEnv {
         node != self.inner.node && mesh.is_some_and(|mesh| !mesh.is_healthy(node))
     }
 
-    fn tell(&self, notices: Vec<Notice>) {
-        let tell = self.inner.notices.read();
-        let Some(tell) = &*tell else {
+    fn publish(&self, notices: Vec<Notice>) {
+        let sender = self.inner.notices.read();
+        let Some(sender) = &*sender else {
             return;
         };
-        let untold = notices
+        let dropped_notices = notices
             .into_iter()
-            .map(|notice| tell.try_send(notice).is_err())
-            .filter(|is_untold| *is_untold)
+            .map(|notice| sender.try_send(notice).is_err())
+            .filter(|is_dropped| *is_dropped)
             .count();
-        self.inner.metrics.untold.inc_by(untold as u64);
+        self.inner
+            .metrics
+            .dropped_notices
+            .inc_by(dropped_notices as u64);
     }
 
     fn now(&self) -> Timestamp {
@@ -123,14 +130,14 @@ impl LeaderEnv for ClusterEnv {
 
     fn members(&self) -> Members {
         let view = self.group.view();
-        let reached = |node: &NodeId| self.reaches(*node);
+        let reachable = |node: &NodeId| self.reaches(*node);
         Members {
             voters: view.voters.len(),
-            reached: view
+            reachable: view
                 .voters
                 .union(&view.learners)
                 .copied()
-                .filter(reached)
+                .filter(reachable)
                 .collect(),
         }
     }
@@ -141,7 +148,7 @@ impl LeaderEnv for ClusterEnv {
             && !self.group.is_stopped()
     }
 
-    async fn record(&self) -> Result<Option<Record>, Lost> {
+    async fn record(&self) -> Result<Option<Record>, LeadershipLost> {
         let deadline = Instant::now() + RECORD_TIMEOUT;
         let read = self.inner.data.register(self.id, RECORD_KEY, deadline);
         match read.await {
@@ -149,42 +156,46 @@ impl LeaderEnv for ClusterEnv {
             Ok(Some(text)) => Record::parse(&text).map(Some).ok_or_else(|| {
                 tracing::error!(group = %self.id, "the replica list of this group's cache was written by a newer release; this node \
                     cannot lead it");
-                Lost
+                LeadershipLost
             }),
-            Err(_) => Err(Lost),
+            Err(_) => Err(LeadershipLost),
         }
     }
 
-    async fn replace(&self, before: Option<&Record>, record: &Record) -> Result<bool, Lost> {
+    async fn replace(
+        &self,
+        before: Option<&Record>,
+        record: &Record,
+    ) -> Result<bool, LeadershipLost> {
         self.replace_record(before, record).await
     }
 
-    async fn order(
+    async fn send_command(
         &self,
         node: NodeId,
         by: Leadership,
-        order: &ReplicaCommand,
+        command: &ReplicaCommand,
     ) -> Option<Response> {
         let mesh = self.inner.mesh.as_ref()?;
         let request = Request {
             group: self.id,
-            kind: RequestKind::ToCopy {
+            kind: RequestKind::ToReplica {
                 by,
-                order: order.clone(),
+                command: command.clone(),
             },
         };
         let body = wire::encode(&request).ok()?;
-        let deadline = Instant::now() + ORDER_TIMEOUT;
-        // A copy that does not answer in time is given up, so orders do not wait behind what clients ask.
-        // Only large frames do, and the answer to `Last`, which has one.
+        let deadline = Instant::now() + COMMAND_TIMEOUT;
+        // A slow replica is dropped, so commands must not queue behind clients' requests. Only large frames share the
+        // clients' lane, and so does `Last`, whose response contains a frame.
         let is_small = body.len() < Lane::Consensus.frame_max() / 2;
-        let lane = match is_small && !matches!(order, ReplicaCommand::Last) {
+        let lane = match is_small && !matches!(command, ReplicaCommand::Last) {
             true => Lane::Consensus,
             false => Lane::Calls,
         };
         let call = mesh.call(node, lane, Service::Live, body, deadline);
         match call.await {
-            Ok(answer) => wire::decode(&answer).ok(),
+            Ok(response) => wire::decode(&response).ok(),
             Err(error) => {
                 tracing::debug!(group = %self.id, %node, %error, "a replica of live state does not respond");
                 None
@@ -192,18 +203,20 @@ impl LeaderEnv for ClusterEnv {
         }
     }
 
-    async fn gone(&self, spaces: Vec<String>) -> Vec<String> {
+    async fn deleted_namespaces(&self, namespaces: Vec<String>) -> Vec<String> {
         let meta = &self.inner.meta;
-        let is_gone = |space: &String| {
-            let (name, born) = space.trim_end_matches('\0').rsplit_once('@')?;
+        let is_deleted = |prefix: &String| {
+            let (name, created_at) = prefix.trim_end_matches('\0').rsplit_once('@')?;
             let present = meta.namespace(&Namespace::parse(name).ok()?);
-            Some(present.is_none_or(|entry| entry.created_at.0.to_string() != born))
+            Some(present.is_none_or(|entry| entry.created_at.0.to_string() != created_at))
         };
-        let orphans = |spaces: Vec<String>| -> Vec<String> {
-            let gone = spaces.into_iter();
-            gone.filter(|space| is_gone(space) == Some(true)).collect()
+        let orphans = |namespaces: Vec<String>| -> Vec<String> {
+            let prefixes = namespaces.into_iter();
+            prefixes
+                .filter(|prefix| is_deleted(prefix) == Some(true))
+                .collect()
         };
-        let suspects = orphans(spaces);
+        let suspects = orphans(namespaces);
         if suspects.is_empty() {
             return suspects;
         }

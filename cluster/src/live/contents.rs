@@ -1,4 +1,4 @@
-//! The entries of a copy: sorted by key, by the time at which they expire, and by last use.
+//! The entries of a replica, indexed by key, by expiry time and by last use.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::ops::Bound;
@@ -12,10 +12,9 @@ use super::change::{DisconnectedClients, Effect};
 use super::key::{LiveKey, LiveMap};
 use super::value::LiveValue;
 
-/// What an entry takes beside its key and its value: its places in the orders, and what
-/// the allocator adds.
-const ENTRY_BYTES: u64 = 256;
-/// When the whole is too large, so much of its limit is made free at once: 1/64.
+/// The overhead of an entry beyond its key and value: its index entries and the allocator's bookkeeping.
+const ENTRY_OVERHEAD_BYTES: u64 = 256;
+/// When the total exceeds its limit, an extra 1/64 of the limit is evicted at once.
 const FREED_SHIFT: u32 = 6;
 
 /// How much memory there is for the live state of one group.
@@ -24,55 +23,57 @@ pub(super) struct MemoryBudget {
     /// Bytes for all namespaces together.
     pub(super) total: u64,
     /// Bytes for one namespace.
-    pub(super) of_namespace: u64,
+    pub(super) per_namespace: u64,
 }
 
 pub(super) struct Entry {
     pub(super) value: LiveValue,
-    pub(super) ends: Option<Timestamp>,
+    pub(super) expires_at: Option<Timestamp>,
     /// The client that owns the entry, if one does.
     pub(super) client: Option<ClientId>,
-    /// The entry's place in the order of use. It is corrected only when entries have to be evicted.
-    placed: u64,
-    /// When it was last used: a number that rises with every use.
-    used: AtomicU64,
+    /// The entry's position in the LRU index. It is updated lazily, during eviction.
+    lru_position: u64,
+    /// The value of the use counter when the entry was last used.
+    last_used: AtomicU64,
 }
 
 impl Entry {
-    pub(super) fn has_ended(&self, now: Timestamp) -> bool {
-        self.ends.is_some_and(|ends| ends <= now)
+    pub(super) fn has_expired(&self, now: Timestamp) -> bool {
+        self.expires_at.is_some_and(|expires_at| expires_at <= now)
     }
 }
 
-/// An entry of a map as it is listed.
+/// An entry in the listing of a map.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+// RENAME Listed ListedEntry
 pub struct Listed {
     /// Its name within the map.
     pub name: String,
     pub value: LiveValue,
     /// When the entry expires, by the leader's clock.
+    // RENAME ends expires_at
     pub ends: Option<Timestamp>,
     /// The client that owns the entry, if one does.
     pub client: Option<ClientId>,
 }
 
-/// The entries of one namespace, counted.
+/// The memory use and the LRU index of one namespace.
 #[derive(Default)]
-struct Space {
+struct NamespaceUsage {
     entries: usize,
     bytes: u64,
     /// Bytes of entries that clients own.
     owned: u64,
-    /// Entries that may be evicted, by last use as far as it was corrected.
-    order: BTreeMap<u64, LiveKey>,
+    /// The evictable entries, by their lazily updated LRU position.
+    lru: BTreeMap<u64, LiveKey>,
 }
 
 #[derive(Default)]
 pub(super) struct Contents {
     entries: BTreeMap<LiveKey, Entry>,
-    ending: BTreeSet<(Timestamp, LiveKey)>,
+    by_expiry: BTreeSet<(Timestamp, LiveKey)>,
     owned: BTreeSet<(ClientId, LiveKey)>,
-    spaces: HashMap<Box<str>, Space>,
+    namespaces: HashMap<Box<str>, NamespaceUsage>,
     /// Namespaces that have grown since their size was last checked.
     grown: HashSet<Box<str>>,
     bytes: u64,
@@ -82,7 +83,7 @@ pub(super) struct Contents {
 }
 
 fn size(key: &LiveKey, value: &LiveValue) -> u64 {
-    (key.text().len() + value.len()) as u64 + ENTRY_BYTES
+    (key.text().len() + value.len()) as u64 + ENTRY_OVERHEAD_BYTES
 }
 
 impl Contents {
@@ -94,30 +95,34 @@ impl Contents {
         self.bytes
     }
 
-    /// An entry that has not ended. It counts as used.
+    /// Returns an entry unless it has expired, and marks it as used.
     pub(super) fn get(&self, key: &LiveKey, now: Timestamp) -> Option<&Entry> {
         let entry = self.entries.get(key)?;
-        if entry.has_ended(now) {
+        if entry.has_expired(now) {
             return None;
         }
         let tick = self.uses.fetch_add(1, Ordering::Relaxed);
-        entry.used.store(tick, Ordering::Relaxed);
+        entry.last_used.store(tick, Ordering::Relaxed);
         Some(entry)
     }
 
     pub(super) fn apply(&mut self, effect: Effect) {
         match effect {
-            Effect::Put { key, value, ends } => self.put(key, value, ends, None),
+            Effect::Put {
+                key,
+                value,
+                expires_at,
+            } => self.put(key, value, expires_at, None),
             Effect::Own {
                 key,
                 value,
-                ends,
+                expires_at,
                 client,
                 ..
-            } => self.put(key, value, ends, Some(client)),
+            } => self.put(key, value, expires_at, Some(client)),
             Effect::Remove(key) | Effect::Disown { key, .. } => self.remove(&key),
-            Effect::RemoveAll(space) => {
-                for key in self.keys_of(&space) {
+            Effect::RemoveAll(prefix) => {
+                for key in self.keys_of(&prefix) {
                     self.remove(&key);
                 }
             }
@@ -128,45 +133,46 @@ impl Contents {
         &mut self,
         key: LiveKey,
         value: LiveValue,
-        ends: Option<Timestamp>,
+        expires_at: Option<Timestamp>,
         client: Option<ClientId>,
     ) {
         self.remove(&key);
         let tick = *self.uses.get_mut();
         *self.uses.get_mut() += 1;
         let bytes = size(&key, &value);
-        if !self.spaces.contains_key(key.space()) {
-            self.spaces.insert(key.space().into(), Space::default());
+        if !self.namespaces.contains_key(key.namespace_prefix()) {
+            self.namespaces
+                .insert(key.namespace_prefix().into(), NamespaceUsage::default());
         }
-        if let Some(space) = self.spaces.get_mut(key.space()) {
-            space.entries += 1;
-            space.bytes += bytes;
+        if let Some(usage) = self.namespaces.get_mut(key.namespace_prefix()) {
+            usage.entries += 1;
+            usage.bytes += bytes;
             match client {
                 Some(_) => {
-                    space.owned += bytes;
+                    usage.owned += bytes;
                     self.owned_bytes += bytes;
                 }
                 None => {
-                    space.order.insert(tick, key.clone());
+                    usage.lru.insert(tick, key.clone());
                 }
             }
         }
-        if !self.grown.contains(key.space()) {
-            self.grown.insert(key.space().into());
+        if !self.grown.contains(key.namespace_prefix()) {
+            self.grown.insert(key.namespace_prefix().into());
         }
         self.bytes += bytes;
-        if let Some(ends) = ends {
-            self.ending.insert((ends, key.clone()));
+        if let Some(expires_at) = expires_at {
+            self.by_expiry.insert((expires_at, key.clone()));
         }
         if let Some(client) = client {
             self.owned.insert((client, key.clone()));
         }
         let entry = Entry {
             value,
-            ends,
+            expires_at,
             client,
-            placed: tick,
-            used: AtomicU64::new(tick),
+            lru_position: tick,
+            last_used: AtomicU64::new(tick),
         };
         self.entries.insert(key, entry);
     }
@@ -177,35 +183,35 @@ impl Contents {
         };
         let bytes = size(&key, &entry.value);
         self.bytes -= bytes;
-        if let Some(ends) = entry.ends {
-            self.ending.remove(&(ends, key.clone()));
+        if let Some(expires_at) = entry.expires_at {
+            self.by_expiry.remove(&(expires_at, key.clone()));
         }
         if let Some(client) = entry.client {
             self.owned.remove(&(client, key.clone()));
         }
-        if let Some(space) = self.spaces.get_mut(key.space()) {
-            space.entries -= 1;
-            space.bytes -= bytes;
+        if let Some(usage) = self.namespaces.get_mut(key.namespace_prefix()) {
+            usage.entries -= 1;
+            usage.bytes -= bytes;
             match entry.client {
                 Some(_) => {
-                    space.owned -= bytes;
+                    usage.owned -= bytes;
                     self.owned_bytes -= bytes;
                 }
                 None => {
-                    space.order.remove(&entry.placed);
+                    usage.lru.remove(&entry.lru_position);
                 }
             }
-            if space.entries == 0 {
-                self.spaces.remove(key.space());
+            if usage.entries == 0 {
+                self.namespaces.remove(key.namespace_prefix());
             }
         }
     }
 
-    /// Whether the clients of a namespace may own more. What they own never goes for others, so that
-    /// some room must be left for these.
-    pub(super) fn has_room_for_clients(&self, space: &str, room: MemoryBudget) -> bool {
-        let owned = self.spaces.get(space).map_or(0, |space| space.owned);
-        owned < room.of_namespace && self.owned_bytes < room.total / 4 * 3
+    /// Whether a namespace's clients may own more entries. Their entries are never evicted, so they must leave some
+    /// memory for caches.
+    pub(super) fn has_budget_for_clients(&self, prefix: &str, budget: MemoryBudget) -> bool {
+        let owned = self.namespaces.get(prefix).map_or(0, |usage| usage.owned);
+        owned < budget.per_namespace && self.owned_bytes < budget.total / 4 * 3
     }
 
     /// The client that owns an entry, even if the entry has expired.
@@ -214,11 +220,11 @@ impl Contents {
     }
 
     /// Up to `max` entries of disconnected clients.
-    pub(super) fn owned(&self, gone: &DisconnectedClients, max: usize) -> Vec<LiveKey> {
-        let (first, last) = gone.span();
+    pub(super) fn owned(&self, disconnected: &DisconnectedClients, max: usize) -> Vec<LiveKey> {
+        let (first, last) = disconnected.span();
         let owned = self.owned.range((first, LiveKey::from_text(""))..);
         let owned = owned.take_while(|(client, _)| *client <= last);
-        let owned = owned.filter(|(client, _)| gone.has(client));
+        let owned = owned.filter(|(client, _)| disconnected.contains(client));
         owned.take(max).map(|(_, key)| key.clone()).collect()
     }
 
@@ -229,8 +235,8 @@ impl Contents {
         while let Some((client, _)) = next {
             nodes.push(client.node);
             let (_, last) = DisconnectedClients::Node(client.node).span();
-            let behind = self.owned.range((last, LiveKey::from_text(""))..);
-            next = behind.into_iter().find(|(other, _)| *other > last);
+            let after = self.owned.range((last, LiveKey::from_text(""))..);
+            next = after.into_iter().find(|(other, _)| *other > last);
         }
         nodes
     }
@@ -240,75 +246,84 @@ impl Contents {
     }
 
     /// Up to `max` entries that have expired.
-    pub(super) fn ended(&self, now: Timestamp, max: usize) -> Vec<LiveKey> {
-        let ended = self.ending.iter().take_while(|(ends, _)| *ends <= now);
-        ended.take(max).map(|(_, key)| key.clone()).collect()
+    pub(super) fn expired(&self, now: Timestamp, max: usize) -> Vec<LiveKey> {
+        let expired = self
+            .by_expiry
+            .iter()
+            .take_while(|(expires_at, _)| *expires_at <= now);
+        expired.take(max).map(|(_, key)| key.clone()).collect()
     }
 
-    /// Chooses the entries to evict, up to `max` of them: from namespaces over their limit, and
-    /// from the largest namespace while all together are over theirs. Entries that were not used
-    /// for the longest time go first.
-    pub(super) fn surplus(&mut self, room: MemoryBudget, max: usize) -> Vec<LiveKey> {
-        let mut surplus = Vec::new();
+    /// Chooses up to `max` entries to evict, least recently used first. They come from namespaces over their limit, and
+    /// from the largest namespace if the total is over its limit.
+    pub(super) fn evictions(&mut self, budget: MemoryBudget, max: usize) -> Vec<LiveKey> {
+        let mut evictions = Vec::new();
         let mut freed = 0;
-        for space in std::mem::take(&mut self.grown) {
-            let has = self.spaces.get(&space).map_or(0, |space| space.bytes);
-            if has > room.of_namespace {
-                freed += self.oldest(&space, has - room.of_namespace, &mut surplus);
+        for prefix in std::mem::take(&mut self.grown) {
+            let used = self.namespaces.get(&prefix).map_or(0, |usage| usage.bytes);
+            if used > budget.per_namespace {
+                freed +=
+                    self.least_recently_used(&prefix, used - budget.per_namespace, &mut evictions);
             }
         }
-        let has = self.bytes - freed;
-        if has > room.total {
-            let others = |space: &Space| space.bytes - space.owned;
-            let largest = self.spaces.iter().max_by_key(|(_, space)| others(space));
+        let used = self.bytes - freed;
+        if used > budget.total {
+            let evictable = |usage: &NamespaceUsage| usage.bytes - usage.owned;
+            let largest = self
+                .namespaces
+                .iter()
+                .max_by_key(|(_, usage)| evictable(usage));
             if let Some(name) = largest.map(|(name, _)| name.clone()) {
-                let least = has - room.total + (room.total >> FREED_SHIFT);
+                let to_free = used - budget.total + (budget.total >> FREED_SHIFT);
                 let mut more = Vec::new();
-                self.oldest(&name, least, &mut more);
-                surplus.extend(more);
-                // The largest may be another one by then.
+                self.least_recently_used(&name, to_free, &mut more);
+                evictions.extend(more);
+                // The next call checks again, because another namespace may be the largest by then.
                 self.grown.insert(name);
             }
         }
-        if surplus.len() > max {
-            surplus.truncate(max);
-            self.grown.extend(self.spaces.keys().cloned());
+        if evictions.len() > max {
+            evictions.truncate(max);
+            self.grown.extend(self.namespaces.keys().cloned());
         }
-        surplus
+        evictions
     }
 
-    /// Chooses entries of a namespace until they have so many bytes together.
-    fn oldest(&mut self, space: &str, bytes: u64, chosen: &mut Vec<LiveKey>) -> u64 {
-        let Some(space) = self.spaces.get_mut(space) else {
+    /// Chooses a namespace's least recently used entries until their size reaches `bytes`.
+    fn least_recently_used(&mut self, prefix: &str, bytes: u64, chosen: &mut Vec<LiveKey>) -> u64 {
+        let Some(usage) = self.namespaces.get_mut(prefix) else {
             return 0;
         };
         let (mut found, mut from) = (0, 0);
         while found < bytes {
-            let Some((&placed, key)) = space.order.range(from..).next() else {
+            let Some((&lru_position, key)) = usage.lru.range(from..).next() else {
                 break;
             };
             let Some(entry) = self.entries.get_mut(key) else {
                 break;
             };
-            let used = *entry.used.get_mut();
-            if used > placed {
-                // It was used since: it stands further back.
-                entry.placed = used;
+            let last_used = *entry.last_used.get_mut();
+            if last_used > lru_position {
+                // The entry was used since it was indexed, so move it to its real position.
+                entry.lru_position = last_used;
                 let key = key.clone();
-                space.order.remove(&placed);
-                space.order.insert(used, key);
+                usage.lru.remove(&lru_position);
+                usage.lru.insert(last_used, key);
                 continue;
             }
             found += size(key, &entry.value);
             chosen.push(key.clone());
-            from = placed + 1;
+            from = lru_position + 1;
         }
         found
     }
 
     /// The prefix of each namespace's keys.
-    pub(super) fn spaces(&self) -> Vec<String> {
-        self.spaces.keys().map(|space| space.to_string()).collect()
+    pub(super) fn namespaces(&self) -> Vec<String> {
+        self.namespaces
+            .keys()
+            .map(|prefix| prefix.to_string())
+            .collect()
     }
 
     fn keys_of(&self, prefix: &str) -> Vec<LiveKey> {
@@ -322,7 +337,7 @@ impl Contents {
         keys.take_while(move |key| key.text().starts_with(prefix))
     }
 
-    /// A map's entries behind `after`, up to about so many bytes; none at its end.
+    /// About `bytes` of a map's entries that follow `after`. Empty at the end of the map.
     pub(super) fn listed(
         &self,
         map: &LiveMap,
@@ -337,7 +352,7 @@ impl Contents {
             Some(Listed {
                 name,
                 value: entry.value.clone(),
-                ends: entry.ends,
+                ends: entry.expires_at,
                 client: entry.client,
             })
         });
@@ -350,7 +365,7 @@ impl Contents {
             .collect()
     }
 
-    /// Names of a map's entries behind `after`, up to so many bytes; nothing at its end.
+    /// About `bytes` of a map's entry names that follow `after`. Empty at the end of the map.
     pub(super) fn names(
         &self,
         map: &LiveMap,
@@ -366,7 +381,7 @@ impl Contents {
         let entries = self.entries.range((from, Bound::Unbounded));
         entries
             .take_while(|(key, _)| key.text().starts_with(map.text()))
-            .filter(|(_, entry)| !entry.has_ended(now))
+            .filter(|(_, entry)| !entry.has_expired(now))
             .map(|(key, _)| key.name().to_owned())
             .take_while(|name| {
                 let before = left;
@@ -376,37 +391,41 @@ impl Contents {
             .collect()
     }
 
-    /// Entries behind `after` as they are, up to about so many bytes, and the last of them;
-    /// none at the end.
-    pub(super) fn piece(
+    /// About `bytes` of the entries that follow `after`, as effects, and the last key among them. Both are empty at the
+    /// end.
+    pub(super) fn chunk(
         &self,
         after: Option<&LiveKey>,
         bytes: u64,
     ) -> (Vec<Effect>, Option<LiveKey>) {
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
-        let mut taken = 0;
+        let mut total = 0;
         let mut last = None;
-        let mut piece = Vec::new();
+        let mut chunk = Vec::new();
         let entries = (from, Bound::<&LiveKey>::Unbounded);
         for (key, entry) in self.entries.range::<LiveKey, _>(entries) {
-            if taken >= bytes {
+            if total >= bytes {
                 break;
             }
-            taken += size(key, &entry.value);
+            total += size(key, &entry.value);
             last = Some(key.clone());
-            let (key, value, ends) = (key.clone(), entry.value.clone(), entry.ends);
-            piece.push(match entry.client {
-                None => Effect::Put { key, value, ends },
+            let (key, value, expires_at) = (key.clone(), entry.value.clone(), entry.expires_at);
+            chunk.push(match entry.client {
+                None => Effect::Put {
+                    key,
+                    value,
+                    expires_at,
+                },
                 Some(client) => Effect::Own {
                     key,
                     value,
-                    ends,
+                    expires_at,
                     client,
                     notify: false,
                 },
             });
         }
-        (piece, last)
+        (chunk, last)
     }
 }
 
@@ -426,57 +445,63 @@ mod tests {
         LiveMap::new(&of, MapKind::Cache, "m")
     }
 
-    fn put(contents: &mut Contents, key: LiveKey, bytes: usize, ends: Option<Timestamp>) {
+    fn put(contents: &mut Contents, key: LiveKey, bytes: usize, expires_at: Option<Timestamp>) {
         let value = LiveValue::bytes(vec![b'x'; bytes]);
-        contents.apply(Effect::Put { key, value, ends });
+        contents.apply(Effect::Put {
+            key,
+            value,
+            expires_at,
+        });
     }
 
     #[test]
-    fn what_was_not_used_for_the_longest_time_goes_first() {
+    fn the_least_recently_used_entry_is_evicted_first() {
         let (mut contents, map) = (Contents::default(), map("shop"));
         for name in ["a", "b", "c", "d"] {
             put(&mut contents, map.key(name), 1_000, None);
         }
         assert!(contents.get(&map.key("a"), Timestamp(1)).is_some());
-        let room = MemoryBudget {
+        let budget = MemoryBudget {
             total: u64::MAX,
-            of_namespace: 3_000,
+            per_namespace: 3_000,
         };
-        // In parts, if need be: they go out in one frame.
-        assert_eq!(contents.surplus(room, 1), [map.key("b")]);
-        let surplus = contents.surplus(room, 100);
-        assert_eq!(surplus, [map.key("b"), map.key("c")]);
-        // Nothing was removed yet: whoever leads may lose its place before.
+        // The number is limited, because the evictions must fit in one frame.
+        assert_eq!(contents.evictions(budget, 1), [map.key("b")]);
+        let evictions = contents.evictions(budget, 100);
+        assert_eq!(evictions, [map.key("b"), map.key("c")]);
+        // Nothing is removed yet, because the leader may be deposed before it replicates the evictions.
         assert_eq!(contents.len(), 4);
-        for key in surplus {
+        for key in evictions {
             contents.apply(Effect::Remove(key));
         }
         put(&mut contents, map.key("e"), 1_000, None);
-        assert_eq!(contents.surplus(room, 100), [map.key("d")]);
+        assert_eq!(contents.evictions(budget, 100), [map.key("d")]);
     }
 
     #[test]
-    fn the_largest_namespace_makes_room_for_all() {
+    fn exceeding_the_total_limit_evicts_from_the_largest_namespace() {
         let (mut contents, small, large) = (Contents::default(), map("small"), map("large"));
         put(&mut contents, small.key("old"), 100, None);
         for n in 0..10 {
             put(&mut contents, large.key(&n.to_string()), 1_000, None);
         }
-        let room = MemoryBudget {
+        let budget = MemoryBudget {
             total: 10_000,
-            of_namespace: u64::MAX,
+            per_namespace: u64::MAX,
         };
-        let surplus = contents.surplus(room, 100);
-        assert!(!surplus.is_empty() && surplus.iter().all(|k| k.text().starts_with(large.text())));
+        let evictions = contents.evictions(budget, 100);
+        assert!(
+            !evictions.is_empty() && evictions.iter().all(|k| k.text().starts_with(large.text()))
+        );
     }
 
     #[test]
-    fn nothing_is_left_when_everything_went() {
+    fn removing_a_namespace_empties_all_indexes() {
         let (mut contents, map) = (Contents::default(), map("shop"));
         put(&mut contents, map.key("a"), 10, Some(Timestamp(5)));
         put(&mut contents, map.key("b"), 10, Some(Timestamp(9)));
         put(&mut contents, map.key("b"), 20, None);
-        assert_eq!(contents.ended(Timestamp(5), 9), [map.key("a")]);
+        assert_eq!(contents.expired(Timestamp(5), 9), [map.key("a")]);
         assert!(contents.get(&map.key("a"), Timestamp(5)).is_none());
         assert_eq!(contents.names(&map, None, 100, Timestamp(5)), ["b"]);
         assert!(
@@ -484,10 +509,10 @@ mod tests {
                 .names(&map, Some("b"), 100, Timestamp(5))
                 .is_empty()
         );
-        let space = map.key("a").space().to_owned();
-        contents.apply(Effect::RemoveAll(space));
+        let prefix = map.key("a").namespace_prefix().to_owned();
+        contents.apply(Effect::RemoveAll(prefix));
         assert_eq!((contents.len(), contents.bytes()), (0, 0));
-        assert!(contents.spaces.is_empty() && contents.ending.is_empty());
+        assert!(contents.namespaces.is_empty() && contents.by_expiry.is_empty());
         assert!(contents.owned.is_empty());
     }
 }

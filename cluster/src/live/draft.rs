@@ -1,4 +1,4 @@
-//! Turns the changes that callers ask for into effects, which every copy applies alike.
+//! Turns requested changes into effects, which every replica applies identically.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,20 +17,20 @@ pub(super) const LEAVING_MAX: usize = 10_000;
 
 /// An entry as the earlier changes of the draft have left it.
 #[derive(Clone)]
-struct Present {
+struct DraftEntry {
     value: LiveValue,
-    ends: Option<Timestamp>,
+    expires_at: Option<Timestamp>,
     client: Option<ClientId>,
 }
 
-/// Changes that are decided together, each after the ones before it. Nothing of them is in the
-/// contents until every copy has them.
+/// A batch of changes, each of which sees the earlier changes. The contents stay unchanged until every replica has the
+/// batch.
 pub(super) struct Draft<'a> {
     contents: &'a Contents,
     now: Timestamp,
-    room: Option<MemoryBudget>,
-    /// The entries changed so far; `None` for those that were removed.
-    changed: BTreeMap<LiveKey, Option<Present>>,
+    budget: Option<MemoryBudget>,
+    /// The entries changed so far. `None` marks a removed entry.
+    changed: BTreeMap<LiveKey, Option<DraftEntry>>,
     /// The number of connections of each member who gained or lost one in this draft.
     connections: BTreeMap<String, usize>,
     effects: Vec<Effect>,
@@ -41,50 +41,54 @@ impl<'a> Draft<'a> {
         Self {
             contents,
             now,
-            room: None,
+            budget: None,
             changed: BTreeMap::new(),
             connections: BTreeMap::new(),
             effects: Vec::new(),
         }
     }
 
-    /// Keeps clients from owning more than there is room for.
-    pub(super) fn limited(mut self, room: MemoryBudget) -> Self {
-        self.room = Some(room);
+    /// Limits the memory of entries that clients own.
+    pub(super) fn limited(mut self, budget: MemoryBudget) -> Self {
+        self.budget = Some(budget);
         self
     }
 
-    fn present(&self, key: &LiveKey) -> Option<Present> {
+    fn entry_state(&self, key: &LiveKey) -> Option<DraftEntry> {
         match self.changed.get(key) {
             Some(changed) => changed.clone(),
             None => {
                 let entry = self.contents.get(key, self.now)?;
-                Some(Present {
+                Some(DraftEntry {
                     value: entry.value.clone(),
-                    ends: entry.ends,
+                    expires_at: entry.expires_at,
                     client: entry.client,
                 })
             }
         }
     }
 
-    fn put(&mut self, key: LiveKey, value: LiveValue, ends: Option<Timestamp>) {
-        let present = Present {
+    fn put(&mut self, key: LiveKey, value: LiveValue, expires_at: Option<Timestamp>) {
+        let entry_state = DraftEntry {
             value: value.clone(),
-            ends,
+            expires_at,
             client: None,
         };
-        self.changed.insert(key.clone(), Some(present));
-        self.effects.push(Effect::Put { key, value, ends });
+        self.changed.insert(key.clone(), Some(entry_state));
+        self.effects.push(Effect::Put {
+            key,
+            value,
+            expires_at,
+        });
     }
 
-    /// Removes an entry that is there, or has just ended.
-    pub(super) fn remove(&mut self, key: LiveKey, why: RemovalReason) {
+    /// Removes an entry that exists or has just expired.
+    pub(super) fn remove(&mut self, key: LiveKey, reason: RemovalReason) {
         let client = match self.changed.get(&key) {
-            Some(changed) => changed.as_ref().and_then(|present| present.client),
+            Some(changed) => changed.as_ref().and_then(|entry_state| entry_state.client),
             None => self.contents.client_of(&key),
         };
-        let notify = client.is_some() && self.is_news(&key, false);
+        let notify = client.is_some() && self.should_notify(&key, false);
         self.changed.insert(key.clone(), None);
         self.effects.push(match client {
             None => Effect::Remove(key),
@@ -92,23 +96,25 @@ impl<'a> Draft<'a> {
                 notify,
                 key,
                 client,
-                why,
+                reason,
             },
         });
     }
 
-    /// Removes entries of disconnected clients. Answers whether there were any.
-    fn leave(&mut self, gone: &DisconnectedClients) -> bool {
-        let mut keys = self.contents.owned(gone, LEAVING_MAX);
+    /// Removes entries of disconnected clients. Returns whether there were any.
+    fn leave(&mut self, disconnected: &DisconnectedClients) -> bool {
+        let mut keys = self.contents.owned(disconnected, LEAVING_MAX);
         let changed = self.changed.iter().filter_map(|(key, now)| {
             let client = now.as_ref()?.client?;
-            gone.has(&client).then(|| key.clone())
+            disconnected.contains(&client).then(|| key.clone())
         });
         keys.extend(changed);
         let mut left = false;
         for key in keys {
-            let owner = self.present(&key).and_then(|present| present.client);
-            if owner.is_some_and(|client| gone.has(&client)) {
+            let owner = self
+                .entry_state(&key)
+                .and_then(|entry_state| entry_state.client);
+            if owner.is_some_and(|client| disconnected.contains(&client)) {
                 self.remove(key, RemovalReason::Disconnect);
                 left = true;
             }
@@ -116,9 +122,9 @@ impl<'a> Draft<'a> {
         left
     }
 
-    /// Notes that an entry is added or removed. Answers whether the topic's subscribers are
-    /// notified: a member is present from its first connection until its last one ends.
-    fn is_news(&mut self, key: &LiveKey, comes: bool) -> bool {
+    /// Counts an added or removed entry, and returns whether to notify the topic's subscribers. For presence, only a
+    /// member's first join and last leave are announced.
+    fn should_notify(&mut self, key: &LiveKey, is_added: bool) -> bool {
         let Some(member) = key.member() else {
             return true;
         };
@@ -126,7 +132,7 @@ impl<'a> Draft<'a> {
         let before = || contents.keys_with(member).count();
         let connections = self.connections.entry(member.to_owned());
         let connections = connections.or_insert_with(before);
-        if comes {
+        if is_added {
             *connections += 1;
             return *connections == 1;
         }
@@ -135,74 +141,82 @@ impl<'a> Draft<'a> {
     }
 
     /// Whether clients may own an entry that is new, or larger than before.
-    fn has_room(&self, key: &LiveKey) -> bool {
-        let space = key.space();
-        self.room
-            .is_none_or(|room| self.contents.has_room_for_clients(space, room))
+    fn fits_budget(&self, key: &LiveKey) -> bool {
+        let prefix = key.namespace_prefix();
+        self.budget
+            .is_none_or(|budget| self.contents.has_budget_for_clients(prefix, budget))
     }
 
-    pub(super) fn remove_all(&mut self, space: String) {
-        self.effects.push(Effect::RemoveAll(space));
+    pub(super) fn remove_all(&mut self, prefix: String) {
+        self.effects.push(Effect::RemoveAll(prefix));
     }
 
-    pub(super) fn decide(&mut self, wish: LeaderRequest) -> ChangeResult {
-        match wish {
+    pub(super) fn decide(&mut self, request: LeaderRequest) -> ChangeResult {
+        match request {
             LeaderRequest::Change(change) => self.change(change),
-            LeaderRequest::Leave(gone) => ChangeResult::Removed(self.leave(&gone)),
+            LeaderRequest::Leave(disconnected) => ChangeResult::Removed(self.leave(&disconnected)),
         }
     }
 
     pub(super) fn change(&mut self, change: Change) -> ChangeResult {
         match change {
-            Change::Put { key, value, lives } => {
-                self.put(key, value, self.end(lives));
+            Change::Put {
+                key,
+                value,
+                lives: ttl,
+            } => {
+                self.put(key, value, self.expiry(ttl));
                 ChangeResult::Put
             }
             Change::Remove(key) => {
-                let there = self.present(&key).is_some();
-                if there {
+                let exists = self.entry_state(&key).is_some();
+                if exists {
                     self.remove(key, RemovalReason::Explicit);
                 }
-                ChangeResult::Removed(there)
+                ChangeResult::Removed(exists)
             }
             Change::Own {
                 key,
                 value,
-                lives,
+                lives: ttl,
                 client,
             } => {
-                let before = self.present(&key).map(|present| present.value.len());
-                if before.is_none_or(|before| value.len() > before) && !self.has_room(&key) {
+                let before = self
+                    .entry_state(&key)
+                    .map(|entry_state| entry_state.value.len());
+                if before.is_none_or(|before| value.len() > before) && !self.fits_budget(&key) {
                     return ChangeResult::NoRoom;
                 }
-                let ends = self.end(lives);
-                let there = match self.changed.get(&key) {
+                let expires_at = self.expiry(ttl);
+                let exists = match self.changed.get(&key) {
                     Some(changed) => changed.is_some(),
-                    // Also when it has ended and nobody was told yet.
+                    // This includes an expired entry whose removal has not been announced yet.
                     None => self.contents.client_of(&key).is_some(),
                 };
-                // A member that is said to be present again is no news.
-                let notify = match there {
+                // Repeating a member's presence needs no notification.
+                let notify = match exists {
                     true => key.member().is_none(),
-                    false => self.is_news(&key, true),
+                    false => self.should_notify(&key, true),
                 };
-                let present = Present {
+                let entry_state = DraftEntry {
                     value: value.clone(),
-                    ends,
+                    expires_at,
                     client: Some(client),
                 };
-                self.changed.insert(key.clone(), Some(present));
+                self.changed.insert(key.clone(), Some(entry_state));
                 self.effects.push(Effect::Own {
                     key,
                     value,
-                    ends,
+                    expires_at,
                     client,
                     notify,
                 });
                 ChangeResult::Put
             }
             Change::Disown { key, client } => {
-                let owner = self.present(&key).and_then(|present| present.client);
+                let owner = self
+                    .entry_state(&key)
+                    .and_then(|entry_state| entry_state.client);
                 let own = owner == Some(client);
                 if own {
                     self.remove(key, RemovalReason::Explicit);
@@ -210,22 +224,30 @@ impl<'a> Draft<'a> {
                 ChangeResult::Removed(own)
             }
             Change::Add { key, by } => self.add(key, by, None),
-            Change::AddFor { key, by, lives } => self.add(key, by, Some(lives)),
-            Change::PutIfAbsent { key, value, lives } => {
-                if self.present(&key).is_some() {
+            Change::AddFor {
+                key,
+                by,
+                lives: ttl,
+            } => self.add(key, by, Some(ttl)),
+            Change::PutIfAbsent {
+                key,
+                value,
+                lives: ttl,
+            } => {
+                if self.entry_state(&key).is_some() {
                     return ChangeResult::Exists;
                 }
-                self.put(key, value, self.end(lives));
+                self.put(key, value, self.expiry(ttl));
                 ChangeResult::Put
             }
         }
     }
 
-    /// Adds to a number. `lives` is for an entry that this makes.
-    fn add(&mut self, key: LiveKey, by: i64, lives: Option<Duration>) -> ChangeResult {
-        let (value, ends) = match self.present(&key) {
-            Some(present) => (present.value.number(), present.ends),
-            None => (Some(0), self.end(lives)),
+    /// Adds to a number. `ttl` applies only if this creates the entry.
+    fn add(&mut self, key: LiveKey, by: i64, ttl: Option<Duration>) -> ChangeResult {
+        let (value, expires_at) = match self.entry_state(&key) {
+            Some(entry_state) => (entry_state.value.number(), entry_state.expires_at),
+            None => (Some(0), self.expiry(ttl)),
         };
         let Some(value) = value else {
             return ChangeResult::NoNumber;
@@ -233,13 +255,13 @@ impl<'a> Draft<'a> {
         let Some(sum) = value.checked_add(by) else {
             return ChangeResult::Overflow;
         };
-        self.put(key, LiveValue::Number(sum), ends);
+        self.put(key, LiveValue::Number(sum), expires_at);
         ChangeResult::Number(sum)
     }
 
-    fn end(&self, lives: Option<Duration>) -> Option<Timestamp> {
-        let micros = |lives: Duration| u64::try_from(lives.as_micros()).unwrap_or(u64::MAX);
-        lives.map(|lives| Timestamp(self.now.0.saturating_add(micros(lives))))
+    fn expiry(&self, ttl: Option<Duration>) -> Option<Timestamp> {
+        let micros = |ttl: Duration| u64::try_from(ttl.as_micros()).unwrap_or(u64::MAX);
+        ttl.map(|ttl| Timestamp(self.now.0.saturating_add(micros(ttl))))
     }
 
     pub(super) fn effects(self) -> Vec<Effect> {
@@ -260,7 +282,7 @@ mod tests {
         contents.apply(Effect::Put {
             key: key("n"),
             value: LiveValue::bytes("41"),
-            ends: Some(Timestamp(50)),
+            expires_at: Some(Timestamp(50)),
         });
         let add = |key, by| Change::Add { key, by };
         let mut draft = Draft::new(&contents, Timestamp(9));
@@ -293,26 +315,26 @@ mod tests {
         assert!(now(10) && !now(11));
         let number = contents.get(&key("n"), Timestamp(99)).unwrap();
         assert_eq!(
-            (number.value.clone(), number.ends),
+            (number.value.clone(), number.expires_at),
             (LiveValue::Number(-3), None)
         );
     }
 
     #[test]
-    fn an_end_counts_from_the_change_that_makes_the_entry() {
+    fn a_ttl_starts_when_the_entry_is_created() {
         let key = LiveKey::from_text("n");
         let mut contents = Contents::default();
-        let count = |lives| Change::AddFor {
+        let count = |ttl| Change::AddFor {
             key: key.clone(),
             by: 1,
-            lives: Duration::from_micros(lives),
+            lives: Duration::from_micros(ttl),
         };
-        let put = |lives: u64| Change::PutIfAbsent {
+        let put = |ttl: u64| Change::PutIfAbsent {
             key: key.clone(),
             value: LiveValue::Number(5),
-            lives: Some(Duration::from_micros(lives)),
+            lives: Some(Duration::from_micros(ttl)),
         };
-        // The entry ends at 30, and the next one at 50.
+        // The first entry expires at 30, and the second at 50.
         for (now, change, expected) in [
             (10, count(20), ChangeResult::Number(1)),
             (29, count(20), ChangeResult::Number(2)),
@@ -337,41 +359,41 @@ mod tests {
         }
     }
 
-    /// Decides changes one frame after the other, and shows what listeners are told.
-    fn told(contents: &mut Contents, wishes: Vec<LeaderRequest>) -> Vec<String> {
+    /// Applies the requests as one frame, and returns the notifications for subscribers.
+    fn notifications(contents: &mut Contents, requests: Vec<LeaderRequest>) -> Vec<String> {
         let mut draft = Draft::new(contents, Timestamp(9));
-        for wish in wishes {
-            draft.decide(wish);
+        for request in requests {
+            draft.decide(request);
         }
         let effects = draft.effects();
-        let told = effects.iter().filter_map(|effect| match effect {
+        let notifications = effects.iter().filter_map(|effect| match effect {
             Effect::Own {
                 key, notify: true, ..
             } => Some(format!("+{}", key.name())),
             Effect::Disown {
                 key,
-                why,
+                reason,
                 notify: true,
                 ..
-            } => Some(format!("-{} {why:?}", key.name())),
+            } => Some(format!("-{} {reason:?}", key.name())),
             _ => None,
         });
-        let told = told
+        let notifications = notifications
             .map(|text| text.split('\0').next().unwrap().to_owned())
             .collect();
         for effect in effects {
             contents.apply(effect);
         }
-        told
+        notifications
     }
 
     #[test]
-    fn a_member_comes_with_its_first_connection_and_goes_with_its_last() {
+    fn presence_announces_only_the_first_join_and_the_last_leave() {
         let mut contents = Contents::default();
         let key = |member: &str, number| {
             LiveKey::from_text(&format!("shop@1\0proom\0{member}\0{}", client(number)))
         };
-        let come = |member, number| {
+        let join = |member, number| {
             LeaderRequest::Change(Change::Own {
                 key: key(member, number),
                 value: LiveValue::Number(0),
@@ -379,20 +401,26 @@ mod tests {
                 client: client(number),
             })
         };
-        let go = |number| LeaderRequest::Leave(DisconnectedClients::Client(client(number)));
-        let mut told = |wishes| told(&mut contents, wishes);
-        assert_eq!(told(vec![come("ada", 1), come("ada", 2)]), ["+ada"]);
-        assert_eq!(told(vec![come("ad", 3), come("ada", 4)]), ["+ad"]);
-        assert_eq!(told(vec![come("ada", 1)]), [""; 0]);
-        assert_eq!(told(vec![go(1), go(4)]), [""; 0]);
-        assert_eq!(told(vec![go(2), come("ada", 5)]), ["-ada", "+ada"]);
+        let disconnect = |number| LeaderRequest::Leave(DisconnectedClients::Client(client(number)));
+        let mut notifications = |requests| notifications(&mut contents, requests);
+        assert_eq!(
+            notifications(vec![join("ada", 1), join("ada", 2)]),
+            ["+ada"]
+        );
+        assert_eq!(notifications(vec![join("ad", 3), join("ada", 4)]), ["+ad"]);
+        assert_eq!(notifications(vec![join("ada", 1)]), [""; 0]);
+        assert_eq!(notifications(vec![disconnect(1), disconnect(4)]), [""; 0]);
+        assert_eq!(
+            notifications(vec![disconnect(2), join("ada", 5)]),
+            ["-ada", "+ada"]
+        );
         let rest = LeaderRequest::Leave(DisconnectedClients::Node(NodeId(1)));
-        assert_eq!(told(vec![rest]), ["-ad", "-ada"]);
+        assert_eq!(notifications(vec![rest]), ["-ad", "-ada"]);
         assert_eq!(contents.len(), 0);
     }
 
     #[test]
-    fn an_entry_is_whose_it_was_last() {
+    fn an_entry_belongs_to_the_client_that_set_it_last() {
         let mut contents = Contents::default();
         let key = LiveKey::from_text("shop@1\0eroom\0k");
         let own = |number| {
@@ -413,41 +441,44 @@ mod tests {
             let node = NodeId(1);
             LeaderRequest::Leave(DisconnectedClients::Before { node, start })
         };
-        let mut told = |wishes| told(&mut contents, wishes);
-        assert_eq!(told(vec![own(1), own(2)]), ["+k", "+k"]);
-        let gone = LeaderRequest::Leave(DisconnectedClients::Client(client(1)));
-        assert_eq!(told(vec![gone, disown(1), before(5)]), [""; 0]);
-        assert_eq!(told(vec![disown(2)]), ["-k Explicit"]);
-        assert_eq!(told(vec![own(3)]), ["+k"]);
-        assert_eq!(told(vec![before(6)]), ["-k Disconnect"]);
-        // What clients own is never thrown out for others, so it has a limit. What is there stays.
-        told(vec![own(1)]);
+        let mut notifications = |requests| notifications(&mut contents, requests);
+        assert_eq!(notifications(vec![own(1), own(2)]), ["+k", "+k"]);
+        let disconnected = LeaderRequest::Leave(DisconnectedClients::Client(client(1)));
+        assert_eq!(
+            notifications(vec![disconnected, disown(1), before(5)]),
+            [""; 0]
+        );
+        assert_eq!(notifications(vec![disown(2)]), ["-k Explicit"]);
+        assert_eq!(notifications(vec![own(3)]), ["+k"]);
+        assert_eq!(notifications(vec![before(6)]), ["-k Disconnect"]);
+        // Clients' entries are never evicted, so new entries are limited. Existing entries can still be updated.
+        notifications(vec![own(1)]);
         let other = LeaderRequest::Change(Change::Own {
             key: LiveKey::from_text("shop@1\0eroom\0l"),
             value: LiveValue::bytes(""),
             lives: None,
             client: client(2),
         });
-        for (of_namespace, total) in [(100, 1_000), (1_000, 100)] {
-            let room = MemoryBudget {
+        for (per_namespace, total) in [(100, 1_000), (1_000, 100)] {
+            let budget = MemoryBudget {
                 total,
-                of_namespace,
+                per_namespace,
             };
-            let mut draft = Draft::new(&contents, Timestamp(9)).limited(room);
+            let mut draft = Draft::new(&contents, Timestamp(9)).limited(budget);
             assert_eq!(draft.decide(other.clone()), ChangeResult::NoRoom);
             assert_eq!(draft.decide(own(2)), ChangeResult::Put);
         }
     }
 
     #[test]
-    fn a_counter_that_ended_begins_anew_and_one_that_counts_keeps_its_end() {
+    fn an_increment_keeps_the_expiry_and_restarts_an_expired_counter() {
         let key = LiveKey::from_text("n");
         let mut contents = Contents::default();
-        let ends = Some(Timestamp(50));
+        let expires_at = Some(Timestamp(50));
         contents.apply(Effect::Put {
             key: key.clone(),
             value: LiveValue::Number(7),
-            ends,
+            expires_at,
         });
         let add = Change::Add {
             key: key.clone(),
@@ -455,12 +486,17 @@ mod tests {
         };
         let mut before = Draft::new(&contents, Timestamp(49));
         assert_eq!(before.change(add.clone()), ChangeResult::Number(8));
-        assert!(matches!(&before.effects()[..], [Effect::Put { ends: e, .. }] if *e == ends));
+        assert!(
+            matches!(&before.effects()[..], [Effect::Put { expires_at: e, .. }] if *e == expires_at)
+        );
         let mut after = Draft::new(&contents, Timestamp(50));
         assert_eq!(after.change(add), ChangeResult::Number(1));
         assert!(matches!(
             &after.effects()[..],
-            [Effect::Put { ends: None, .. }]
+            [Effect::Put {
+                expires_at: None,
+                ..
+            }]
         ));
     }
 }

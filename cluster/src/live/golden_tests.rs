@@ -1,4 +1,4 @@
-//! What nodes of different releases say to each other about live state.
+//! Golden tests of the live state messages between nodes.
 
 use std::time::Duration;
 
@@ -10,13 +10,13 @@ use super::change::{
     Change, ChangeResult, DisconnectedClients, Effect, LeaderRequest, RemovalReason,
 };
 use super::contents::Listed;
-use super::copy::{Frame, Leadership, Position, Refusal};
 use super::key::LiveKey;
+use super::replica::{Frame, Leadership, Position, Rejection};
 use super::value::{LiveValue, Shared};
 use super::wire::{ReplicaCommand, Request, RequestKind, Response, decode, encode};
 use crate::golden::{Golden, has_every_variant};
 
-fn again<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Vec<u8> {
+fn reencode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Vec<u8> {
     encode(&decode::<T>(bytes).unwrap()).unwrap().to_vec()
 }
 
@@ -37,10 +37,10 @@ fn key() -> LiveKey {
 }
 
 fn effects() -> Vec<Effect> {
-    let put = |value, ends| Effect::Put {
+    let put = |value, expires_at| Effect::Put {
         key: key(),
         value,
-        ends,
+        expires_at,
     };
     vec![
         put(LiveValue::Number(-3), Some(Timestamp(5))),
@@ -51,14 +51,14 @@ fn effects() -> Vec<Effect> {
         Effect::Own {
             key: key(),
             value: LiveValue::bytes("text"),
-            ends: Some(Timestamp(5)),
+            expires_at: Some(Timestamp(5)),
             client: CLIENT,
             notify: true,
         },
         Effect::Disown {
             key: key(),
             client: CLIENT,
-            why: RemovalReason::Disconnect,
+            reason: RemovalReason::Disconnect,
             notify: false,
         },
     ]
@@ -73,36 +73,36 @@ fn frame() -> Frame {
 }
 
 #[test]
-fn golden_orders_to_copies() {
+fn golden_replica_commands() {
     let mut golden = Golden::open("live");
-    let orders = [
-        ("obey", ReplicaCommand::Obey),
-        ("take", ReplicaCommand::Take(frame())),
-        ("begin", ReplicaCommand::Begin(AT)),
+    let commands = [
+        ("obey", ReplicaCommand::Follow),
+        ("take", ReplicaCommand::Apply(frame())),
+        ("begin", ReplicaCommand::Reset(AT)),
         (
             "fill",
             ReplicaCommand::Fill {
                 at: AT,
-                piece: effects(),
+                chunk: effects(),
                 last: true,
             },
         ),
         ("last", ReplicaCommand::Last),
-        ("piece", ReplicaCommand::Piece(Some(key()))),
+        ("piece", ReplicaCommand::Chunk(Some(key()))),
     ];
-    has_every_variant(orders.iter().map(|(_, it)| it));
+    has_every_variant(commands.iter().map(|(_, it)| it));
     has_every_variant(effects().iter());
-    for (sample, order) in orders {
+    for (sample, command) in commands {
         let request = Request {
             group: GroupId(1),
-            kind: RequestKind::ToCopy { by: BY, order },
+            kind: RequestKind::ToReplica { by: BY, command },
         };
-        golden.holds(sample, &encode(&request).unwrap(), again::<Request>);
+        golden.holds(sample, &encode(&request).unwrap(), reencode::<Request>);
     }
 }
 
 #[test]
-fn golden_questions_and_answers() {
+fn golden_requests_and_responses() {
     let mut golden = Golden::open("live-asked");
     let put = Change::Put {
         key: key(),
@@ -110,12 +110,12 @@ fn golden_questions_and_answers() {
         lives: Some(Duration::from_secs(2)),
     };
     let add = Change::Add { key: key(), by: -1 };
-    let asks = [
+    let requests = [
         (
             "to-copy",
-            RequestKind::ToCopy {
+            RequestKind::ToReplica {
                 by: BY,
-                order: ReplicaCommand::Obey,
+                command: ReplicaCommand::Follow,
             },
         ),
         ("get", RequestKind::Get(vec![key()])),
@@ -185,21 +185,21 @@ fn golden_questions_and_answers() {
             RequestKind::Decide(LeaderRequest::Leave(DisconnectedClients::Node(NodeId(2)))),
         ),
     ];
-    has_every_variant(asks.iter().map(|(_, it)| it));
-    for (sample, kind) in asks {
+    has_every_variant(requests.iter().map(|(_, it)| it));
+    for (sample, kind) in requests {
         let group = GroupId(1);
         let request = Request { group, kind };
-        golden.holds(sample, &encode(&request).unwrap(), again::<Request>);
+        golden.holds(sample, &encode(&request).unwrap(), reencode::<Request>);
     }
-    let answers = [
+    let responses = [
         ("at", Response::At(Some(AT))),
-        ("superseded", Response::Refused(Refusal::Superseded(BY))),
-        ("gap", Response::Refused(Refusal::Gap)),
+        ("superseded", Response::Rejected(Rejection::Superseded(BY))),
+        ("gap", Response::Rejected(Rejection::Gap)),
         ("told-last", Response::Last(Some(frame()))),
         (
             "told-piece",
-            Response::Piece {
-                piece: effects(),
+            Response::Chunk {
+                chunk: effects(),
                 last: Some(key()),
             },
         ),
@@ -233,8 +233,8 @@ fn golden_questions_and_answers() {
             }]),
         ),
     ];
-    has_every_variant(answers.iter().map(|(_, it)| it));
-    for (sample, answer) in answers {
-        golden.holds(sample, &encode(&answer).unwrap(), again::<Response>);
+    has_every_variant(responses.iter().map(|(_, it)| it));
+    for (sample, response) in responses {
+        golden.holds(sample, &encode(&response).unwrap(), reencode::<Response>);
     }
 }

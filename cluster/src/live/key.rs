@@ -10,15 +10,15 @@ use serde::{Deserialize, Serialize};
 /// Separates the parts of a key. It cannot occur in the name of a namespace or of a map.
 const SEPARATOR: char = '\0';
 
-/// What a map is for. Maps of two kinds never meet, whatever their names are.
+/// The purpose of a map. Maps of different kinds are distinct even if they have the same name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MapKind {
-    /// A cache. Entries that were not used for the longest time are evicted when there is no room.
+    /// A cache. Its least recently used entries are evicted when memory is short.
     Cache,
     /// Ephemeral state that clients set on a topic, which has the map's name. It is removed when
     /// they disconnect.
     Ephemeral,
-    /// Who is present on a topic: an entry for each connection, see [`LiveMap::member`].
+    /// The members present on a topic, with one entry per connection. See [`LiveMap::member`].
     Presence,
 }
 
@@ -31,7 +31,7 @@ impl MapKind {
         }
     }
 
-    fn of_letter(letter: char) -> Option<Self> {
+    fn from_letter(letter: char) -> Option<Self> {
         let all = [Self::Cache, Self::Ephemeral, Self::Presence];
         all.into_iter().find(|kind| kind.letter() == letter)
     }
@@ -42,11 +42,11 @@ impl MapKind {
 pub struct LiveMap(String);
 
 impl LiveMap {
-    /// The map with this name. A name must have no NUL; one is taken out.
-    pub fn new(of: &DatabaseId, kind: MapKind, name: &str) -> Self {
+    /// The map with this name. NUL characters are removed from the name.
+    pub fn new(database: &DatabaseId, kind: MapKind, name: &str) -> Self {
         let name = name.replace(SEPARATOR, "");
         let kind = kind.letter();
-        Self(format!("{of}{SEPARATOR}{kind}{name}{SEPARATOR}"))
+        Self(format!("{database}{SEPARATOR}{kind}{name}{SEPARATOR}"))
     }
 
     /// The key of an entry in this map.
@@ -54,7 +54,7 @@ impl LiveMap {
         LiveKey(format!("{}{key}", self.0).into())
     }
 
-    /// The entry of a member's connection, in a map of presence.
+    /// The key of a member's connection in a presence map.
     pub fn member(&self, member: &str, client: ClientId) -> LiveKey {
         self.key(&format!("{member}{SEPARATOR}{client}"))
     }
@@ -65,18 +65,18 @@ impl LiveMap {
 
     /// Parses the text of a map that another node sent.
     pub(super) fn from_text(text: &str) -> Option<Self> {
-        let whole = text.ends_with(SEPARATOR) && text.matches(SEPARATOR).count() == 2;
-        whole.then(|| Self(text.to_owned()))
+        let complete = text.ends_with(SEPARATOR) && text.matches(SEPARATOR).count() == 2;
+        complete.then(|| Self(text.to_owned()))
     }
 }
 
-/// The full name of an entry. Those of a map lie together, and so do a namespace's maps.
+/// The full name of an entry. Keys sort by namespace, then by map.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct LiveKey(Arc<str>);
 
 impl LiveKey {
     /// The prefix of all keys of its namespace.
-    pub(super) fn space(&self) -> &str {
+    pub(super) fn namespace_prefix(&self) -> &str {
         match self.0.find(SEPARATOR) {
             Some(end) => &self.0[..=end],
             None => &self.0,
@@ -91,13 +91,13 @@ impl LiveKey {
     /// The kind of its map, and the map's name.
     fn map(&self) -> Option<(MapKind, &str)> {
         let mut map = self.0.split(SEPARATOR).nth(1)?.chars();
-        let kind = MapKind::of_letter(map.next()?)?;
+        let kind = MapKind::from_letter(map.next()?)?;
         Some((kind, map.as_str()))
     }
 
-    /// The part of the key that picks the data group. Entries of a cache are spread over all
-    /// groups. Other maps are listed and watched as a whole, so each of them lies in one group.
-    pub(super) fn place(&self) -> &str {
+    /// The part of the key that selects the data group. A cache's entries are spread over all groups. Other maps are
+    /// listed and watched as a whole, so each stays in one group.
+    pub(super) fn shard_key(&self) -> &str {
         match self.map() {
             Some((MapKind::Ephemeral | MapKind::Presence, _)) => {
                 &self.0[..self.0.len() - self.name().len()]
@@ -106,15 +106,15 @@ impl LiveKey {
         }
     }
 
-    /// Of a member's connection: what the keys of all connections of the member begin with.
+    /// For a presence key, the prefix shared by all connections of the same member.
     pub(super) fn member(&self) -> Option<&str> {
         let (kind, _) = self.map()?;
         let end = self.0.rfind(SEPARATOR)?;
         (kind == MapKind::Presence).then(|| &self.0[..=end])
     }
 
-    /// The namespace, what it is for, the topic and the name of an entry that a client owns.
-    pub(super) fn told_of(&self) -> Option<(Namespace, MapKind, Topic, &str)> {
+    /// The namespace, map kind, topic and name of an entry that a client owns.
+    pub(super) fn notice_subject(&self) -> Option<(Namespace, MapKind, Topic, &str)> {
         let namespace = Namespace::parse(self.0.split('@').next()?).ok()?;
         let (kind, topic) = self.map()?;
         let name = match kind {
@@ -133,7 +133,7 @@ impl LiveKey {
     }
 }
 
-// What tenants call their entries does not belong into logs.
+// Tenants' keys must not appear in logs.
 impl fmt::Debug for LiveKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "LiveKey({} bytes)", self.0.len())
@@ -147,41 +147,41 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_taken_apart_as_it_was_put_together() {
-        let of = DatabaseId {
+    fn a_key_splits_into_its_original_parts() {
+        let database = DatabaseId {
             namespace: Namespace::parse("shop").unwrap(),
             born: Timestamp(7),
         };
-        let map = LiveMap::new(&of, MapKind::Cache, "carts");
+        let map = LiveMap::new(&database, MapKind::Cache, "carts");
         for name in ["", "a", "with\0nul", "ümläut"] {
             let key = map.key(name);
             assert_eq!(key.name(), name);
-            assert_eq!(key.space(), "shop@7\0");
+            assert_eq!(key.namespace_prefix(), "shop@7\0");
             assert!(key.text().starts_with(map.text()));
         }
-        assert_eq!(LiveMap::new(&of, MapKind::Cache, "car\0ts"), map);
+        assert_eq!(LiveMap::new(&database, MapKind::Cache, "car\0ts"), map);
     }
 
     #[test]
-    fn what_is_told_of_a_topic_lies_together() {
-        let of = DatabaseId {
+    fn entries_of_a_topic_share_a_shard_key() {
+        let database = DatabaseId {
             namespace: Namespace::parse("shop").unwrap(),
             born: Timestamp(7),
         };
         let topic = Topic::parse("room@1").unwrap();
-        let told = |key: &LiveKey| {
-            let (namespace, kind, on, name) = key.told_of().unwrap();
-            assert_eq!((&namespace, &on), (&of.namespace, &topic));
+        let subject = |key: &LiveKey| {
+            let (namespace, kind, on, name) = key.notice_subject().unwrap();
+            assert_eq!((&namespace, &on), (&database.namespace, &topic));
             (kind, name.to_owned())
         };
-        let state = LiveMap::new(&of, MapKind::Ephemeral, topic.as_str());
+        let state = LiveMap::new(&database, MapKind::Ephemeral, topic.as_str());
         assert_eq!(
-            told(&state.key("a\0b")),
+            subject(&state.key("a\0b")),
             (MapKind::Ephemeral, "a\0b".into())
         );
-        assert_eq!(state.key("a").place(), state.key("b\0").place());
+        assert_eq!(state.key("a").shard_key(), state.key("b\0").shard_key());
         assert_eq!(state.key("a").member(), None);
-        let present = LiveMap::new(&of, MapKind::Presence, topic.as_str());
+        let present = LiveMap::new(&database, MapKind::Presence, topic.as_str());
         let client = |number| ClientId {
             node: NodeId(1),
             start: 2,
@@ -191,9 +191,9 @@ mod tests {
             present.member("ada", client(1)),
             present.member("ada", client(2)),
         );
-        assert_eq!(told(&first), (MapKind::Presence, "ada".into()));
+        assert_eq!(subject(&first), (MapKind::Presence, "ada".into()));
         assert_eq!(first.member(), second.member());
         assert_ne!(first.member(), present.member("ad", client(1)).member());
-        assert_eq!(first.place(), second.place());
+        assert_eq!(first.shard_key(), second.shard_key());
     }
 }

@@ -16,46 +16,46 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use super::change::{ChangeResult, DisconnectedClients, Effect, LeaderRequest, RemovalReason};
-use super::copy::{Frame, Leadership, Position, Refusal};
 use super::draft::{Draft, LEAVING_MAX};
 use super::key::LiveKey;
 use super::local::Local;
 use super::metrics::Metrics;
 use super::notice::{self, Notice};
 use super::record::Record;
+use super::replica::{Frame, Leadership, Position, Rejection};
 use super::wire::{ReplicaCommand, Response};
 
 /// How many changes one frame may have.
 const CHANGES_MAX: usize = 4_096;
 /// Bytes of changes in one frame.
 const FRAME_BYTES: usize = 4 << 20;
-/// How many entries are removed in one round because they expired, and how many for lack of room.
-const ENDED_MAX: usize = 10_000;
-/// Bytes of one piece of a new copy. Pieces are small because changes wait behind them.
-pub(super) const PIECE_BYTES: u64 = 256 << 10;
-/// How often an idle leader checks its copies and removes expired entries.
+/// The maximum number of expirations, and of evictions, in one round.
+const REMOVALS_MAX: usize = 10_000;
+/// The chunk size for filling a new replica. Chunks are small because changes wait behind them.
+pub(super) const CHUNK_BYTES: u64 = 256 << 10;
+/// How often an idle leader checks its replicas and removes expired entries.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Pause before the leader tries again to get enough copies.
+/// The delay before the leader tries again to get enough replicas.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
-/// Pause before a copy is offered again to a node that did not take it.
-const COPY_RETRY_DELAY: Duration = Duration::from_secs(1);
-/// The clients of a node count as disconnected once it could not be reached for this long.
-const NODE_GONE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The delay before a failed transfer to a node is retried.
+const TRANSFER_RETRY_DELAY: Duration = Duration::from_secs(1);
+/// A node's clients count as disconnected once the node has been unreachable for this long.
+const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The longest that changes wait for a leadership transfer, and that a transfer waits for the current round.
 pub(super) const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// The members of a group that can be reached now.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Members {
-    /// How many voters it has, reached or not.
+    /// The number of voters, including unreachable voters.
     pub(super) voters: usize,
-    /// Members with a link to this node: each should have a copy.
-    pub(super) reached: BTreeSet<NodeId>,
+    /// The members with a link to this node. Each should have a replica.
+    pub(super) reachable: BTreeSet<NodeId>,
 }
 
 /// This node does not lead any more, or cannot find out whether it does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Lost;
+pub(super) struct LeadershipLost;
 
 /// Gives the leader access to the network, the clock and the group's register. Tests have a
 /// simulated one.
@@ -67,27 +67,30 @@ pub(super) trait LeaderEnv: Send + Sync {
     /// Whether the links to a node flap or lose packets.
     fn is_slow(&self, node: NodeId) -> bool;
     /// Sends notices to the topic's subscribers.
-    fn tell(&self, notices: Vec<Notice>);
+    fn publish(&self, notices: Vec<Notice>);
     fn members(&self) -> Members;
     /// Whether this node leads as far as it knows.
     fn leads(&self, by: Leadership) -> bool;
     /// Reads the record of holders from the group's register, linearizably.
-    fn record(&self) -> impl Future<Output = Result<Option<Record>, Lost>> + Send;
-    /// Replaces the record by compare-and-set. Answers `false` when it is not `before` any more.
+    fn record(&self) -> impl Future<Output = Result<Option<Record>, LeadershipLost>> + Send;
+    /// Replaces the record by compare-and-set. Returns `false` if it no longer equals `before`.
     fn replace(
         &self,
         before: Option<&Record>,
         record: &Record,
-    ) -> impl Future<Output = Result<bool, Lost>> + Send;
-    /// Sends an order to the copy on another node; `None` when no answer came in time.
-    fn order(
+    ) -> impl Future<Output = Result<bool, LeadershipLost>> + Send;
+    /// Sends a command to another node's replica. Returns `None` without a response in time.
+    fn send_command(
         &self,
         node: NodeId,
         by: Leadership,
-        order: &ReplicaCommand,
+        command: &ReplicaCommand,
     ) -> impl Future<Output = Option<Response>> + Send;
-    /// Of these namespaces, given as prefixes of keys, those that were certainly deleted.
-    fn gone(&self, spaces: Vec<String>) -> impl Future<Output = Vec<String>> + Send;
+    /// Filters key prefixes of namespaces down to the namespaces that are certainly deleted.
+    fn deleted_namespaces(
+        &self,
+        namespaces: Vec<String>,
+    ) -> impl Future<Output = Vec<String>> + Send;
 }
 
 /// The outcome of a change.
@@ -104,17 +107,17 @@ pub(super) enum Failure {
 
 /// An entry of the leader's queue.
 pub(super) struct Work {
-    /// `None` asks for nothing but the confirmation that this node still leads.
-    pub(super) wish: Option<LeaderRequest>,
+    /// `None` only requests a confirmation that this node still leads.
+    pub(super) request: Option<LeaderRequest>,
     pub(super) done: oneshot::Sender<ChangeOutcome>,
     /// Pauses the leader until the sender is dropped.
     pub(super) resume: Option<oneshot::Receiver<()>>,
 }
 
-/// A copy that is being sent to a new holder.
+/// The progress of a state transfer to a new holder.
 #[derive(Default)]
 struct ReplicaTransfer {
-    begun: bool,
+    started: bool,
     /// The last key that was sent.
     sent: Option<LiveKey>,
 }
@@ -125,19 +128,19 @@ pub(super) struct Leader<'a, S> {
     metrics: &'a Metrics,
     by: Leadership,
     holders: BTreeSet<NodeId>,
-    making: BTreeMap<NodeId, ReplicaTransfer>,
-    /// Nodes that did not take a copy, and when to try them again.
-    resting: BTreeMap<NodeId, Instant>,
-    /// Nodes that cannot be reached although their clients own entries, and since when.
-    silent: BTreeMap<NodeId, Instant>,
-    /// Outcomes that are held back until enough copies have the changes.
-    owed: Vec<(oneshot::Sender<ChangeOutcome>, ChangeOutcome)>,
+    transfers: BTreeMap<NodeId, ReplicaTransfer>,
+    /// Nodes whose transfer failed, and when to retry them.
+    retry_at: BTreeMap<NodeId, Instant>,
+    /// Unreachable nodes whose clients own entries, and since when they are unreachable.
+    unreachable: BTreeMap<NodeId, Instant>,
+    /// Outcomes that are held back until enough replicas have the changes.
+    unacknowledged: Vec<(oneshot::Sender<ChangeOutcome>, ChangeOutcome)>,
     /// Requests that were taken from the queue and not decided yet.
     waiting: Vec<Work>,
-    looked: Instant,
+    last_check: Instant,
 }
 
-/// Leads until another node does. Requests that are still open then get a failure as their answer.
+/// Leads until another node takes over, and then fails all pending requests.
 pub(super) async fn lead<S: LeaderEnv>(
     env: &S,
     local: &Local,
@@ -151,16 +154,16 @@ pub(super) async fn lead<S: LeaderEnv>(
         metrics,
         by,
         holders: BTreeSet::new(),
-        making: BTreeMap::new(),
-        resting: BTreeMap::new(),
-        silent: BTreeMap::new(),
-        owed: Vec::new(),
+        transfers: BTreeMap::new(),
+        retry_at: BTreeMap::new(),
+        unreachable: BTreeMap::new(),
+        unacknowledged: Vec::new(),
         waiting: Vec::new(),
-        looked: Instant::now(),
+        last_check: Instant::now(),
     };
-    let Err(Lost) = leader.run(work).await;
+    let Err(LeadershipLost) = leader.run(work).await;
     local.close();
-    for (done, _) in leader.owed {
+    for (done, _) in leader.unacknowledged {
         let _ = done.send(Err(Failure::Unknown));
     }
     let queued = std::iter::from_fn(|| work.try_recv().ok());
@@ -173,20 +176,20 @@ impl<S: LeaderEnv> Leader<'_, S> {
     async fn run(
         &mut self,
         work: &mut mpsc::Receiver<Work>,
-    ) -> Result<std::convert::Infallible, Lost> {
+    ) -> Result<std::convert::Infallible, LeadershipLost> {
         self.take_over().await?;
-        // The leader before this one may not have come to it.
-        let last = self.local.copy.read().last().map(notice::of);
-        self.env.tell(last.unwrap_or_default());
+        // The previous leader may not have published these notices.
+        let last = self.local.replica.read().last().map(notice::from_frame);
+        self.env.publish(last.unwrap_or_default());
         loop {
             self.still_leads()?;
-            self.look_for_members();
-            if self.has_enough() {
+            self.schedule_transfers();
+            if self.has_enough_holders() {
                 self.local.open(self.by);
-                self.answer();
-                if self.making.is_empty() && self.waiting.is_empty() {
+                self.acknowledge();
+                if self.transfers.is_empty() && self.waiting.is_empty() {
                     let next = work.recv_many(&mut self.waiting, CHANGES_MAX);
-                    // Nothing is lost when the time is up: it takes either nothing or all.
+                    // `recv_many` is cancel safe, so the timeout loses no request.
                     let _ = tokio::time::timeout(CHECK_INTERVAL, next).await;
                 }
                 while self.waiting.len() < CHANGES_MAX
@@ -200,26 +203,26 @@ impl<S: LeaderEnv> Leader<'_, S> {
                     continue;
                 }
             } else {
-                // What was answered is safe; more is not promised before there is a second copy.
+                // Acknowledged changes are safe. Further requests wait for a second replica.
                 self.local.close();
-                if self.making.is_empty() {
+                if self.transfers.is_empty() {
                     tokio::time::sleep(RETRY_DELAY).await;
                 }
             }
-            if self.looked.elapsed() >= CHECK_INTERVAL {
-                self.looked = Instant::now();
-                self.look_for_clients();
-                self.look_after_copies().await?;
-                self.forget_namespaces().await?;
+            if self.last_check.elapsed() >= CHECK_INTERVAL {
+                self.last_check = Instant::now();
+                self.track_unreachable_clients();
+                self.check_holders().await?;
+                self.drop_deleted_namespaces().await?;
             }
             self.round().await?;
-            self.make_copies().await?;
+            self.advance_transfers().await?;
         }
     }
 
     /// Pauses for a leadership transfer. The next leader repeats the notices of the last frame, so that frame is an
     /// empty one, and no other follows it.
-    async fn pause(&mut self, request: Work) -> Result<(), Lost> {
+    async fn pause(&mut self, request: Work) -> Result<(), LeadershipLost> {
         self.send(Vec::new()).await?;
         let _ = request.done.send(Ok(ChangeResult::Put));
         if let Some(resume) = request.resume {
@@ -228,45 +231,49 @@ impl<S: LeaderEnv> Leader<'_, S> {
         Ok(())
     }
 
-    /// Answers the changes that enough copies have.
-    fn answer(&mut self) {
-        for (done, fate) in self.owed.drain(..) {
-            let _ = done.send(fate);
+    /// Acknowledges the changes that enough replicas have.
+    fn acknowledge(&mut self) {
+        for (done, outcome) in self.unacknowledged.drain(..) {
+            let _ = done.send(outcome);
         }
     }
 
-    fn still_leads(&self) -> Result<(), Lost> {
+    fn still_leads(&self) -> Result<(), LeadershipLost> {
         match self.env.leads(self.by) {
             true => Ok(()),
-            false => Err(Lost),
+            false => Err(LeadershipLost),
         }
     }
 
-    /// A change is answered once two nodes have it, or one where the group has a single voter.
-    fn has_enough(&self) -> bool {
+    /// A change is acknowledged once two nodes have it. One node suffices if the group has a single voter.
+    fn has_enough_holders(&self) -> bool {
         self.holders.len() >= self.env.members().voters.min(2)
     }
 
     fn position(&self) -> Position {
-        self.local.copy.read().position().unwrap_or_default()
+        self.local.replica.read().position().unwrap_or_default()
     }
 
-    /// Sends an order to a node's copy, this node's included. `None` when no answer came; an error
-    /// when the copy obeys a later leader.
-    async fn order(&self, node: NodeId, order: &ReplicaCommand) -> Result<Option<Response>, Lost> {
+    /// Sends a command to a replica, which may be this node's. Returns `None` without a response, and an error if the
+    /// replica follows a later leader.
+    async fn send_command(
+        &self,
+        node: NodeId,
+        command: &ReplicaCommand,
+    ) -> Result<Option<Response>, LeadershipLost> {
         let response = if node == self.env.me() {
-            Some(self.local.obey(self.by, order.clone()))
+            Some(self.local.execute(self.by, command.clone()))
         } else {
-            self.env.order(node, self.by, order).await
+            self.env.send_command(node, self.by, command).await
         };
         match response {
-            Some(Response::Refused(Refusal::Superseded(_))) => Err(Lost),
+            Some(Response::Rejected(Rejection::Superseded(_))) => Err(LeadershipLost),
             response => Ok(response),
         }
     }
 
-    /// Changes the recorded list of holders. No change is answered while it is being written.
-    async fn set_holders(&mut self, holders: BTreeSet<NodeId>) -> Result<(), Lost> {
+    /// Changes the recorded list of holders. No change is acknowledged while it is being written.
+    async fn set_holders(&mut self, holders: BTreeSet<NodeId>) -> Result<(), LeadershipLost> {
         if holders == self.holders {
             return Ok(());
         }
@@ -276,239 +283,251 @@ impl<S: LeaderEnv> Leader<'_, S> {
         };
         let (before, after) = (record(&self.holders), record(&holders));
         if !self.env.replace(Some(&before), &after).await? {
-            return Err(Lost);
+            return Err(LeadershipLost);
         }
         self.holders = holders;
         Ok(())
     }
 
-    /// Begins a copy for every member that has none.
-    fn look_for_members(&mut self) {
-        let members = self.env.members().reached;
+    /// Schedules a transfer to every member without a replica.
+    fn schedule_transfers(&mut self) {
+        let members = self.env.members().reachable;
         let now = Instant::now();
-        self.resting.retain(|_, until| *until > now);
+        self.retry_at.retain(|_, until| *until > now);
         for node in &members {
-            let is_resting = self.resting.contains_key(node);
-            if !self.holders.contains(node) && !is_resting && !self.is_left_out(*node) {
-                self.making.entry(*node).or_default();
+            let is_resting = self.retry_at.contains_key(node);
+            if !self.holders.contains(node) && !is_resting && !self.is_too_slow(*node) {
+                self.transfers.entry(*node).or_default();
             }
         }
         let missing = members.difference(&self.holders).count();
         self.local.set_holders(&self.holders, missing);
     }
 
-    /// Every change waits for all holders. So a slow node gets no copy, as long as a healthy follower has one.
-    fn is_left_out(&self, node: NodeId) -> bool {
-        self.env.is_slow(node) && self.others().iter().any(|other| !self.env.is_slow(*other))
+    /// Every change waits for all holders, so a slow node gets no replica while a healthy follower has one.
+    fn is_too_slow(&self, node: NodeId) -> bool {
+        self.env.is_slow(node)
+            && self
+                .followers()
+                .iter()
+                .any(|other| !self.env.is_slow(*other))
     }
 
-    /// Notes which nodes cannot be reached although clients of theirs own something.
-    fn look_for_clients(&mut self) {
-        let nodes = self.local.copy.read().contents.nodes_of_clients();
+    /// Tracks the unreachable nodes whose clients own entries.
+    fn track_unreachable_clients(&mut self) {
+        let nodes = self.local.replica.read().contents.nodes_of_clients();
         let mut nodes: BTreeSet<NodeId> = nodes.into_iter().collect();
         nodes.retain(|node| !self.env.reaches(*node));
-        self.silent.retain(|node, _| nodes.contains(node));
+        self.unreachable.retain(|node, _| nodes.contains(node));
         for node in nodes {
-            self.silent.entry(node).or_insert_with(Instant::now);
+            self.unreachable.entry(node).or_insert_with(Instant::now);
         }
     }
 
-    /// Checks that every holder still has its copy: a node that restarted has lost it.
-    async fn look_after_copies(&mut self) -> Result<(), Lost> {
-        let others = self.others();
+    /// Checks that every holder still has its replica, which a restart discards.
+    async fn check_holders(&mut self) -> Result<(), LeadershipLost> {
+        let followers = self.followers();
         let at = self.position();
-        let answers = others
+        let responses = followers
             .iter()
-            .map(|node| self.order(*node, &ReplicaCommand::Obey));
-        let answers = join_all(answers).await;
+            .map(|node| self.send_command(*node, &ReplicaCommand::Follow));
+        let responses = join_all(responses).await;
         let mut failed = BTreeSet::new();
-        for (node, answer) in others.into_iter().zip(answers) {
-            let is_current = matches!(answer?, Some(Response::At(Some(their))) if their == at);
-            if !is_current || self.is_left_out(node) {
+        for (node, response) in followers.into_iter().zip(responses) {
+            let is_current =
+                matches!(response?, Some(Response::At(Some(position))) if position == at);
+            if !is_current || self.is_too_slow(node) {
                 failed.insert(node);
             }
         }
-        self.without(&failed).await
+        self.remove_holders(&failed).await
     }
 
-    fn others(&self) -> Vec<NodeId> {
+    fn followers(&self) -> Vec<NodeId> {
         let me = self.env.me();
         self.holders.iter().copied().filter(|n| *n != me).collect()
     }
 
-    async fn without(&mut self, failed: &BTreeSet<NodeId>) -> Result<(), Lost> {
+    async fn remove_holders(&mut self, failed: &BTreeSet<NodeId>) -> Result<(), LeadershipLost> {
         if failed.is_empty() {
             return Ok(());
         }
         tracing::info!(nodes = ?failed, "copies of a group's cache are missing");
         for node in failed {
-            self.rest(*node);
+            self.postpone_transfer(*node);
         }
         let left = self.holders.difference(failed).copied().collect();
         self.set_holders(left).await?;
-        if !self.has_enough() {
-            // Nobody may see what one node alone has.
+        if !self.has_enough_holders() {
+            // Data that only one node has must not be readable.
             self.local.close();
         }
         Ok(())
     }
 
-    fn rest(&mut self, node: NodeId) {
-        self.making.remove(&node);
-        self.resting.insert(node, Instant::now() + COPY_RETRY_DELAY);
+    fn postpone_transfer(&mut self, node: NodeId) {
+        self.transfers.remove(&node);
+        self.retry_at
+            .insert(node, Instant::now() + TRANSFER_RETRY_DELAY);
     }
 
-    async fn forget_namespaces(&mut self) -> Result<(), Lost> {
-        let spaces = self.local.copy.read().contents.spaces();
-        let gone = self.env.gone(spaces).await;
+    async fn drop_deleted_namespaces(&mut self) -> Result<(), LeadershipLost> {
+        let namespaces = self.local.replica.read().contents.namespaces();
+        let gone = self.env.deleted_namespaces(namespaces).await;
         if gone.is_empty() {
             return Ok(());
         }
         let effects = {
-            let copy = self.local.copy.read();
-            let mut draft = Draft::new(&copy.contents, self.env.now());
-            for space in gone {
-                draft.remove_all(space);
+            let replica = self.local.replica.read();
+            let mut draft = Draft::new(&replica.contents, self.env.now());
+            for prefix in gone {
+                draft.remove_all(prefix);
             }
             draft.effects()
         };
         self.send(effects).await
     }
 
-    /// Decides the queued changes, sends the effects to every holder, and answers the callers.
-    async fn round(&mut self) -> Result<(), Lost> {
-        let (effects, answers) = {
-            let mut copy = self.local.copy.write();
-            let surplus = copy.contents.surplus(self.local.room(), ENDED_MAX);
+    /// Decides the queued changes, sends the effects to every holder, and responds to the callers.
+    async fn round(&mut self) -> Result<(), LeadershipLost> {
+        let (effects, responses) = {
+            let mut replica = self.local.replica.write();
+            let evictions = replica
+                .contents
+                .evictions(self.local.budget(), REMOVALS_MAX);
             let now = self.env.now();
-            let ended = copy.contents.ended(now, ENDED_MAX);
-            self.metrics.evicted.inc_by(surplus.len() as u64);
-            self.metrics.ended.inc_by(ended.len() as u64);
-            let gone = self.silent.iter().filter(|(node, since)| {
-                since.elapsed() >= NODE_GONE_TIMEOUT && !self.env.reaches(**node)
+            let expired = replica.contents.expired(now, REMOVALS_MAX);
+            self.metrics.evicted.inc_by(evictions.len() as u64);
+            self.metrics.expired.inc_by(expired.len() as u64);
+            let gone = self.unreachable.iter().filter(|(node, since)| {
+                since.elapsed() >= DISCONNECT_TIMEOUT && !self.env.reaches(**node)
             });
             let left = gone.flat_map(|(node, _)| {
-                copy.contents
+                replica
+                    .contents
                     .owned(&DisconnectedClients::Node(*node), LEAVING_MAX)
             });
-            let mut draft = Draft::new(&copy.contents, now).limited(self.local.room());
+            let mut draft = Draft::new(&replica.contents, now).limited(self.local.budget());
             for key in left {
                 draft.remove(key, RemovalReason::Disconnect);
             }
-            for key in surplus.into_iter().chain(ended) {
+            for key in evictions.into_iter().chain(expired) {
                 draft.remove(key, RemovalReason::Expired);
             }
             let mut bytes = 0;
             let fits = self.waiting.iter().take_while(|work| {
                 let before = bytes;
-                bytes += work.wish.as_ref().map_or(0, LeaderRequest::size);
+                bytes += work.request.as_ref().map_or(0, LeaderRequest::size);
                 before == 0 || bytes <= FRAME_BYTES
             });
             let fits = fits.count();
-            let mut answers = Vec::with_capacity(fits);
+            let mut responses = Vec::with_capacity(fits);
             for work in self.waiting.drain(..fits) {
-                // Whoever only asks whether this node leads takes any answer.
-                let fate = work.wish.map(|wish| draft.decide(wish));
-                answers.push((work.done, Ok(fate.unwrap_or(ChangeResult::Put))));
+                // A leadership check ignores the result, so any value will do.
+                let outcome = work.request.map(|request| draft.decide(request));
+                responses.push((work.done, Ok(outcome.unwrap_or(ChangeResult::Put))));
             }
-            (draft.effects(), answers)
+            (draft.effects(), responses)
         };
-        let asked = !answers.is_empty();
-        self.owed.extend(answers);
+        let has_requests = !responses.is_empty();
+        self.unacknowledged.extend(responses);
         if !effects.is_empty() {
             self.send(effects).await?;
-        } else if asked {
-            // Nothing changes, but the answers count on this node being the leader.
-            self.look_after_copies().await?;
+        } else if has_requests {
+            // Nothing changes, but the results are only valid if this node still leads.
+            self.check_holders().await?;
         }
-        if self.has_enough() {
-            self.answer();
+        if self.has_enough_holders() {
+            self.acknowledge();
         }
         Ok(())
     }
 
     /// Applies effects on every holder, last on this node.
-    async fn send(&mut self, effects: Vec<Effect>) -> Result<(), Lost> {
+    async fn send(&mut self, effects: Vec<Effect>) -> Result<(), LeadershipLost> {
         let frame = Frame {
             by: self.by,
             after: self.position(),
             effects,
         };
-        let order = ReplicaCommand::Take(frame);
-        let others = self.others();
-        let making = self.making.iter().filter(|(_, making)| making.begun);
-        let making: Vec<NodeId> = making.map(|(node, _)| *node).collect();
-        let to = others.iter().chain(&making);
-        let answers = join_all(to.map(|node| self.order(*node, &order))).await;
+        let command = ReplicaCommand::Apply(frame);
+        let followers = self.followers();
+        let transfers = self
+            .transfers
+            .iter()
+            .filter(|(_, transfers)| transfers.started);
+        let transfers: Vec<NodeId> = transfers.map(|(node, _)| *node).collect();
+        let to = followers.iter().chain(&transfers);
+        let responses = join_all(to.map(|node| self.send_command(*node, &command))).await;
         let mut failed = BTreeSet::new();
-        for (node, answer) in others.iter().chain(&making).zip(answers) {
-            if !matches!(answer?, Some(Response::At(_))) {
+        for (node, response) in followers.iter().chain(&transfers).zip(responses) {
+            if !matches!(response?, Some(Response::At(_))) {
                 failed.insert(*node);
             }
         }
-        for node in making {
+        for node in transfers {
             if failed.remove(&node) {
-                self.rest(node);
+                self.postpone_transfer(node);
             }
         }
-        self.without(&failed).await?;
-        let ReplicaCommand::Take(frame) = order else {
-            return Err(Lost);
+        self.remove_holders(&failed).await?;
+        let ReplicaCommand::Apply(frame) = command else {
+            return Err(LeadershipLost);
         };
-        let notices = notice::of(&frame);
-        let taken = self.local.copy.write().take(self.by, frame);
-        taken.map_err(|_| Lost)?;
-        self.env.tell(notices);
+        let notices = notice::from_frame(&frame);
+        let applied = self.local.replica.write().apply(self.by, frame);
+        applied.map_err(|_| LeadershipLost)?;
+        self.env.publish(notices);
         Ok(())
     }
 
-    /// Sends the next piece of each new copy.
-    async fn make_copies(&mut self) -> Result<(), Lost> {
+    /// Sends the next chunk to each new replica.
+    async fn advance_transfers(&mut self) -> Result<(), LeadershipLost> {
         let at = self.position();
-        let nodes: Vec<NodeId> = self.making.keys().copied().collect();
+        let nodes: Vec<NodeId> = self.transfers.keys().copied().collect();
         let mut complete = Vec::new();
         for node in nodes {
-            let Some(making) = self.making.get(&node) else {
+            let Some(transfers) = self.transfers.get(&node) else {
                 continue;
             };
-            if !making.begun {
-                let response = self.order(node, &ReplicaCommand::Begin(at)).await?;
+            if !transfers.started {
+                let response = self.send_command(node, &ReplicaCommand::Reset(at)).await?;
                 if !matches!(response, Some(Response::At(_))) {
-                    self.rest(node);
+                    self.postpone_transfer(node);
                     continue;
                 }
             }
-            let sent = self.making.get(&node).and_then(|m| m.sent.clone());
-            let (piece, last) = {
-                let copy = self.local.copy.read();
-                copy.contents.piece(sent.as_ref(), PIECE_BYTES)
+            let sent = self.transfers.get(&node).and_then(|m| m.sent.clone());
+            let (chunk, last) = {
+                let replica = self.local.replica.read();
+                replica.contents.chunk(sent.as_ref(), CHUNK_BYTES)
             };
             let end = last.is_none();
-            let order = ReplicaCommand::Fill {
+            let command = ReplicaCommand::Fill {
                 at,
-                piece,
+                chunk,
                 last: end,
             };
-            let response = self.order(node, &order).await?;
+            let response = self.send_command(node, &command).await?;
             match response {
-                Some(Response::At(Some(their))) if end && their == at => complete.push(node),
+                Some(Response::At(Some(position))) if end && position == at => complete.push(node),
                 Some(Response::At(_)) if !end => {
-                    let making = ReplicaTransfer {
-                        begun: true,
+                    let transfers = ReplicaTransfer {
+                        started: true,
                         sent: last,
                     };
-                    self.making.insert(node, making);
+                    self.transfers.insert(node, transfers);
                 }
-                _ => self.rest(node),
+                _ => self.postpone_transfer(node),
             }
         }
         if complete.is_empty() {
             return Ok(());
         }
-        // Nothing changes before they count: they are as far as this node.
+        // No frame is sent before the record is written, so the new holders stay at this node's position.
         let mut holders = self.holders.clone();
         for node in complete {
-            self.making.remove(&node);
+            self.transfers.remove(&node);
             holders.insert(node);
         }
         self.set_holders(holders).await

@@ -1,4 +1,4 @@
-//! What one node holds of a group's live state: its copy, and the queue of the leader's task.
+//! One node's part of a group's live state: its replica, and the queue of the leader's task.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -8,47 +8,47 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, mpsc};
 
 use super::contents::MemoryBudget;
-use super::copy::{Copy, Leadership, Refusal};
-use super::leader::{PIECE_BYTES, Work};
+use super::leader::{CHUNK_BYTES, Work};
+use super::replica::{Leadership, Rejection, Replica};
 use super::wire::{ReplicaCommand, Response};
 
-/// Length of the leader's queue; when it is full, callers wait for a place.
-const WAITING: usize = 4_096;
+/// The capacity of the leader's queue. Callers wait while it is full.
+const QUEUE_CAPACITY: usize = 4_096;
 
 pub(super) struct Local {
-    pub(super) copy: RwLock<Copy>,
+    pub(super) replica: RwLock<Replica>,
     pub(super) work: mpsc::Sender<Work>,
     /// The receiving end of the queue, taken by the leader's task.
-    pub(super) received: Mutex<Option<mpsc::Receiver<Work>>>,
+    pub(super) receiver: Mutex<Option<mpsc::Receiver<Work>>>,
     /// Wakes the leader's task at the first request: it does not lead while a group has no live
     /// state.
     pub(super) wanted: Notify,
-    /// The leadership under which this node answers requests; `None` while it may not.
+    /// The leadership under which this node serves requests, or `None` while it must not serve any.
     open: Mutex<Option<Leadership>>,
-    /// The nodes that have a whole copy, known while this node leads.
+    /// The nodes with a complete replica. Only set while this node leads.
     holders: Mutex<BTreeSet<NodeId>>,
-    /// How many members still lack a copy, known while this node leads.
+    /// How many members still lack a replica. Only set while this node leads.
     missing: AtomicI64,
-    room: MemoryBudget,
+    budget: MemoryBudget,
 }
 
 impl Local {
-    pub(super) fn new(room: MemoryBudget) -> Self {
-        let (work, received) = mpsc::channel(WAITING);
+    pub(super) fn new(budget: MemoryBudget) -> Self {
+        let (work, receiver) = mpsc::channel(QUEUE_CAPACITY);
         Self {
-            copy: RwLock::default(),
+            replica: RwLock::default(),
             work,
-            received: Mutex::new(Some(received)),
+            receiver: Mutex::new(Some(receiver)),
             wanted: Notify::new(),
             open: Mutex::default(),
             holders: Mutex::default(),
             missing: AtomicI64::new(0),
-            room,
+            budget,
         }
     }
 
-    pub(super) fn room(&self) -> MemoryBudget {
-        self.room
+    pub(super) fn budget(&self) -> MemoryBudget {
+        self.budget
     }
 
     pub(super) fn open(&self, by: Leadership) {
@@ -59,7 +59,7 @@ impl Local {
         *self.open.lock() = None;
     }
 
-    /// The leadership under which this node answers requests now.
+    /// The leadership under which this node currently serves requests.
     pub(super) fn opened(&self) -> Option<Leadership> {
         *self.open.lock()
     }
@@ -78,36 +78,38 @@ impl Local {
         self.missing.load(Ordering::Relaxed)
     }
 
-    /// Carries out a leader's order on this node's copy.
-    pub(super) fn obey(&self, by: Leadership, order: ReplicaCommand) -> Response {
-        let done = match order {
-            ReplicaCommand::Obey => self.copy.write().obey(by).map(drop),
-            ReplicaCommand::Take(frame) => self.copy.write().take(by, frame),
-            ReplicaCommand::Begin(at) => self.copy.write().begin(by, at, false),
-            ReplicaCommand::Fill { at, piece, last } => self.copy.write().fill(by, at, piece, last),
-            ReplicaCommand::Last => {
-                return self.given(by, |copy| Response::Last(copy.last().cloned()));
+    /// Executes a leader's command on this node's replica.
+    pub(super) fn execute(&self, by: Leadership, command: ReplicaCommand) -> Response {
+        let done = match command {
+            ReplicaCommand::Follow => self.replica.write().follow(by).map(drop),
+            ReplicaCommand::Apply(frame) => self.replica.write().apply(by, frame),
+            ReplicaCommand::Reset(at) => self.replica.write().reset(by, at, false),
+            ReplicaCommand::Fill { at, chunk, last } => {
+                self.replica.write().fill(by, at, chunk, last)
             }
-            ReplicaCommand::Piece(after) => {
-                return self.given(by, |copy| {
-                    let (piece, last) = copy.contents.piece(after.as_ref(), PIECE_BYTES);
-                    Response::Piece { piece, last }
+            ReplicaCommand::Last => {
+                return self.read_for_leader(by, |replica| Response::Last(replica.last().cloned()));
+            }
+            ReplicaCommand::Chunk(after) => {
+                return self.read_for_leader(by, |replica| {
+                    let (chunk, last) = replica.contents.chunk(after.as_ref(), CHUNK_BYTES);
+                    Response::Chunk { chunk, last }
                 });
             }
         };
         match done {
-            Ok(()) => Response::At(self.copy.read().position()),
-            Err(refusal) => Response::Refused(refusal),
+            Ok(()) => Response::At(self.replica.read().position()),
+            Err(rejection) => Response::Rejected(rejection),
         }
     }
 
-    /// Reads something from this node's copy for the leader, provided that the copy is whole.
-    fn given(&self, by: Leadership, give: impl FnOnce(&Copy) -> Response) -> Response {
-        let mut copy = self.copy.write();
-        match copy.obey(by) {
-            Ok(Some(_)) => give(&copy),
-            Ok(None) => Response::Refused(Refusal::Gap),
-            Err(refusal) => Response::Refused(refusal),
+    /// Reads from this node's replica for the leader, if the replica is complete.
+    fn read_for_leader(&self, by: Leadership, read: impl FnOnce(&Replica) -> Response) -> Response {
+        let mut replica = self.replica.write();
+        match replica.follow(by) {
+            Ok(Some(_)) => read(&replica),
+            Ok(None) => Response::Rejected(Rejection::Gap),
+            Err(rejection) => Response::Rejected(rejection),
         }
     }
 }

@@ -11,9 +11,9 @@ pub(super) struct Metrics {
     /// Counted over the groups that this node leads.
     pub(super) missing: IntGauge,
     pub(super) evicted: IntCounter,
-    pub(super) ended: IntCounter,
+    pub(super) expired: IntCounter,
     pub(super) lost: IntCounter,
-    pub(super) untold: IntCounter,
+    pub(super) dropped_notices: IntCounter,
 }
 
 impl Metrics {
@@ -50,11 +50,11 @@ impl Metrics {
                 "orama_live_evicted_total",
                 "Entries evicted to free memory.",
             )?,
-            ended: counter(
+            expired: counter(
                 "orama_live_ended_total",
                 "Entries removed because their TTL expired.",
             )?,
-            untold: counter(
+            dropped_notices: counter(
                 "orama_live_events_dropped_total",
                 "WebSocket client events that were dropped because the notification queue was full.",
             )?,

@@ -4,7 +4,6 @@
 mod change;
 mod cluster_env;
 mod contents;
-mod copy;
 mod draft;
 #[cfg(test)]
 mod golden_tests;
@@ -14,6 +13,7 @@ mod local;
 mod metrics;
 mod notice;
 mod record;
+mod replica;
 mod requests;
 #[cfg(test)]
 mod tests;
@@ -45,12 +45,11 @@ pub use notice::Notice;
 pub use record::RECORD_KEY;
 pub use value::{LiveValue, Shared};
 
-/// Changes that wait on a node, all groups together, in KiB.
+/// The size limit of a node's queued changes across all groups, in KiB.
 const WAITING_KIB: usize = 64 << 10;
-/// Notices that may be queued for delivery. Further ones are dropped, so that no change waits for
-/// subscribers.
+/// The capacity of the notice queue. Further notices are dropped, so that no change waits for subscribers.
 const NOTICES: usize = 65_536;
-/// How often groups that started or stopped on this node are looked for, and metrics are updated.
+/// How often the node checks for started or stopped groups, and updates the metrics.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Live state cannot be read or changed.
@@ -65,7 +64,7 @@ pub enum LiveError {
     /// Nothing was read.
     #[error("the values exceed 16 MiB in total: request fewer at once")]
     TooLong,
-    /// Nothing was done: too much waits on this node.
+    /// Nothing was done, because the queue is full.
     #[error("too many changes are queued")]
     Busy,
     /// Nothing was done.
@@ -125,8 +124,8 @@ impl LiveState {
         let mut tasks = JoinSet::new();
         let mut followed = BTreeMap::new();
         loop {
-            while let Some(ended) = tasks.try_join_next() {
-                if let Ok(group) = ended {
+            while let Some(finished) = tasks.try_join_next() {
+                if let Ok(group) = finished {
                     followed.remove(&group);
                 }
             }
@@ -135,34 +134,38 @@ impl LiveState {
                 if let Some(running) = running
                     && followed.insert(group, ()).is_none()
                 {
-                    tasks.spawn(cluster_env::follow(Arc::clone(&self.0), group, running));
+                    tasks.spawn(cluster_env::lead_when_elected(
+                        Arc::clone(&self.0),
+                        group,
+                        running,
+                    ));
                 }
             }
-            self.count();
+            self.update_metrics();
             tokio::time::sleep(CHECK_INTERVAL).await;
         }
     }
 
-    /// Notices about entries that clients own, in the groups that this node leads. A notice may
-    /// come again after an election.
+    /// Notices about entries that clients own, in the groups that this node leads. A notice may be repeated after an
+    /// election.
     pub fn notices(&self) -> mpsc::Receiver<Notice> {
-        let (tell, told) = mpsc::channel(NOTICES);
-        *self.0.notices.write() = Some(tell);
-        told
+        let (sender, receiver) = mpsc::channel(NOTICES);
+        *self.0.notices.write() = Some(sender);
+        receiver
     }
 
     fn groups(&self) -> impl Iterator<Item = GroupId> + use<> {
         (1..=self.0.meta.topology().hashed_groups()).map(GroupId)
     }
 
-    fn count(&self) {
+    fn update_metrics(&self) {
         let locals: Vec<Arc<Local>> = self.0.locals.read().values().cloned().collect();
         let (mut entries, mut bytes, mut missing, mut owned) = (0, 0, 0, 0);
         for local in locals {
-            let copy = local.copy.read();
-            entries += copy.contents.len() as u64;
-            bytes += copy.contents.bytes();
-            owned += copy.contents.owned_len() as u64;
+            let replica = local.replica.read();
+            entries += replica.contents.len() as u64;
+            bytes += replica.contents.bytes();
+            owned += replica.contents.owned_len() as u64;
             missing += local.missing();
         }
         let number = |n: u64| i64::try_from(n).unwrap_or(i64::MAX);
@@ -172,14 +175,13 @@ impl LiveState {
         self.0.metrics.missing.set(missing);
     }
 
-    /// Whether this node has every copy of live state that it should have. Then the next node of a
-    /// rolling restart may be stopped.
+    /// Whether this node has its replica of a group's live state. A rolling restart may then stop the next node.
     pub(crate) async fn is_settled(&self, group: GroupId, deadline: Instant) -> bool {
         self.0.settled(group, deadline).await
     }
 
-    /// Whether each of these nodes has a whole copy, in a group that this node leads. Then copies
-    /// on other nodes may be removed.
+    /// Whether all these nodes have a complete replica of a group that this node leads. Other replicas may then be
+    /// removed.
     pub(crate) fn can_rely_on(&self, group: GroupId, nodes: &[NodeId]) -> bool {
         if self.0.data.known_register(group, RECORD_KEY).is_none() {
             return true;
@@ -196,20 +198,20 @@ impl Inner {
             return Arc::clone(local);
         }
         let share = self.bytes / u64::from(self.meta.topology().hashed_groups().max(1));
-        let room = MemoryBudget {
+        let budget = MemoryBudget {
             total: share,
-            // So that none has all of it.
-            of_namespace: share / 2,
+            // No single namespace may use all the memory.
+            per_namespace: share / 2,
         };
         let mut locals = self.locals.write();
         Arc::clone(
             locals
                 .entry(group)
-                .or_insert_with(|| Arc::new(Local::new(room))),
+                .or_insert_with(|| Arc::new(Local::new(budget))),
         )
     }
 
-    /// Whether every node knows live state: earlier releases would refuse all requests.
+    /// Whether every node supports live state. Earlier releases would reject all requests.
     fn all_know(&self) -> bool {
         self.meta.topology().all_know(Release::LIVE)
     }

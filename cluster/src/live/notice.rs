@@ -1,10 +1,10 @@
-//! Tells the subscribers of a topic about changes of entries that clients own.
+//! Notifications for a topic's subscribers about changes to entries that clients own.
 
 use orama_proto::{ClientId, Namespace, Topic};
 
 use super::change::{Effect, RemovalReason};
-use super::copy::Frame;
 use super::key::MapKind;
+use super::replica::Frame;
 use super::value::LiveValue;
 
 /// An entry that a client owns was set or removed.
@@ -18,12 +18,13 @@ pub struct Notice {
     pub name: String,
     pub client: ClientId,
     /// The new value, or why the entry was removed.
+    // RENAME news update
     pub news: Result<LiveValue, RemovalReason>,
 }
 
 /// The notices that follow from a frame, in the order of its effects.
-pub(super) fn of(frame: &Frame) -> Vec<Notice> {
-    let news = frame.effects.iter().filter_map(|effect| match effect {
+pub(super) fn from_frame(frame: &Frame) -> Vec<Notice> {
+    let updates = frame.effects.iter().filter_map(|effect| match effect {
         Effect::Own {
             key,
             value,
@@ -34,20 +35,20 @@ pub(super) fn of(frame: &Frame) -> Vec<Notice> {
         Effect::Disown {
             key,
             client,
-            why,
+            reason,
             notify: true,
-        } => Some((key, *client, Err(*why))),
+        } => Some((key, *client, Err(*reason))),
         _ => None,
     });
-    let notices = news.filter_map(|(key, client, news)| {
-        let (namespace, kind, topic, name) = key.told_of()?;
+    let notices = updates.filter_map(|(key, client, update)| {
+        let (namespace, kind, topic, name) = key.notice_subject()?;
         Some(Notice {
             namespace,
             kind,
             topic,
             name: name.to_owned(),
             client,
-            news,
+            news: update,
         })
     });
     notices.collect()

@@ -1,12 +1,12 @@
-//! The list of nodes with a whole copy of a group's live state. It is the only part of live state
-//! in the group's log: the next leader finds the copies by it.
+//! The list of nodes with a complete replica of a group's live state. This is the only live state in the group's log.
+//! The next leader uses it to find the replicas.
 
 use std::collections::BTreeSet;
 use std::fmt;
 
 use orama_proto::NodeId;
 
-use super::copy::Leadership;
+use super::replica::Leadership;
 
 /// The register in which the record is stored.
 pub const RECORD_KEY: &str = "_orama/live";
@@ -16,7 +16,7 @@ const VERSION: &str = "1";
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Record {
     pub(super) by: Leadership,
-    /// The nodes with a whole copy. Each of them has every change that was answered.
+    /// The nodes with a complete replica. Each has every acknowledged change.
     pub(super) holders: BTreeSet<NodeId>,
 }
 
@@ -31,7 +31,7 @@ impl fmt::Display for Record {
 }
 
 impl Record {
-    /// `None` for a text of a later release.
+    /// Returns `None` for the format of a later release.
     pub(super) fn parse(text: &str) -> Option<Self> {
         let numbers = text.strip_prefix(VERSION)?.split_ascii_whitespace();
         let numbers: Result<Vec<u64>, _> = numbers.map(str::parse).collect();

@@ -20,7 +20,7 @@ use super::wire::{self, Request, RequestKind, Response};
 use super::{Inner, LiveError, LiveState, RECORD_KEY, notice};
 use orama_mesh::{BoxFuture, Declined, Handler, Incoming, Lane, Service};
 
-/// Pause before a group's leader is looked for again.
+/// The delay before the next attempt to find a group's leader.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 /// Bytes of names in one response.
 const NAMES_BYTES: usize = 32 << 10;
@@ -30,7 +30,7 @@ const RESPONSE_BYTES: usize = 16 << 20;
 const LISTED_BYTES: usize = 256 << 10;
 
 impl LiveState {
-    /// Reads entries. An expired or missing one is `None`.
+    /// Reads entries. An expired or missing entry is `None`.
     pub async fn get(
         &self,
         keys: Vec<LiveKey>,
@@ -38,22 +38,25 @@ impl LiveState {
     ) -> Result<Vec<Option<LiveValue>>, LiveError> {
         let groups = keys.iter().map(|key| self.0.group_of(key));
         let groups: Vec<GroupId> = groups.collect();
-        let mut asked = groups.clone();
-        asked.sort_unstable();
-        asked.dedup();
-        let questions = asked.iter().map(|group| {
-            let of = keys.iter().zip(&groups).filter(|(_, of)| *of == group);
-            let kind = RequestKind::Get(of.map(|(key, _)| key.clone()).collect());
-            self.0.ask(*group, kind, deadline)
+        let mut distinct = groups.clone();
+        distinct.sort_unstable();
+        distinct.dedup();
+        let calls = distinct.iter().map(|group| {
+            let in_group = keys
+                .iter()
+                .zip(&groups)
+                .filter(|(_, in_group)| *in_group == group);
+            let kind = RequestKind::Get(in_group.map(|(key, _)| key.clone()).collect());
+            self.0.call_leader(*group, kind, deadline)
         });
-        let mut answers = Vec::with_capacity(asked.len());
+        let mut responses = Vec::with_capacity(distinct.len());
         let mut bytes = 0;
-        for answer in join_all(questions).await {
-            match answer? {
+        for response in join_all(calls).await {
+            match response? {
                 Response::TooLong => return Err(LiveError::TooLong),
                 Response::Values(values) => {
                     bytes += values.iter().flatten().map(LiveValue::len).sum::<usize>();
-                    answers.push(values.into_iter());
+                    responses.push(values.into_iter());
                 }
                 _ => return Err(LiveError::Unavailable),
             }
@@ -62,8 +65,8 @@ impl LiveState {
             return Err(LiveError::TooLong);
         }
         let value = |group: &GroupId| {
-            let at = asked.binary_search(group).ok()?;
-            answers.get_mut(at)?.next().flatten()
+            let at = distinct.binary_search(group).ok()?;
+            responses.get_mut(at)?.next().flatten()
         };
         Ok(groups.iter().map(value).collect())
     }
@@ -74,18 +77,18 @@ impl LiveState {
         change: Change,
         deadline: Instant,
     ) -> Result<ChangeResult, LiveError> {
-        if !self.0.meta.topology().all_know(change.since()) {
+        if !self.0.meta.topology().all_know(change.min_release()) {
             return Err(LiveError::OlderRelease);
         }
         let group = self.0.group_of(change.key());
         let kind = RequestKind::Decide(change.into());
-        match self.0.ask(group, kind, deadline).await? {
+        match self.0.call_leader(group, kind, deadline).await? {
             Response::ChangeResult(changed) => Ok(changed),
             _ => Err(LiveError::Unknown),
         }
     }
 
-    /// The data group of a map, for maps that lie in one group: all but caches.
+    /// The data group of a map. Not for caches, which span all groups.
     pub fn group_with(&self, map: &LiveMap) -> GroupId {
         self.0.group_with(map.text())
     }
@@ -96,15 +99,15 @@ impl LiveState {
     /// The call is safe to retry after any error.
     pub async fn leave(
         &self,
-        gone: DisconnectedClients,
+        disconnected: DisconnectedClients,
         groups: Option<&BTreeSet<GroupId>>,
         deadline: Instant,
     ) -> Result<(), LiveError> {
         let groups = groups.cloned().unwrap_or_else(|| self.groups().collect());
         for group in groups {
-            let left = || RequestKind::Decide(LeaderRequest::Leave(gone));
+            let left = || RequestKind::Decide(LeaderRequest::Leave(disconnected));
             while let Response::ChangeResult(ChangeResult::Removed(true)) =
-                self.0.ask(group, left(), deadline).await?
+                self.0.call_leader(group, left(), deadline).await?
             {}
         }
         Ok(())
@@ -115,9 +118,9 @@ impl LiveState {
     pub(crate) async fn pause(&self, group: GroupId) -> Option<oneshot::Sender<()>> {
         let local = self.0.locals.read().get(&group).cloned()?;
         let has_clients = {
-            let copy = local.copy.read();
-            let notices = copy.last().map(notice::of).unwrap_or_default();
-            copy.contents.owned_len() > 0 || !notices.is_empty()
+            let replica = local.replica.read();
+            let notices = replica.last().map(notice::from_frame).unwrap_or_default();
+            replica.contents.owned_len() > 0 || !notices.is_empty()
         };
         // If this node has stopped publishing notices, the next leader has to repeat them.
         let publishes = !self.0.notices.read().as_ref()?.is_closed();
@@ -127,7 +130,7 @@ impl LiveState {
         let (done, paused) = oneshot::channel();
         let (guard, resume) = oneshot::channel();
         let request = Work {
-            wish: None,
+            request: None,
             done,
             resume: Some(resume),
         };
@@ -136,8 +139,8 @@ impl LiveState {
         Some(guard)
     }
 
-    /// A map's entries, in the order of their names, as many as fit into an answer and `max` at most.
-    /// For maps that lie together: all but caches.
+    /// Lists up to `max` entries of a map by name, as far as they fit in a response. Not for caches, which span all
+    /// groups.
     pub async fn list(
         &self,
         map: &LiveMap,
@@ -152,7 +155,7 @@ impl LiveState {
                 after: all.last().map(|listed| listed.name.clone()),
             };
             let group = self.0.group_with(map.text());
-            match self.0.ask(group, kind, deadline).await? {
+            match self.0.call_leader(group, kind, deadline).await? {
                 Response::Listed(more) if more.is_empty() => break,
                 Response::Listed(more) => {
                     bytes += more.iter().map(|listed| listed.value.len()).sum::<usize>();
@@ -165,8 +168,8 @@ impl LiveState {
         Ok(all)
     }
 
-    /// Hands the names of a map's entries to `each`, some at a time: those of one group in order, then
-    /// those of the next. It says whether it wants more of the group.
+    /// Passes the names of a map's entries to `each` in batches, group by group, sorted within each group. `each`
+    /// returns whether it wants more names of the current group.
     pub async fn names(
         &self,
         map: &LiveMap,
@@ -180,7 +183,8 @@ impl LiveState {
                     map: map.text().to_owned(),
                     after,
                 };
-                let Response::Names(names) = self.0.ask(group, kind, deadline).await? else {
+                let Response::Names(names) = self.0.call_leader(group, kind, deadline).await?
+                else {
                     return Err(LiveError::Unavailable);
                 };
                 let Some(last) = names.last().cloned() else {
@@ -199,12 +203,12 @@ impl LiveState {
 impl Inner {
     /// An entry's group follows from its key, so that a busy namespace uses all leaders.
     fn group_of(&self, key: &LiveKey) -> GroupId {
-        self.group_with(key.place())
+        self.group_with(key.shard_key())
     }
 
-    fn group_with(&self, place: &str) -> GroupId {
+    fn group_with(&self, shard_key: &str) -> GroupId {
         let groups = self.meta.topology().hashed_groups().max(1);
-        let at = xxh3_64(place.as_bytes()) % u64::from(groups);
+        let at = xxh3_64(shard_key.as_bytes()) % u64::from(groups);
         GroupId(1 + u32::try_from(at).unwrap_or(0))
     }
 
@@ -232,9 +236,9 @@ impl Inner {
         }
     }
 
-    /// Asks the leader of a group, wherever it is. A change is sent again only when it was
-    /// certainly not made.
-    async fn ask(
+    /// Sends a request to a group's leader, which may be this node. A change is retried only if it was certainly not
+    /// applied.
+    async fn call_leader(
         &self,
         group: GroupId,
         kind: RequestKind,
@@ -256,7 +260,7 @@ impl Inner {
             let response = match leader {
                 None => Response::NotLeader(None),
                 Some(node) if node == self.node => {
-                    self.answer(group, self.node, kind.clone(), deadline).await
+                    self.handle(group, self.node, kind.clone(), deadline).await
                 }
                 Some(node) => {
                     let request = Request {
@@ -295,22 +299,22 @@ impl Inner {
         };
         let call = mesh.call(node, Lane::Calls, Service::Live, body, deadline);
         match call.await {
-            Ok(answer) => wire::decode(&answer).unwrap_or(Response::Unknown),
+            Ok(response) => wire::decode(&response).unwrap_or(Response::Unknown),
             Err(error) if error.maybe_handled() && changes => Response::Unknown,
             Err(_) => Response::NotLeader(None),
         }
     }
 
-    /// Answers a request, as the holder of a copy or as the group's leader.
-    async fn answer(
+    /// Handles a request, as a replica or as the group's leader.
+    async fn handle(
         &self,
         group: GroupId,
         from: NodeId,
         kind: RequestKind,
         deadline: Instant,
     ) -> Response {
-        if let RequestKind::ToCopy { by, order } = kind {
-            return self.local(group).obey(by, order);
+        if let RequestKind::ToReplica { by, command } = kind {
+            return self.local(group).execute(by, command);
         }
         let Some(running) = self.groups.get(group).filter(|g| !g.is_stopped()) else {
             return Response::NotLeader(None);
@@ -321,13 +325,13 @@ impl Inner {
         }
         let local = self.local(group);
         match kind {
-            // Nobody owns anything in a group without live state, and none is made for this.
+            // A group without live state has no entries to remove, and this request must not initialize it.
             RequestKind::Decide(LeaderRequest::Leave(_))
                 if self.data.known_register(group, RECORD_KEY).is_none() =>
             {
                 Response::ChangeResult(ChangeResult::Removed(false))
             }
-            RequestKind::Decide(wish) => self.decide(&local, wish, deadline).await,
+            RequestKind::Decide(request) => self.decide(&local, request, deadline).await,
             RequestKind::Get(keys) => {
                 let read = |contents: &Contents| {
                     let now = Timestamp::now();
@@ -339,7 +343,7 @@ impl Inner {
                         false => Response::Values(values),
                     }
                 };
-                read_here(&local, || running.lease(), deadline, read).await
+                read_local(&local, || running.lease(), deadline, read).await
             }
             RequestKind::Names { map, after } => {
                 let Some(map) = LiveMap::from_text(&map) else {
@@ -349,7 +353,7 @@ impl Inner {
                     let now = Timestamp::now();
                     Response::Names(contents.names(&map, after.as_deref(), NAMES_BYTES, now))
                 };
-                read_here(&local, || running.lease(), deadline, read).await
+                read_local(&local, || running.lease(), deadline, read).await
             }
             RequestKind::List { map, after } => {
                 let Some(map) = LiveMap::from_text(&map) else {
@@ -359,24 +363,24 @@ impl Inner {
                     let now = Timestamp::now();
                     Response::Listed(contents.listed(&map, after.as_deref(), LISTED_BYTES, now))
                 };
-                read_here(&local, || running.lease(), deadline, read).await
+                read_local(&local, || running.lease(), deadline, read).await
             }
             RequestKind::Settled => {
                 let none = self.data.known_register(group, RECORD_KEY).is_none();
                 Response::Settled(none || (local.opened().is_some() && local.holds(from)))
             }
-            // Answered above.
-            RequestKind::ToCopy { .. } => Response::NotLeader(None),
+            // This case was handled above.
+            RequestKind::ToReplica { .. } => Response::NotLeader(None),
         }
     }
 
-    async fn decide(&self, local: &Local, wish: LeaderRequest, deadline: Instant) -> Response {
-        let kib = u32::try_from(wish.size().div_ceil(1024)).unwrap_or(u32::MAX);
-        let room = self.waiting.acquire_many(kib);
-        let Ok(Ok(_room)) = tokio::time::timeout_at(deadline.into(), room).await else {
+    async fn decide(&self, local: &Local, request: LeaderRequest, deadline: Instant) -> Response {
+        let kib = u32::try_from(request.size().div_ceil(1024)).unwrap_or(u32::MAX);
+        let permit = self.waiting.acquire_many(kib);
+        let Ok(Ok(_permit)) = tokio::time::timeout_at(deadline.into(), permit).await else {
             return Response::Busy;
         };
-        decide(local, Some(wish), deadline).await
+        decide(local, Some(request), deadline).await
     }
 
     /// See [`LiveState::is_settled`].
@@ -385,7 +389,9 @@ impl Inner {
         if !self.all_know() {
             return true;
         }
-        let response = self.ask(group, RequestKind::Settled, deadline).await;
+        let response = self
+            .call_leader(group, RequestKind::Settled, deadline)
+            .await;
         matches!(response, Ok(Response::Settled(true)))
     }
 }
@@ -393,12 +399,12 @@ impl Inner {
 /// Queues a request for the leader's task on this node and waits for the outcome.
 pub(super) async fn decide(
     local: &Local,
-    wish: Option<LeaderRequest>,
+    request: Option<LeaderRequest>,
     deadline: Instant,
 ) -> Response {
-    let (done, fate) = oneshot::channel();
+    let (done, outcome) = oneshot::channel();
     let sent = local.work.send(Work {
-        wish,
+        request,
         done,
         resume: None,
     });
@@ -409,7 +415,7 @@ pub(super) async fn decide(
         return Response::Busy;
     }
     local.wanted.notify_one();
-    match tokio::time::timeout_at(deadline.into(), fate).await {
+    match tokio::time::timeout_at(deadline.into(), outcome).await {
         Ok(Ok(Ok(changed))) => Response::ChangeResult(changed),
         Ok(Ok(Err(Failure::NotLeader))) => Response::NotLeader(None),
         _ => Response::Unknown,
@@ -418,33 +424,33 @@ pub(super) async fn decide(
 
 /// Reads this node's copy. The result is valid only if this node still leads afterwards, because
 /// then no other node can have changed anything.
-pub(super) async fn read_here(
+pub(super) async fn read_local(
     local: &Local,
     lease: impl Fn() -> Option<u64>,
     deadline: Instant,
     read: impl Fn(&Contents) -> Response,
 ) -> Response {
-    let look = || {
+    let try_read = || {
         let by = local.opened()?;
-        let copy = local.copy.read();
-        copy.is_led_by(by).then(|| (by, read(&copy.contents)))
+        let replica = local.replica.read();
+        replica.is_led_by(by).then(|| (by, read(&replica.contents)))
     };
-    if let Some((by, response)) = look()
+    if let Some((by, response)) = try_read()
         && lease() == Some(by.term)
     {
         return response;
     }
-    // It has just begun to lead, or is giving its place away: its copies are asked.
+    // There is no lease just after an election or during a transfer, so the replicas must confirm the leadership.
     match decide(local, None, deadline).await {
         Response::ChangeResult(_) => {
-            look().map_or(Response::NotLeader(None), |(_, response)| response)
+            try_read().map_or(Response::NotLeader(None), |(_, response)| response)
         }
         Response::Unknown => Response::NotLeader(None),
         response => response,
     }
 }
 
-/// Answers requests of other nodes.
+/// Handles requests from other nodes.
 struct Server(Weak<Inner>);
 
 pub(super) fn serve(inner: &Arc<Inner>) {
@@ -470,7 +476,7 @@ impl Handler for Server {
             }
             let (from, deadline) = (incoming.from, incoming.deadline);
             let response = inner
-                .answer(request.group, from, request.kind, deadline)
+                .handle(request.group, from, request.kind, deadline)
                 .await;
             wire::encode(&response).map_err(Declined)
         })

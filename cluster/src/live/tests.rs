@@ -1,7 +1,6 @@
-//! Plays elections, deaths, restarts and cut links against live state, and checks what callers
-//! were told: a counter never goes back, never counts twice, and forgets nothing that was
-//! answered. Many small clusters run side by side, as they mostly wait. What happens to one
-//! follows from its seed, when exactly does not.
+//! Simulates elections, crashes, restarts and partitions, and checks the responses: a counter never decreases, never
+//! counts twice, and loses no acknowledged change. Many small clusters run concurrently, because they mostly wait. A
+//! cluster's seed determines its faults, but not their exact timing.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,14 +15,14 @@ use tokio::time::{Instant, sleep};
 
 use super::change::{Change, ChangeResult};
 use super::contents::MemoryBudget;
-use super::copy::Leadership;
 use super::key::LiveKey;
-use super::leader::{self, Failure, LeaderEnv, Lost, Members};
+use super::leader::{self, Failure, LeaderEnv, LeadershipLost, Members};
 use super::local::Local;
 use super::metrics::Metrics;
 use super::notice::Notice;
 use super::record::Record;
-use super::requests::{decide, read_here};
+use super::replica::Leadership;
+use super::requests::{decide, read_local};
 use super::value::LiveValue;
 use super::wire::{ReplicaCommand, Response};
 
@@ -31,30 +30,30 @@ const NODES: usize = 4;
 const KEYS: usize = 3;
 const CALLERS: usize = 8;
 const STEPS: usize = 40;
-/// Between two of them, at most.
+/// The maximum time between two steps.
 const STEP_MILLIS: u64 = 600;
-/// Clusters of an ordinary run; `ORAMA_LIVE_SEEDS` asks for more.
+/// The default number of clusters. `ORAMA_LIVE_SEEDS` overrides it.
 const SEEDS: u64 = 32;
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
-/// Changes of a counter that must have been answered, at least one more.
-const ANSWERED: i64 = 10;
-/// A cluster that is left alone answers again within so long.
+/// Each counter must get more than this many acknowledged changes.
+const MIN_ACKNOWLEDGED: i64 = 10;
+/// Once the faults stop, a cluster must respond within this time.
 const HEAL_TIMEOUT: Duration = Duration::from_secs(240);
 
 struct Node {
     local: Arc<Local>,
-    /// `None` while it is dead.
+    /// `None` while the node is down.
     task: Option<AbortHandle>,
-    /// Who leads, as far as it has heard.
-    believes: Leadership,
+    /// The latest leadership that this node knows.
+    known_leader: Leadership,
 }
 
 struct World {
-    chance: AtomicU64,
+    rng_state: AtomicU64,
     nodes: Mutex<Vec<Node>>,
     leader: Mutex<Leadership>,
-    /// The leader has asked another one to take over.
-    given_away: Mutex<bool>,
+    /// Whether a leadership transfer is in progress.
+    transferring: Mutex<bool>,
     record: Mutex<Option<String>>,
     cut: Mutex<BTreeSet<(usize, usize)>>,
     metrics: Metrics,
@@ -69,13 +68,13 @@ impl World {
         let node = |_| Node {
             local: Self::fresh(),
             task: None,
-            believes: Leadership::default(),
+            known_leader: Leadership::default(),
         };
         Arc::new(Self {
-            chance: AtomicU64::new(seed),
+            rng_state: AtomicU64::new(seed),
             nodes: Mutex::new((0..NODES).map(node).collect()),
             leader: Mutex::default(),
-            given_away: Mutex::default(),
+            transferring: Mutex::default(),
             record: Mutex::default(),
             cut: Mutex::default(),
             metrics: Metrics::register(&Registry::new()).unwrap(),
@@ -85,22 +84,22 @@ impl World {
     fn fresh() -> Arc<Local> {
         Arc::new(Local::new(MemoryBudget {
             total: u64::MAX,
-            of_namespace: u64::MAX,
+            per_namespace: u64::MAX,
         }))
     }
 
     /// splitmix64.
-    fn below(&self, end: u64) -> u64 {
+    fn random_below(&self, end: u64) -> u64 {
         let mut z = self
-            .chance
+            .rng_state
             .fetch_add(0x9e37_79b9_7f4a_7c15, Ordering::Relaxed);
         z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         (z ^ (z >> 31)) % end
     }
 
-    async fn pause(&self, most: u64) {
-        sleep(Duration::from_micros(self.below(most * 1_000))).await;
+    async fn pause(&self, max_millis: u64) {
+        sleep(Duration::from_micros(self.random_below(max_millis * 1_000))).await;
     }
 
     fn reaches(&self, a: usize, b: usize) -> bool {
@@ -111,9 +110,9 @@ impl World {
     fn start(self: &Arc<Self>, node: usize) {
         let (world, local) = (Arc::clone(self), self.nodes.lock()[node].local.clone());
         let task = tokio::spawn(async move {
-            let mut work = local.received.lock().take().unwrap();
+            let mut work = local.receiver.lock().take().unwrap();
             loop {
-                let by = world.nodes.lock()[node].believes;
+                let by = world.nodes.lock()[node].known_leader;
                 if by.node == id(node) && by.term > 0 {
                     let env = SimulatedEnv {
                         world: Arc::clone(&world),
@@ -130,7 +129,7 @@ impl World {
         self.nodes.lock()[node].task = Some(task.abort_handle());
     }
 
-    /// The node dies, and with it what it had in memory.
+    /// Crashes a node, which loses its memory.
     fn kill(&self, node: usize) {
         let mut nodes = self.nodes.lock();
         nodes[node].local = Self::fresh();
@@ -139,30 +138,30 @@ impl World {
         }
     }
 
-    /// Whether everything that was answered would be left without this node.
+    /// Whether every acknowledged change would survive the loss of this node.
     fn can_spare(&self, node: usize) -> bool {
         let record = self.record.lock().clone();
         let Some(record) = record.and_then(|text| Record::parse(&text)) else {
             return false;
         };
         let nodes = self.nodes.lock();
-        let has_it = |other: &usize| {
-            let copy = nodes[*other].local.copy.read();
-            record.holders.contains(&id(*other)) && copy.position().is_some()
+        let is_holder = |other: &usize| {
+            let replica = nodes[*other].local.replica.read();
+            record.holders.contains(&id(*other)) && replica.position().is_some()
         };
         let alive = (0..NODES).filter(|n| nodes[*n].task.is_some());
-        alive.filter(|n| *n != node).any(|n| has_it(&n))
+        alive.filter(|n| *n != node).any(|n| is_holder(&n))
     }
 
-    /// Another node leads from now on. The others hear of it when they do.
+    /// Elects a random node. The other nodes learn of it after a random delay.
     async fn elect(self: &Arc<Self>, by_request: bool) {
         let alive: Vec<usize> = {
             let nodes = self.nodes.lock();
             (0..NODES).filter(|n| nodes[*n].task.is_some()).collect()
         };
-        let next = alive[self.below(alive.len() as u64) as usize];
+        let next = alive[self.random_below(alive.len() as u64) as usize];
         if by_request {
-            *self.given_away.lock() = true;
+            *self.transferring.lock() = true;
             self.pause(3).await;
         }
         let leader = {
@@ -171,13 +170,13 @@ impl World {
             leader.node = id(next);
             *leader
         };
-        *self.given_away.lock() = false;
+        *self.transferring.lock() = false;
         for node in 0..NODES {
             let world = Arc::clone(self);
             tokio::spawn(async move {
                 world.pause(if node == next { 2 } else { 400 }).await;
                 let mut nodes = world.nodes.lock();
-                nodes[node].believes = nodes[node].believes.max(leader);
+                nodes[node].known_leader = nodes[node].known_leader.max(leader);
             });
         }
     }
@@ -199,30 +198,34 @@ impl LeaderEnv for SimulatedEnv {
         // It changes with the faults, and differs from leader to leader.
         !self.world.reaches((self.node + 1) % NODES, node.0 as usize)
     }
-    fn tell(&self, _: Vec<Notice>) {}
+    fn publish(&self, _: Vec<Notice>) {}
     fn now(&self) -> Timestamp {
         Timestamp(1)
     }
     fn members(&self) -> Members {
-        let reached = (0..NODES).filter(|n| self.world.reaches(self.node, *n));
+        let reachable = (0..NODES).filter(|n| self.world.reaches(self.node, *n));
         Members {
             voters: NODES,
-            reached: reached.map(id).collect(),
+            reachable: reachable.map(id).collect(),
         }
     }
     fn leads(&self, by: Leadership) -> bool {
-        self.world.nodes.lock()[self.node].believes == by
+        self.world.nodes.lock()[self.node].known_leader == by
     }
-    async fn record(&self) -> Result<Option<Record>, Lost> {
+    async fn record(&self) -> Result<Option<Record>, LeadershipLost> {
         self.world.pause(2).await;
         if self.world.leader.lock().node != id(self.node) {
-            return Err(Lost);
+            return Err(LeadershipLost);
         }
         let text = self.world.record.lock().clone();
         Ok(text.and_then(|text| Record::parse(&text)))
     }
-    // A leader that was lost still reaches the log, through the one that leads.
-    async fn replace(&self, before: Option<&Record>, record: &Record) -> Result<bool, Lost> {
+    // A deposed leader can still write to the log through the current leader.
+    async fn replace(
+        &self,
+        before: Option<&Record>,
+        record: &Record,
+    ) -> Result<bool, LeadershipLost> {
         self.world.pause(5).await;
         let written = {
             let mut present = self.world.record.lock();
@@ -233,103 +236,105 @@ impl LeaderEnv for SimulatedEnv {
             expected
         };
         self.world.pause(5).await;
-        match self.world.below(20) {
-            0 => Err(Lost),
+        match self.world.random_below(20) {
+            0 => Err(LeadershipLost),
             _ => Ok(written),
         }
     }
-    async fn order(
+    async fn send_command(
         &self,
         node: NodeId,
         by: Leadership,
-        order: &ReplicaCommand,
+        command: &ReplicaCommand,
     ) -> Option<Response> {
         let to = node.0 as usize;
         self.world.pause(2).await;
         let mut response = None;
-        if self.world.reaches(self.node, to) && self.world.below(3_000) > 0 {
+        if self.world.reaches(self.node, to) && self.world.random_below(3_000) > 0 {
             let local = self.world.nodes.lock()[to].local.clone();
-            response = Some(local.obey(by, order.clone()));
+            response = Some(local.execute(by, command.clone()));
         }
         self.world.pause(2).await;
-        if response.is_none() || !self.world.reaches(self.node, to) || self.world.below(3_000) == 0
+        if response.is_none()
+            || !self.world.reaches(self.node, to)
+            || self.world.random_below(3_000) == 0
         {
             sleep(Duration::from_secs(1)).await;
             return None;
         }
         response
     }
-    async fn gone(&self, _: Vec<String>) -> Vec<String> {
+    async fn deleted_namespaces(&self, _: Vec<String>) -> Vec<String> {
         Vec::new()
     }
 }
 
-/// What callers know of a counter.
+/// The callers' observations of a counter.
 #[derive(Default)]
 struct Counter {
-    /// The highest that was answered.
-    answered: AtomicI64,
-    /// How often it may have been counted, and how often it was for certain.
-    begun: AtomicI64,
+    /// The highest value in any response.
+    acknowledged: AtomicI64,
+    /// The numbers of possible and of certain increments.
+    attempted: AtomicI64,
     certain: AtomicI64,
 }
 
 async fn call(world: &World, counters: &[Counter], seed: u64) {
-    let at = world.below(KEYS as u64) as usize;
+    let at = world.random_below(KEYS as u64) as usize;
     let (key, counter) = (LiveKey::from_text(&format!("n\0c\0{at}")), &counters[at]);
-    let node = world.below(NODES as u64) as usize;
-    let (local, believes) = {
+    let node = world.random_below(NODES as u64) as usize;
+    let (local, known_leader) = {
         let nodes = world.nodes.lock();
-        (nodes[node].local.clone(), nodes[node].believes)
+        (nodes[node].local.clone(), nodes[node].known_leader)
     };
-    if believes.node != id(node) {
+    if known_leader.node != id(node) {
         return;
     }
     let deadline = (Instant::now() + CALL_TIMEOUT).into_std();
-    let floor = counter.answered.load(Ordering::SeqCst);
-    if world.below(2) == 0 {
+    let floor = counter.acknowledged.load(Ordering::SeqCst);
+    if world.random_below(2) == 0 {
         let lease = || {
-            let leads = *world.leader.lock() == believes && !*world.given_away.lock();
-            leads.then_some(believes.term)
+            let leads = *world.leader.lock() == known_leader && !*world.transferring.lock();
+            leads.then_some(known_leader.term)
         };
         let read = |contents: &super::contents::Contents| {
             let entry = contents.get(&key, Timestamp(1));
             Response::Values(vec![entry.map(|entry| entry.value.clone())])
         };
-        let response = read_here(&local, lease, deadline, read).await;
+        let response = read_local(&local, lease, deadline, read).await;
         if let Response::Values(values) = response {
             let read = match &values[0] {
                 Some(LiveValue::Number(number)) => *number,
                 _ => 0,
             };
-            let begun = counter.begun.load(Ordering::SeqCst);
+            let attempted = counter.attempted.load(Ordering::SeqCst);
             assert!(
-                floor <= read && read <= begun,
-                "seed {seed}: {read} was read, {floor} was answered before, {begun} were begun"
+                floor <= read && read <= attempted,
+                "seed {seed}: {read} was read, {floor} was acknowledged before, {attempted} were attempted"
             );
-            counter.answered.fetch_max(read, Ordering::SeqCst);
+            counter.acknowledged.fetch_max(read, Ordering::SeqCst);
         }
         return;
     }
-    counter.begun.fetch_add(1, Ordering::SeqCst);
+    counter.attempted.fetch_add(1, Ordering::SeqCst);
     let response = decide(&local, Some(Change::Add { key, by: 1 }.into()), deadline).await;
     match response {
         Response::ChangeResult(ChangeResult::Number(number)) => {
             assert!(
                 floor < number,
-                "seed {seed}: {number} came after {floor} was answered"
+                "seed {seed}: {number} came after {floor} was acknowledged"
             );
             counter.certain.fetch_add(1, Ordering::SeqCst);
-            counter.answered.fetch_max(number, Ordering::SeqCst);
+            counter.acknowledged.fetch_max(number, Ordering::SeqCst);
         }
         Response::NotLeader(_) | Response::Busy => {
-            counter.begun.fetch_sub(1, Ordering::SeqCst);
+            counter.attempted.fetch_sub(1, Ordering::SeqCst);
         }
         _ => {}
     }
 }
 
-async fn play(seed: u64) {
+async fn simulate(seed: u64) {
     let world = World::new(seed);
     for node in 0..NODES {
         world.start(node);
@@ -349,9 +354,12 @@ async fn play(seed: u64) {
         .collect();
     for _ in 0..STEPS {
         world.pause(STEP_MILLIS).await;
-        let (a, b) = (world.below(NODES as u64), world.below(NODES as u64));
+        let (a, b) = (
+            world.random_below(NODES as u64),
+            world.random_below(NODES as u64),
+        );
         let (a, b) = (a as usize, b as usize);
-        match world.below(4) {
+        match world.random_below(4) {
             0 => world.elect(false).await,
             1 => world.elect(true).await,
             2 if a != b => {
@@ -379,43 +387,46 @@ async fn play(seed: u64) {
             }
         }
         for caller in &callers {
-            assert!(!caller.is_finished(), "seed {seed}: a caller ended");
+            assert!(!caller.is_finished(), "seed {seed}: a caller panicked");
         }
     }
-    // A run may have had a leader for moments only. Left alone, it answers.
+    // The cluster may have had a leader only briefly. Without faults, it must make progress.
     let until = Instant::now() + HEAL_TIMEOUT;
-    let quiet = |counter: &Counter| counter.certain.load(Ordering::SeqCst) <= ANSWERED;
+    let quiet = |counter: &Counter| counter.certain.load(Ordering::SeqCst) <= MIN_ACKNOWLEDGED;
     while counters.iter().any(quiet) && Instant::now() < until {
         sleep(Duration::from_millis(20)).await;
     }
     for caller in callers {
         caller.abort();
     }
-    // Those that were under way are over when their deadline is.
+    // Wait until the deadlines of all calls in flight have passed.
     sleep(CALL_TIMEOUT).await;
     for (at, counter) in counters.iter().enumerate() {
-        let number = last(&world, at).await;
-        let number = number.unwrap_or_else(|| panic!("seed {seed}: nobody answers at the end"));
-        let (certain, begun) = (&counter.certain, &counter.begun);
-        let (certain, begun) = (certain.load(Ordering::SeqCst), begun.load(Ordering::SeqCst));
-        assert!(
-            certain > ANSWERED,
-            "seed {seed}: only {certain} changes were answered"
+        let number = final_value(&world, at).await;
+        let number = number.unwrap_or_else(|| panic!("seed {seed}: no leader responds at the end"));
+        let (certain, attempted) = (&counter.certain, &counter.attempted);
+        let (certain, attempted) = (
+            certain.load(Ordering::SeqCst),
+            attempted.load(Ordering::SeqCst),
         );
         assert!(
-            certain <= number && number <= begun,
-            "seed {seed}: {number} of {certain} that were answered and {begun} that were begun"
+            certain > MIN_ACKNOWLEDGED,
+            "seed {seed}: only {certain} changes were acknowledged"
+        );
+        assert!(
+            certain <= number && number <= attempted,
+            "seed {seed}: {number} of {certain} that were acknowledged and {attempted} that were attempted"
         );
     }
     assert_eq!(
         world.metrics.lost.get(),
         0,
-        "seed {seed}: a copy was given up"
+        "seed {seed}: the state was lost"
     );
 }
 
-/// A counter's value, when the cluster has healed.
-async fn last(world: &World, at: usize) -> Option<i64> {
+/// Reads a counter once the cluster has recovered.
+async fn final_value(world: &World, at: usize) -> Option<i64> {
     let key = LiveKey::from_text(&format!("n\0c\0{at}"));
     let until = Instant::now() + HEAL_TIMEOUT;
     while Instant::now() < until {
@@ -437,7 +448,7 @@ async fn last(world: &World, at: usize) -> Option<i64> {
 }
 
 #[test]
-fn nothing_that_was_answered_is_lost_or_counted_twice() {
+fn acknowledged_changes_are_never_lost_or_applied_twice() {
     let seeds = std::env::var("ORAMA_LIVE_SEEDS").ok();
     let seeds = seeds.map_or(SEEDS, |text| text.parse().unwrap());
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -445,9 +456,9 @@ fn nothing_that_was_answered_is_lost_or_counted_twice() {
         .build()
         .unwrap();
     runtime.block_on(async {
-        let played = (0..seeds).map(|seed| tokio::spawn(play(seed)));
-        for played in futures::future::join_all(played).await {
-            played.unwrap();
+        let runs = (0..seeds).map(|seed| tokio::spawn(simulate(seed)));
+        for runs in futures::future::join_all(runs).await {
+            runs.unwrap();
         }
     });
 }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 /// The value of an entry.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LiveValue {
-    /// A whole number: what counters are.
+    /// An integer, as used by counters.
     Number(i64),
     /// Text or any other bytes.
     Bytes(Shared),
@@ -18,6 +18,7 @@ pub enum LiveValue {
 
 /// Bytes that copies of a value share.
 #[derive(Clone, PartialEq, Eq)]
+// RENAME Shared SharedBytes
 pub struct Shared(pub Bytes);
 
 impl Serialize for Shared {
@@ -39,7 +40,7 @@ impl LiveValue {
         Self::Bytes(Shared(bytes.into()))
     }
 
-    /// Bytes that it takes.
+    /// The size of the value's heap data.
     pub(super) fn len(&self) -> usize {
         match self {
             Self::Number(_) => 0,
@@ -57,7 +58,7 @@ impl LiveValue {
     }
 }
 
-// A tenant's data does not belong into logs.
+// Tenants' data must not appear in logs.
 impl fmt::Debug for LiveValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

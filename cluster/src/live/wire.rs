@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::change::{ChangeResult, Effect, LeaderRequest};
 use super::contents::Listed;
-use super::copy::{Frame, Leadership, Position, Refusal};
 use super::key::LiveKey;
+use super::replica::{Frame, Leadership, Position, Rejection};
 use super::value::LiveValue;
 
 const VERSION: u8 = 1;
@@ -21,12 +21,12 @@ pub(super) struct Request {
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) enum RequestKind {
-    /// An order from the leader to a copy. The answer carries the copy's position.
-    ToCopy {
+    /// A command from the leader to a replica. The response carries the replica's position.
+    ToReplica {
         by: Leadership,
-        order: ReplicaCommand,
+        command: ReplicaCommand,
     },
-    /// Reads values. This and all that follows is sent to the leader, by any node.
+    /// Reads values. Any node may send this and the following requests to the leader.
     Get(Vec<LiveKey>),
     Decide(LeaderRequest),
     /// Lists names of a map's entries that come after the given one.
@@ -34,7 +34,7 @@ pub(super) enum RequestKind {
         map: String,
         after: Option<String>,
     },
-    /// Asks whether the calling node has the copy that it should have.
+    /// Checks whether the calling node's replica is in sync.
     Settled,
     /// Lists entries of a map that come after the given name.
     List {
@@ -43,35 +43,35 @@ pub(super) enum RequestKind {
     },
 }
 
-/// An order from the leader to a copy.
+/// A command from the leader to a replica.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) enum ReplicaCommand {
-    /// Accept no order from an earlier leader any more, and answer the position.
-    Obey,
-    Take(Frame),
-    /// Begin an empty copy at this position.
-    Begin(Position),
-    /// Add a piece of the leader's copy, which is at this position.
+    /// Reject earlier leaders from now on, and return the position.
+    Follow,
+    Apply(Frame),
+    /// Start an empty replica at this position.
+    Reset(Position),
+    /// Add a chunk of the leader's replica, which is at this position.
     Fill {
         at: Position,
-        piece: Vec<Effect>,
+        chunk: Vec<Effect>,
         last: bool,
     },
-    /// Answer the last frame.
+    /// Return the last frame.
     Last,
-    /// Answer the entries that follow this key.
-    Piece(Option<LiveKey>),
+    /// Return the entries that follow this key.
+    Chunk(Option<LiveKey>),
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) enum Response {
-    /// The order was carried out. Has the copy's position if the copy is whole.
+    /// The command succeeded. Carries the replica's position if the replica is complete.
     At(Option<Position>),
-    Refused(Refusal),
+    Rejected(Rejection),
     Last(Option<Frame>),
-    Piece {
-        piece: Vec<Effect>,
-        /// The last key of the piece; `None` when no more entries follow.
+    Chunk {
+        chunk: Vec<Effect>,
+        /// The last key of the chunk, or `None` if no more entries follow.
         last: Option<LiveKey>,
     },
     Values(Vec<Option<LiveValue>>),
@@ -85,7 +85,7 @@ pub(super) enum Response {
     /// Too many changes are queued; nothing was done.
     Busy,
     Listed(Vec<Listed>),
-    /// The values that were asked for are too long for one answer.
+    /// The requested values are too large for one response.
     TooLong,
 }
 

@@ -1,5 +1,5 @@
-//! The age of the last backup as a metric. `orama backup` notes its time in a register, which is read from this node's
-//! own replica whenever the metrics are asked for.
+//! The metric for the age of the last backup. `orama backup` stores its time in a register, which is read from this
+//! node's replica at every scrape.
 
 use std::sync::{Arc, Weak};
 
@@ -11,7 +11,7 @@ use prometheus::{IntGaugeVec, Opts, Registry};
 
 use super::core::Core;
 
-/// The age where no backup is known.
+/// The value when no backup is known.
 const UNKNOWN: i64 = -1;
 
 struct BackupAge {

@@ -9,25 +9,24 @@ use std::time::{Duration, Instant};
 
 use orama_proto::{ClusterId, NodeId, limits};
 
-use super::core::ask;
+use super::core::call;
 use super::seed_search::SeedSearch;
 use super::server::{MembershipServer, State};
-use super::wire::{Known, Phase, Request, Response};
+use super::wire::{NodeAddresses, Phase, Request, Response};
 use super::{ClusterError, LinkOptions};
 use orama_mesh::Mesh;
 
-/// How long a node backs one candidate.
+/// How long a node supports one candidate.
 const LEASE: Duration = Duration::from_secs(15);
-/// How long a candidate may take to get the agreement of all others. Then it begins the cluster;
-/// otherwise it asks again.
+/// How long a candidate may take to collect support. If it takes longer, it must campaign again.
 const AGREEMENT_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a new node backs nobody, because it may not have met the right candidate yet.
-const FIRST_BACKING_DELAY: Duration = Duration::from_secs(1);
-/// How long another new node may take to answer.
+/// A fresh node supports no candidate for this long, because it may not have met the right candidate yet.
+const FIRST_SUPPORT_DELAY: Duration = Duration::from_secs(1);
+/// How long another fresh node may take to respond.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
-/// How often the nodes that can be reached are checked.
+/// How often the reachable nodes are probed.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// How often the log says what the node waits for.
+/// How often the node logs why it is waiting.
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A node without state that may help to form a cluster.
@@ -36,7 +35,7 @@ pub(super) struct Fresh {
     node: NodeId,
     expect: u32,
     since: Instant,
-    backs: Option<(NodeId, Instant)>,
+    supports: Option<(NodeId, Instant)>,
 }
 
 impl Fresh {
@@ -45,12 +44,12 @@ impl Fresh {
             node,
             expect,
             since: now,
-            backs: None,
+            supports: None,
         }
     }
 
-    /// Backs `candidate`, or says why not. `fresh` are this node and those it is
-    /// linked with: a candidate that is not the smallest of them is not backed.
+    /// Supports `candidate`, or returns the reason against it. `fresh` lists this node and its linked peers, and the
+    /// candidate must have the smallest id among them.
     pub(super) fn agree(
         &mut self,
         candidate: NodeId,
@@ -67,34 +66,34 @@ impl Fresh {
         if self.expect < 2 {
             return Err("this node is not waiting to bootstrap a cluster".into());
         }
-        if now.duration_since(self.since) < FIRST_BACKING_DELAY {
+        if now.duration_since(self.since) < FIRST_SUPPORT_DELAY {
             return Err("this node started a moment ago".into());
         }
         if let Some(smaller) = fresh.iter().find(|n| **n < candidate) {
             return Err(format!("node {smaller} should bootstrap the cluster"));
         }
-        match self.backs {
+        match self.supports {
             Some((other, at)) if other != candidate && now.duration_since(at) < LEASE => {
                 Err(format!("this node supports candidate {other}"))
             }
             _ => {
-                self.backs = Some((candidate, now));
+                self.supports = Some((candidate, now));
                 Ok(())
             }
         }
     }
 }
 
-/// What a node without state decided to do.
+/// The decision of a node without state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum BootstrapChoice {
-    /// The node begins a cluster.
+    /// The node founds a cluster.
     Found,
     /// The node joins an existing cluster.
     Join(ClusterId),
 }
 
-/// Asks the reachable nodes until it is clear whether this one begins a cluster or joins one.
+/// Probes the reachable nodes until it is clear whether this node founds a cluster or joins one.
 pub(super) async fn decide(
     mesh: &Mesh,
     server: &MembershipServer,
@@ -119,13 +118,13 @@ pub(super) async fn decide(
     let mut changes = mesh.changes();
     let mut reported: Option<Instant> = None;
     loop {
-        let (cluster, fresh, undecided) = look_around(mesh, server).await;
+        let (cluster, fresh, undecided) = probe_peers(mesh, server).await;
         if let Some(cluster) = cluster {
             server.set(State::Joining);
             return Ok(BootstrapChoice::Join(cluster));
         }
-        // One that cannot be reached for a moment may be the member that this node is to
-        // join: only a node whose seeds are all its own addresses begins alone.
+        // A temporarily unreachable seed may belong to the cluster to join. A node therefore founds a cluster alone
+        // only if every seed is its own address.
         let alone = expect == 1 && seed_search.only_itself() && fresh.is_empty() && !undecided;
         let enough = expect > 1 && fresh.len() + 1 >= expect as usize && !undecided;
         if alone || (enough && campaign(mesh, server, &fresh, expect).await) {
@@ -149,9 +148,9 @@ pub(super) async fn decide(
     }
 }
 
-/// Asks the linked nodes for their state. Answers a cluster that one of them belongs to, the new
-/// nodes, and whether the state of any node is still unclear.
-async fn look_around(
+/// Probes the linked nodes. Returns a cluster that any of them belongs to, the fresh nodes, and whether any node's
+/// state is still unclear.
+async fn probe_peers(
     mesh: &Mesh,
     server: &MembershipServer,
 ) -> (Option<ClusterId>, Vec<NodeId>, bool) {
@@ -160,14 +159,14 @@ async fn look_around(
         return (Some(cluster), Vec::new(), false);
     }
     let probe = Request::Probe { known: Vec::new() };
-    let answers = peers
+    let responses = peers
         .iter()
-        .map(|peer| ask(mesh, peer.id, &probe, REQUEST_TIMEOUT));
-    let answers = futures::future::join_all(answers).await;
+        .map(|peer| call(mesh, peer.id, &probe, REQUEST_TIMEOUT));
+    let responses = futures::future::join_all(responses).await;
     let (mut cluster, mut fresh, mut undecided) = (None, Vec::new(), false);
     let mut only_join = BTreeSet::new();
-    for (peer, answer) in peers.iter().zip(answers) {
-        match answer {
+    for (peer, response) in peers.iter().zip(responses) {
+        match response {
             Ok(Response::Probe {
                 phase: Phase::Member(id),
                 ..
@@ -178,7 +177,7 @@ async fn look_around(
                 ..
             }) => {
                 fresh.push(peer.id);
-                meet(mesh, &known);
+                connect_to(mesh, &known);
             }
             Ok(Response::Probe {
                 phase: Phase::OnlyJoins,
@@ -186,8 +185,8 @@ async fn look_around(
                 ..
             }) => {
                 only_join.insert(peer.id);
-                // DNS may remember an answer that had workers only.
-                meet(mesh, &known);
+                // A cached DNS response may have listed only workers.
+                connect_to(mesh, &known);
             }
             _ => undecided = true,
         }
@@ -196,19 +195,19 @@ async fn look_around(
     (cluster, fresh, undecided)
 }
 
-/// Links this node with those a new node is linked with. All must meet before one
-/// begins: only then does everybody know the smallest.
-fn meet(mesh: &Mesh, known: &[Known]) {
-    let strangers = known
+/// Connects to the peers of a fresh node. All fresh nodes must be linked before the cluster is founded, so that they
+/// agree on the smallest id.
+fn connect_to(mesh: &Mesh, known: &[NodeAddresses]) {
+    let unlinked = known
         .iter()
         .take(limits::MEMBERS_MAX)
-        .filter(|k| k.node != mesh.node_id() && k.is_sound() && !mesh.linked(k.node));
-    for known in strangers {
+        .filter(|k| k.node != mesh.node_id() && k.is_within_limits() && !mesh.linked(k.node));
+    for known in unlinked {
         mesh.keep(known.node, &known.addresses);
     }
 }
 
-/// Asks the others to back this node, if it is the smallest.
+/// Requests the other nodes' support, if this node has the smallest id.
 async fn campaign(mesh: &Mesh, server: &MembershipServer, fresh: &[NodeId], expect: u32) -> bool {
     let me = mesh.node_id();
     let start = Instant::now();
@@ -216,21 +215,23 @@ async fn campaign(mesh: &Mesh, server: &MembershipServer, fresh: &[NodeId], expe
         return false;
     }
     let request = Request::Agree { expect };
-    let answers = fresh
+    let responses = fresh
         .iter()
-        .map(|node| ask(mesh, *node, &request, REQUEST_TIMEOUT));
-    let answers = futures::future::join_all(answers).await;
-    let mut backing = 1;
-    for (node, answer) in fresh.iter().zip(answers) {
-        match answer {
-            Ok(Response::Done) => backing += 1,
-            Ok(Response::Later(why)) => tracing::info!(%node, why, "a new node does not agree yet"),
+        .map(|node| call(mesh, *node, &request, REQUEST_TIMEOUT));
+    let responses = futures::future::join_all(responses).await;
+    let mut supporters = 1;
+    for (node, response) in fresh.iter().zip(responses) {
+        match response {
+            Ok(Response::Done) => supporters += 1,
+            Ok(Response::RetryLater(why)) => {
+                tracing::info!(%node, why, "a new node does not agree yet")
+            }
             Ok(_) => {}
             Err(error) => tracing::debug!(%node, %error, "a new node did not respond"),
         }
     }
-    // Nobody came meanwhile who belongs somewhere.
-    backing >= expect && start.elapsed() < AGREEMENT_TIMEOUT && server.agree(me, expect).is_ok()
+    // The last check fails if a member of a cluster has connected meanwhile.
+    supporters >= expect && start.elapsed() < AGREEMENT_TIMEOUT && server.agree(me, expect).is_ok()
 }
 
 #[cfg(test)]
@@ -238,19 +239,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_new_node_backs_the_smallest_and_one_at_a_time() {
+    fn a_fresh_node_supports_only_the_smallest_candidate_per_lease() {
         let (one, two, three) = (NodeId(1), NodeId(2), NodeId(3));
         let start = Instant::now();
         let mut fresh = Fresh::new(three, 3, start);
         let all = [one, two, three];
-        let late = start + FIRST_BACKING_DELAY;
+        let late = start + FIRST_SUPPORT_DELAY;
         assert!(fresh.agree(one, 3, &all, start).is_err(), "too early");
-        assert!(fresh.agree(one, 5, &all, late).is_err(), "another number");
+        assert!(
+            fresh.agree(one, 5, &all, late).is_err(),
+            "different expected size"
+        );
         assert!(fresh.agree(two, 3, &all, late).is_err(), "not the smallest");
         fresh.agree(two, 3, &[two, three], late).unwrap();
         fresh.agree(two, 3, &[two, three], late).unwrap();
         let before = late + LEASE - Duration::from_millis(1);
-        assert!(fresh.agree(one, 3, &all, before).is_err(), "backs another");
+        assert!(
+            fresh.agree(one, 3, &all, before).is_err(),
+            "supports another candidate"
+        );
         fresh.agree(one, 3, &all, late + LEASE).unwrap();
         assert!(fresh.agree(two, 3, &[two, three], late + LEASE).is_err());
         let mut single = Fresh::new(one, 1, start);

@@ -12,7 +12,7 @@ use orama_proto::{GroupId, NodeId};
 use super::core::Core;
 use super::locations::{self, Locations};
 use super::placement::{Action, ClusterView, plan};
-use super::quorum::{Step, Wanted};
+use super::quorum::{MembershipPlanner, Step};
 use super::wire::{Request, Response};
 use super::{network_health, replicas, status, workers};
 use orama_raft::Group;
@@ -42,7 +42,7 @@ pub(super) async fn run(core: Arc<Core>) {
         if view.leader == Some(core.node) && !view.stopped {
             let since = *leading.get_or_insert_with(Instant::now);
             moved.retain(|_, at| at.elapsed() < MOVED_LEADER_DELAY);
-            if look(&core, since, &mut moved).await {
+            if reconcile(&core, since, &mut moved).await {
                 tokio::time::sleep(STEP_DELAY).await;
                 continue;
             }
@@ -57,48 +57,48 @@ pub(super) async fn run(core: Arc<Core>) {
     }
 }
 
-/// Checks the cluster once. Answers whether a step was taken.
-async fn look(core: &Core, since: Instant, moved: &mut BTreeMap<GroupId, Instant>) -> bool {
+/// Checks the cluster once. Returns whether a step was taken.
+async fn reconcile(core: &Core, since: Instant, moved: &mut BTreeMap<GroupId, Instant>) -> bool {
     let topology = core.meta.topology();
     if topology.cluster.is_none() {
         return false;
     }
-    if workers::forget_silent(core, &topology).await {
+    if workers::remove_unreachable(core, &topology).await {
         return true;
     }
-    let gone = core.gone(&topology, Some(since));
+    let gone = core.replaceable(&topology, Some(since));
     let locations = locations::gather(core, &topology, VIEWS_TIMEOUT).await;
-    if follow_members(core, &topology, &gone, &locations).await {
+    if reconcile_meta_members(core, &topology, &gone, &locations).await {
         return true;
     }
     let groups = status::leaders(core, VIEWS_TIMEOUT).await;
-    // While the members were asked, things may have changed; the placement
-    // carries the epoch it was decided on.
+    // The topology may have changed while the members were queried. That is safe, because a placement carries the epoch
+    // of its plan.
     let linked = core.linked(&topology);
     let meta = core.meta_group.view();
-    let picture = ClusterView {
+    let view = ClusterView {
         topology: &topology,
         meta: &meta,
         groups: &groups,
         linked: &linked,
         gone: &gone,
-        unfit: &network_health::unfit_for_more(core, &topology),
+        unfit: &network_health::unfit_for_balancing(core, &topology),
         locations: &locations,
-        resting: &moved.keys().copied().collect(),
+        recently_moved: &moved.keys().copied().collect(),
         replicas: core.options.replicas,
-        complete: !topology.groups.is_empty() || meta.voters.len() >= core.voters_at_first(),
+        complete: !topology.groups.is_empty() || meta.voters.len() >= core.initial_voters(),
     };
     let mut done = false;
-    for action in plan(&picture) {
+    for action in plan(&view) {
         if let Action::Remove(node) = action
-            // One that cannot be reached has nothing that anybody could still copy.
-            && let Ok(Response::Later(why)) = core.ask(node, &Request::Needed, STEP_TIMEOUT).await
+            // An unreachable node is removed anyway, because its data cannot be copied.
+            && let Ok(Response::RetryLater(why)) = core.call(node, &Request::Needed, STEP_TIMEOUT).await
         {
             tracing::debug!(%node, why, "a leaving node is still needed");
             continue;
         }
         let label = action.label();
-        match act(core, &topology, action.clone(), moved).await {
+        match execute(core, &topology, action.clone(), moved).await {
             Ok(()) => {
                 core.metrics.actions.with_label_values(&[label]).inc();
                 tracing::info!(?action, "the cluster was changed");
@@ -106,7 +106,7 @@ async fn look(core: &Core, since: Instant, moved: &mut BTreeMap<GroupId, Instant
             }
             Err(why) => tracing::info!(?action, why, "a cluster change is postponed"),
         }
-        // The rest was decided on a topology that is gone.
+        // The remaining actions were planned on a topology that is now outdated.
         if done {
             break;
         }
@@ -115,7 +115,7 @@ async fn look(core: &Core, since: Instant, moved: &mut BTreeMap<GroupId, Instant
 }
 
 /// Brings the members of `meta` in line with the topology.
-async fn follow_members(
+async fn reconcile_meta_members(
     core: &Core,
     topology: &Topology,
     gone: &BTreeSet<NodeId>,
@@ -131,25 +131,25 @@ async fn follow_members(
     };
     let want = in_state(&[NodeState::Active, NodeState::Draining]);
     let view = core.meta_group.view();
-    let wanted = Wanted {
+    let wanted = MembershipPlanner {
         me: core.node,
         view: &view,
         want: &want,
         hold: &hold,
-        linked: &core.everyone_linked(topology),
+        linked: &core.linked_nodes(topology),
         gone,
         active: &network_health::may_lead(core, topology),
         locations,
         voters_max: core.options.voters_max,
     };
     match wanted.step() {
-        Some(step) => take(core, GroupId::META, &core.meta_group, step).await,
+        Some(step) => take_step(core, GroupId::META, &core.meta_group, step).await,
         None => false,
     }
 }
 
-/// Takes a step in a group that this node leads; answers whether it was done.
-pub(super) async fn take(core: &Core, id: GroupId, group: &Group, step: Step) -> bool {
+/// Takes a step in a group that this node leads. Returns whether it succeeded.
+pub(super) async fn take_step(core: &Core, id: GroupId, group: &Group, step: Step) -> bool {
     let label = step.label();
     let shown = format!("{step:?}");
     let deadline = Instant::now() + STEP_TIMEOUT;
@@ -183,7 +183,7 @@ pub(super) async fn take(core: &Core, id: GroupId, group: &Group, step: Step) ->
     }
 }
 
-async fn act(
+async fn execute(
     core: &Core,
     topology: &Topology,
     action: Action,
@@ -208,11 +208,11 @@ async fn act(
                 return replicas::hand_over(core, group, to).await;
             }
             match core
-                .ask(from, &Request::Lead { group, to }, STEP_TIMEOUT)
+                .call(from, &Request::Lead { group, to }, STEP_TIMEOUT)
                 .await
             {
                 Ok(Response::Done) => {}
-                Ok(Response::Later(why)) => return Err(why),
+                Ok(Response::RetryLater(why)) => return Err(why),
                 Ok(_) => return Err("cannot decode the response".into()),
                 Err(error) => return Err(error.to_string()),
             }

@@ -18,9 +18,9 @@ use tokio::task::JoinHandle;
 use super::ClusterOptions;
 use super::locations;
 use super::metrics::Metrics;
-use super::quorum::odd;
+use super::quorum::round_down_to_odd;
 use super::starts::Starts;
-use super::wire::{self, Known, Request, Response};
+use super::wire::{self, NodeAddresses, Request, Response};
 use crate::Erasure;
 use crate::data::DataGroups;
 use crate::live::LiveState;
@@ -32,15 +32,15 @@ use orama_raft::{Group, Groups};
 /// How long one change of the topology may take.
 pub(super) const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a node waits for another one to say that its data directory is current. A member may have gone
-/// back to a release that cannot say it.
-const WORD_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a node waits for its peers to confirm that its data directory is current. The wait is limited because a
+/// member may have been downgraded to a release that cannot confirm it.
+const START_CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Why a node that has left cannot go on.
+/// The reason why a removed node must stop.
 pub(super) const REMOVED: &str =
     "it was removed from the cluster; to rejoin it needs an empty data directory";
 
-/// Most nodes whose addresses are remembered or told: all members and workers.
+/// The maximum number of nodes whose addresses are stored or sent: all members and workers.
 const KNOWN_MAX: usize = limits::MEMBERS_MAX + limits::WORKERS_MAX;
 
 /// Why a peer's response is missing.
@@ -69,10 +69,10 @@ pub(super) struct Core {
     pub(super) erasure: Erasure,
     pub(super) locations: locations::LocationCache,
     pub(super) removed: watch::Sender<bool>,
-    /// Why.
-    pub(super) turned_out: OnceLock<&'static str>,
+    /// Why this node must leave the cluster.
+    pub(super) expelled: OnceLock<&'static str>,
     pub(super) stop: watch::Sender<bool>,
-    /// The topology named this node at some time.
+    /// Whether the topology has ever listed this node.
     pub(super) was_member: AtomicBool,
     /// This worker was removed, and has to join again.
     pub(super) must_rejoin: AtomicBool,
@@ -81,8 +81,8 @@ pub(super) struct Core {
     /// The check that is made before this node is removed.
     pub(super) before_leaving: OnceLock<MayLeave>,
     tasks: Mutex<Vec<JoinHandle<()>>>,
-    /// Addresses that peers told of; at most one entry per member.
-    book: Mutex<BTreeMap<NodeId, Vec<String>>>,
+    /// Addresses that peers reported, with at most one entry per member.
+    address_book: Mutex<BTreeMap<NodeId, Vec<String>>>,
     /// When each member was last reached, or when this node first learned of it.
     contact: Mutex<BTreeMap<NodeId, Instant>>,
 }
@@ -119,19 +119,19 @@ impl Core {
             starts,
             locations: locations::LocationCache::default(),
             removed: watch::Sender::new(false),
-            turned_out: OnceLock::new(),
+            expelled: OnceLock::new(),
             stop: watch::Sender::new(false),
             was_member: AtomicBool::new(false),
             must_rejoin: AtomicBool::new(false),
             confirmed_at: Mutex::new(Instant::now()),
             before_leaving: OnceLock::new(),
             tasks: Mutex::default(),
-            book: Mutex::default(),
+            address_book: Mutex::default(),
             contact: Mutex::default(),
         })
     }
 
-    /// Runs a task that ends when the node stops; what it waits for is dropped then.
+    /// Spawns a task that is cancelled when the node stops.
     pub(super) fn spawn(self: &Arc<Self>, work: impl Future<Output = ()> + Send + 'static) {
         let mut stop = self.stop.subscribe();
         let task = tokio::spawn(async move {
@@ -152,7 +152,7 @@ impl Core {
         }
     }
 
-    /// The addresses this node tells others.
+    /// The addresses that this node advertises.
     pub(super) fn addresses(&self) -> Vec<String> {
         self.mesh.as_ref().map(Mesh::addresses).unwrap_or_default()
     }
@@ -171,22 +171,22 @@ impl Core {
 
     /// Members that can be reached now, this node among them.
     pub(super) fn linked(&self, topology: &Topology) -> BTreeSet<NodeId> {
-        let mut linked = self.everyone_linked(topology);
+        let mut linked = self.linked_nodes(topology);
         linked.retain(|n| *n == self.node || topology.nodes.contains_key(n));
         linked
     }
 
     /// Members and workers that can be reached now, this node among them.
-    pub(super) fn everyone_linked(&self, topology: &Topology) -> BTreeSet<NodeId> {
+    pub(super) fn linked_nodes(&self, topology: &Topology) -> BTreeSet<NodeId> {
         let mut linked = BTreeSet::from([self.node]);
         if let Some(mesh) = &self.mesh {
             let nodes = topology.everyone().map(|node| node.id);
-            linked.extend(nodes.filter(|n| mesh.linked(*n) && !self.starts.is_refused(*n)));
+            linked.extend(nodes.filter(|n| mesh.linked(*n) && !self.starts.is_stale(*n)));
         }
         linked
     }
 
-    /// Other members that can be reached now and know requests of this release.
+    /// The other reachable members that run at least this release.
     pub(super) fn linked_with(&self, topology: &Topology, release: Release) -> Vec<NodeId> {
         let linked = self.linked(topology).into_iter();
         let knows = |node: &NodeId| {
@@ -198,24 +198,24 @@ impl Core {
             .collect()
     }
 
-    /// Whether another member should say first that this node's data directory is current, and can.
-    pub(super) fn awaits_word(&self, topology: &Topology) -> bool {
-        !self.starts.is_vouched_for(WORD_TIMEOUT)
+    /// Whether this node still waits for a reachable member to confirm that its data directory is current.
+    pub(super) fn awaits_start_confirmation(&self, topology: &Topology) -> bool {
+        !self.starts.is_confirmed(START_CONFIRMATION_TIMEOUT)
             && !self
                 .linked_with(topology, Release::PROVEN_COPIES)
                 .is_empty()
     }
 
-    /// Whether this node's vote counts: its data directory is current, as far as anybody can say.
+    /// Whether this node may vote: its data directory is confirmed to be current, or no member can confirm it.
     pub(super) fn may_vote(&self, topology: &Topology) -> bool {
         let mut others = topology.nodes.values().filter(|m| m.id != self.node);
-        self.starts.is_vouched_for(WORD_TIMEOUT)
+        self.starts.is_confirmed(START_CONFIRMATION_TIMEOUT)
             || !others.any(|m| Release::of(&m.version) >= Release::PROVEN_COPIES)
     }
 
-    /// Notes which members and workers can be reached now.
-    pub(super) fn note_contact(&self, topology: &Topology) {
-        let (now, linked) = (Instant::now(), self.everyone_linked(topology));
+    /// Records which members and workers are reachable now.
+    pub(super) fn record_contact(&self, topology: &Topology) {
+        let (now, linked) = (Instant::now(), self.linked_nodes(topology));
         let mut contact = self.contact.lock();
         contact.retain(|n, _| topology.knows(*n));
         for node in topology.everyone().map(|node| node.id) {
@@ -227,14 +227,17 @@ impl Core {
     }
 
     /// For how long a member or worker could not be reached.
-    pub(super) fn silent_for(&self, node: NodeId) -> Duration {
+    pub(super) fn unreachable_for(&self, node: NodeId) -> Duration {
         let contact = self.contact.lock();
         contact.get(&node).map_or(Duration::ZERO, Instant::elapsed)
     }
 
-    /// Members that could not be reached for long enough to be replaced, as far
-    /// as was watched since then.
-    pub(super) fn gone(&self, topology: &Topology, since: Option<Instant>) -> BTreeSet<NodeId> {
+    /// The members that have been unreachable long enough to be replaced. Only the time after `since` counts.
+    pub(super) fn replaceable(
+        &self,
+        topology: &Topology,
+        since: Option<Instant>,
+    ) -> BTreeSet<NodeId> {
         let after = self.options.replace_after;
         if since.is_some_and(|since| since.elapsed() < after) {
             return BTreeSet::new();
@@ -242,31 +245,34 @@ impl Core {
         let linked = self.linked(topology);
         let nodes = topology.nodes.keys().copied();
         nodes
-            .filter(|n| !linked.contains(n) && self.silent_for(*n) >= after)
+            .filter(|n| !linked.contains(n) && self.unreachable_for(*n) >= after)
             .collect()
     }
 
     /// Remembers the addresses that a peer reported.
-    pub(super) fn learn(&self, known: Vec<Known>) {
+    pub(super) fn learn_addresses(&self, known: Vec<NodeAddresses>) {
         let topology = self.meta.topology();
-        let mut book = self.book.lock();
+        let mut address_book = self.address_book.lock();
         for known in known.into_iter().take(KNOWN_MAX) {
             let member = topology.knows(known.node) || topology.nodes.is_empty();
-            if member && known.node != self.node && known.is_sound() && !known.addresses.is_empty()
+            if member
+                && known.node != self.node
+                && known.is_within_limits()
+                && !known.addresses.is_empty()
             {
-                book.insert(known.node, known.addresses);
+                address_book.insert(known.node, known.addresses);
             }
         }
-        if book.len() > KNOWN_MAX || topology.knows(self.node) {
-            book.retain(|n, _| topology.knows(*n));
+        if address_book.len() > KNOWN_MAX || topology.knows(self.node) {
+            address_book.retain(|n, _| topology.knows(*n));
         }
     }
 
     /// The possible addresses of a member: reported by itself, reported by others, and recorded in
     /// the topology.
     pub(super) fn addresses_of(&self, member: &Member) -> Vec<String> {
-        let told = self.book.lock().get(&member.id).cloned();
-        let mut addresses = told.unwrap_or_default();
+        let reported = self.address_book.lock().get(&member.id).cloned();
+        let mut addresses = reported.unwrap_or_default();
         for address in &member.addresses {
             if !addresses.contains(address) {
                 addresses.push(address.clone());
@@ -277,30 +283,30 @@ impl Core {
     }
 
     /// The addresses of this node and of the nodes that it is linked with.
-    pub(super) fn known(&self) -> Vec<Known> {
-        let mut known = vec![Known {
+    pub(super) fn known_addresses(&self) -> Vec<NodeAddresses> {
+        let mut known = vec![NodeAddresses {
             node: self.node,
             addresses: self.addresses(),
         }];
         if let Some(mesh) = &self.mesh {
-            known.extend(mesh.peers().into_iter().map(|p| Known {
+            known.extend(mesh.peers().into_iter().map(|p| NodeAddresses {
                 node: p.id,
                 addresses: p.addresses,
             }));
         }
-        known.retain(Known::is_sound);
+        known.retain(NodeAddresses::is_within_limits);
         known.truncate(KNOWN_MAX);
         known
     }
 
-    pub(super) async fn ask(
+    pub(super) async fn call(
         &self,
         node: NodeId,
         request: &Request,
         within: Duration,
     ) -> Result<Response, NoResponse> {
         match &self.mesh {
-            Some(mesh) => self::ask(mesh, node, request, within).await,
+            Some(mesh) => self::call(mesh, node, request, within).await,
             None => Err(NoResponse("this node has no mesh".into())),
         }
     }
@@ -330,11 +336,11 @@ impl Core {
     }
 
     /// How many voters a cluster needs before anything is acknowledged in it.
-    pub(super) fn voters_at_first(&self) -> usize {
+    pub(super) fn initial_voters(&self) -> usize {
         usize::try_from(self.meta.topology().first_voters).unwrap_or(usize::MAX)
     }
 
-    /// The same for a cluster that this node forms.
+    /// The initial number of voters of a cluster that this node founds.
     pub(super) fn expected_voters(&self) -> u32 {
         let expect = self
             .options
@@ -342,22 +348,21 @@ impl Core {
             .as_ref()
             .map_or(1, |l| l.bootstrap_expect);
         let expect = usize::try_from(expect).unwrap_or(usize::MAX);
-        let voters = odd(expect.max(1).min(self.options.voters_max.max(1)));
+        let voters = round_down_to_odd(expect.max(1).min(self.options.voters_max.max(1)));
         u32::try_from(voters).unwrap_or(u32::MAX)
     }
 
-    /// Whether a cluster that is being formed has come so far that it may be
-    /// used: its data groups are placed. That is done when the voters it waits
-    /// for are there, and it lasts.
+    /// Whether the cluster has finished bootstrapping, so that its data groups are placed. That happens once the
+    /// expected voters have joined, and is permanent.
     pub(super) fn is_complete(&self) -> bool {
         let topology = self.meta.topology();
         topology.cluster.is_some()
             && (!topology.groups.is_empty()
                 || (topology.data_groups == 0
-                    && self.meta_group.view().voters.len() >= self.voters_at_first()))
+                    && self.meta_group.view().voters.len() >= self.initial_voters()))
     }
 
-    /// Notes whether the topology names this node: it was removed when it did once and does no more.
+    /// Detects this node's removal: the topology listed it before, and no longer does.
     pub(super) fn watch_membership(&self, topology: &Topology) {
         if topology.knows(self.node) {
             self.was_member.store(true, Ordering::Relaxed);
@@ -366,31 +371,31 @@ impl Core {
         }
     }
 
-    /// The cluster does not know this node any more.
+    /// Reacts to this node's removal from the topology.
     pub(super) fn mark_removed(&self) {
         match self.options.worker {
             true => self.must_rejoin.store(true, Ordering::Relaxed),
-            false => self.turn_out(REMOVED),
+            false => self.expel(REMOVED),
         }
     }
 
-    /// This node may not stay in the cluster.
-    pub(super) fn turn_out(&self, why: &'static str) {
-        // The first reason is the one that counts.
-        let why = *self.turned_out.get_or_init(|| why);
-        let told = self.removed.send_if_modified(|removed| {
+    /// Signals that this node must leave the cluster.
+    pub(super) fn expel(&self, why: &'static str) {
+        // Only the first reason is kept.
+        let why = *self.expelled.get_or_init(|| why);
+        let is_first = self.removed.send_if_modified(|removed| {
             let first = !*removed;
             *removed = true;
             first
         });
-        if told {
+        if is_first {
             tracing::warn!(node = %self.node, why, "this node may not stay in the cluster");
         }
     }
 }
 
 /// Sends a membership request to a peer.
-pub(super) async fn ask(
+pub(super) async fn call(
     mesh: &Mesh,
     node: NodeId,
     request: &Request,
@@ -398,9 +403,9 @@ pub(super) async fn ask(
 ) -> Result<Response, NoResponse> {
     let body = wire::encode(request).map_err(NoResponse)?;
     let deadline = Instant::now() + within;
-    let answer = mesh
+    let response = mesh
         .call(node, Lane::Calls, Service::Membership, body, deadline)
         .await
         .map_err(|e| NoResponse(e.to_string()))?;
-    wire::decode(&answer).map_err(NoResponse)
+    wire::decode(&response).map_err(NoResponse)
 }

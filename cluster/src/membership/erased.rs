@@ -28,6 +28,7 @@ impl Cluster {
     }
 
     /// Records that the data of these deletions is erased. Blocks.
+    // RENAME note_erased record_erased
     pub fn note_erased(&self, deletions: &Deletions) -> io::Result<()> {
         write_small(self.data_dir(), FILE, &deletions.0)
     }

@@ -121,7 +121,7 @@ fn no_op() -> io::Result<Vec<u8>> {
 }
 
 impl Eraser {
-    /// The groups with deletions that are not erased, and with `None` those whose replica was removed.
+    /// The groups with deletions that are not erased yet. `None` marks a group whose replica was removed.
     fn find_work(&mut self) -> Vec<(GroupId, Option<Deletions>)> {
         let (core, now) = (Arc::clone(&self.core), Timestamp::now());
         // After a start, the age of a deletion is unknown, so it is due at once.
@@ -176,19 +176,19 @@ impl Eraser {
         let failed =
             |id: GroupId, error: io::Error| io::Error::other(format!("group {id}: {error}"));
         let (began, mut result) = (Instant::now(), Ok(()));
-        let (mut begun, mut done) = (Vec::new(), Vec::new());
+        let (mut started, mut done) = (Vec::new(), Vec::new());
         for (id, deletions) in work {
             match self.begin_group(id, deletions).await {
-                Ok(index) => begun.push((id, deletions, index)),
+                Ok(index) => started.push((id, deletions, index)),
                 Err(error) => result = Err(failed(id, error)),
             }
         }
-        if !begun.is_empty() {
+        if !started.is_empty() {
             // A follower that lags or restarts now can still catch up from the log. A snapshot would cost a full
             // transfer, and that replica's history.
             tokio::time::sleep(self.pause()).await;
         }
-        for (id, deletions, index) in begun {
+        for (id, deletions, index) in started {
             match self.erase_group(id, deletions, index).await {
                 Ok(()) => done.push((id, deletions)),
                 Err(error) => result = Err(failed(id, error)),
@@ -269,8 +269,8 @@ impl Eraser {
 }
 
 impl Cluster {
-    /// Rewrites a database on every replica without its deleted rows, and gives up its history. After an error the
-    /// caller must repeat it.
+    /// Rewrites a database on every replica without its deleted rows, and discards its history. After an error, the
+    /// caller must retry.
     pub async fn scrub(
         &self,
         database: &DatabaseId,
@@ -281,7 +281,7 @@ impl Cluster {
         let group = data.group_of(database)?;
         let (copies, healths) = tokio::join!(
             data.databases(group, SPACE_TIMEOUT),
-            health::ask(&self.core, SPACE_TIMEOUT)
+            health::gather(&self.core, SPACE_TIMEOUT)
         );
         // Every replica holds two more copies for a moment, and a full disk would stop its group.
         for copy in copies?.iter().filter(|it| it.database == *database) {
@@ -301,14 +301,14 @@ pub(super) async fn gather(
     topology: &Topology,
     within: Duration,
 ) -> BTreeMap<NodeId, Vec<String>> {
-    let linked = core.everyone_linked(topology);
-    let asked = topology.everyone().filter(|node| {
+    let linked = core.linked_nodes(topology);
+    let peers = topology.everyone().filter(|node| {
         node.id != core.node
             && linked.contains(&node.id)
             && Release::of(&node.version) >= Release::ERASURE
     });
-    let responses = asked.map(|node| async move {
-        match core.ask(node.id, &Request::ErasureOverdue, within).await {
+    let responses = peers.map(|node| async move {
+        match core.call(node.id, &Request::ErasureOverdue, within).await {
             Ok(Response::ErasureOverdue(stores)) => Some((node.id, stores)),
             _ => None,
         }

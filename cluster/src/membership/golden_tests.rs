@@ -1,4 +1,4 @@
-//! What nodes say to each other about membership stays what it is.
+//! Golden tests of the membership messages between nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::starts::Start;
-use super::wire::{self, Known, MemberStatus, Phase, Request, Response, View};
+use super::wire::{self, MemberStatus, NodeAddresses, Phase, Request, Response, View};
 use crate::golden::{Golden, has_every_variant};
 use orama_raft::GroupView;
 
@@ -21,9 +21,9 @@ fn holds<T: Serialize + DeserializeOwned>(golden: &mut Golden, sample: &str, val
 }
 
 #[test]
-fn golden_messages_of_members() {
+fn golden_membership_messages() {
     let golden = &mut Golden::open("membership");
-    let known = || Known {
+    let known = || NodeAddresses {
         node: NodeId(300),
         addresses: vec!["/ip4/127.0.0.1/tcp/1".into()],
     };
@@ -46,7 +46,7 @@ fn golden_messages_of_members() {
         member,
         pristine: true,
     };
-    let asks = [
+    let requests = [
         (
             "probe",
             Request::Probe {
@@ -67,14 +67,14 @@ fn golden_messages_of_members() {
         ("erasure", Request::ErasureOverdue),
         ("network", Request::Network),
     ];
-    has_every_variant(asks.iter().map(|(_, it)| it));
-    for (sample, request) in asks {
+    has_every_variant(requests.iter().map(|(_, it)| it));
+    for (sample, request) in requests {
         holds(golden, sample, &request);
     }
     let cluster = ClusterId(0x1234);
     let probed = [
         ("probed-starting", Phase::Starting, MemberStatus::Member),
-        ("probed-fresh", Phase::Fresh, MemberStatus::Stranger),
+        ("probed-fresh", Phase::Fresh, MemberStatus::NotMember),
         ("probed-joining", Phase::Joining, MemberStatus::Unknown),
         ("probed-worker", Phase::OnlyJoins, MemberStatus::Unknown),
         (
@@ -85,19 +85,19 @@ fn golden_messages_of_members() {
         (
             "probed-went-back",
             Phase::Member(cluster),
-            MemberStatus::WentBack,
+            MemberStatus::StaleDataDir,
         ),
     ];
     has_every_variant(probed.iter().map(|(_, it, _)| it));
     has_every_variant(probed.iter().map(|(_, _, it)| it));
     let probed = probed.map(|(sample, phase, status)| {
         let known = vec![known()];
-        let answer = Response::Probe {
+        let response = Response::Probe {
             phase,
             status,
             known,
         };
-        (sample, answer)
+        (sample, response)
     });
     let view = GroupView {
         leader: Some(NodeId(1)),
@@ -114,12 +114,12 @@ fn golden_messages_of_members() {
         cluster,
         members: vec![known()],
     };
-    let answers = [
+    let responses = [
         ("done", Response::Done),
         ("joined", joined),
-        ("elsewhere", Response::Elsewhere(known())),
-        ("later", Response::Later("why".into())),
-        ("refused", Response::Refused("why".into())),
+        ("elsewhere", Response::Redirect(known())),
+        ("later", Response::RetryLater("why".into())),
+        ("refused", Response::Rejected("why".into())),
         (
             "viewed",
             Response::Views(vec![(GroupId(5), View::from(view))]),
@@ -156,9 +156,9 @@ fn golden_messages_of_members() {
             }),
         ),
     ];
-    let answers: Vec<_> = probed.into_iter().chain(answers).collect();
-    has_every_variant(answers.iter().map(|(_, it)| it));
-    for (sample, answer) in answers {
-        holds(golden, sample, &answer);
+    let responses: Vec<_> = probed.into_iter().chain(responses).collect();
+    has_every_variant(responses.iter().map(|(_, it)| it));
+    for (sample, response) in responses {
+        holds(golden, sample, &response);
     }
 }

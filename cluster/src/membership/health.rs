@@ -11,27 +11,27 @@ use super::core::Core;
 use super::wire::{Request, Response};
 use orama_sql::disk::free_bytes;
 
-/// How often the leader of `meta` asks.
+/// How often the `meta` leader collects reports.
 const CHECK_INTERVAL: Duration = Duration::from_secs(15);
-/// How long members may take to answer it.
+/// How long members may take to respond.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What is known about one member.
+/// The health of one member.
 #[derive(Debug, Default)]
 pub(super) struct Health {
     pub(super) free_bytes: Option<u64>,
-    /// How far its clock is ahead of the one here. `None` when it did not say.
+    /// How far the member's clock is ahead of this node's. `None` without a response.
     pub(super) clock_ahead_ms: Option<i64>,
-    /// Its metadata are other than those here, after the same entry.
+    /// Whether the member's metadata differs from this node's at the same log index.
     pub(super) metadata_differ: bool,
 }
 
-/// Asks every member that can be reached. Those of earlier releases do not know all questions.
-pub(super) async fn ask(core: &Core, within: Duration) -> BTreeMap<NodeId, Health> {
+/// Collects a report from every reachable member. Earlier releases do not support all requests.
+pub(super) async fn gather(core: &Core, within: Duration) -> BTreeMap<NodeId, Health> {
     let topology = core.meta.topology();
     let comparable = comparable(core, &topology);
     let linked = core.linked(&topology);
-    let answers = linked.iter().map(|node| async {
+    let responses = linked.iter().map(|node| async {
         if *node == core.node {
             let own = Health {
                 free_bytes: free_bytes(&core.disk),
@@ -47,19 +47,19 @@ pub(super) async fn ask(core: &Core, within: Duration) -> BTreeMap<NodeId, Healt
         health.metadata_differ = metadata_differ;
         (*node, health)
     });
-    let answers = futures::future::join_all(answers).await;
-    answers.into_iter().collect()
+    let responses = futures::future::join_all(responses).await;
+    responses.into_iter().collect()
 }
 
 async fn disk_and_clock(core: &Core, node: NodeId, within: Duration) -> Health {
-    let (began, asked) = (Instant::now(), Timestamp::now());
-    match core.ask(node, &Request::Health, within).await {
+    let (began, sent_at) = (Instant::now(), Timestamp::now());
+    match core.call(node, &Request::Health, within).await {
         Ok(Response::Health { free_bytes, now }) => {
-            // The answer was written halfway between question and now.
-            let here = asked.0 + began.elapsed().as_micros() as u64 / 2;
+            // Assume that the peer read its clock halfway through the round trip.
+            let local_time = sent_at.0 + began.elapsed().as_micros() as u64 / 2;
             Health {
                 free_bytes,
-                clock_ahead_ms: Some((now.0 as i64 - here as i64) / 1_000),
+                clock_ahead_ms: Some((now.0 as i64 - local_time as i64) / 1_000),
                 metadata_differ: false,
             }
         }
@@ -67,8 +67,7 @@ async fn disk_and_clock(core: &Core, node: NodeId, within: Duration) -> Health {
     }
 }
 
-/// Members whose metadata must be the same as those here. Another release may store the same facts in
-/// another form.
+/// The members whose metadata hash must equal this node's. Another release may encode the same state differently.
 fn comparable(core: &Core, topology: &Topology) -> BTreeSet<NodeId> {
     let linked = core.linked_with(topology, Release::PROVEN_COPIES);
     let same = |node: &NodeId| {
@@ -81,31 +80,31 @@ fn comparable(core: &Core, topology: &Topology) -> BTreeSet<NodeId> {
 async fn has_other_metadata(core: &Core, node: NodeId, within: Duration) -> bool {
     let (after, hash) = core.meta_group.latest_hash();
     let request = Request::MetadataHash { after };
-    let answer = core.ask(node, &request, within).await;
-    matches!(answer, Ok(Response::MetadataHash(Some(theirs))) if theirs != hash)
+    let response = core.call(node, &request, within).await;
+    matches!(response, Ok(Response::MetadataHash(Some(theirs))) if theirs != hash)
 }
 
-/// Has the leader of `meta` look after the clocks and metadata of all members, for alerts.
+/// On the `meta` leader, monitors the clocks and metadata of all members for alerts.
 pub(super) async fn run(core: Arc<Core>) {
-    let mut told = BTreeSet::new();
+    let mut logged = BTreeSet::new();
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         let healths = match core.meta_group.view().leader == Some(core.node) {
-            true => ask(&core, CHECK_TIMEOUT).await,
+            true => gather(&core, CHECK_TIMEOUT).await,
             false => BTreeMap::new(),
         };
         let clocks = || healths.values().filter_map(|h| h.clock_ahead_ms);
-        let apart = clocks().max().unwrap_or(0) - clocks().min().unwrap_or(0);
-        core.metrics.clocks_apart.set(apart as f64 / 1_000.0);
+        let skew = clocks().max().unwrap_or(0) - clocks().min().unwrap_or(0);
+        core.metrics.clocks_apart.set(skew as f64 / 1_000.0);
         let differing = healths.iter().filter(|(_, health)| health.metadata_differ);
         let differing: BTreeSet<NodeId> = differing.map(|(node, _)| *node).collect();
         core.metrics
             .metadata_differ
             .set(i64::try_from(differing.len()).unwrap_or(i64::MAX));
-        for node in differing.difference(&told) {
+        for node in differing.difference(&logged) {
             tracing::error!(%node, "a member's metadata differs from that of this node, the leader: restart whichever \
                 node is wrong with an empty data directory");
         }
-        told = differing;
+        logged = differing;
     }
 }

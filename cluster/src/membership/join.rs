@@ -8,20 +8,19 @@ use orama_proto::topology::{ClusterId, Member, NodeState, Release, Topology};
 use orama_proto::{GroupId, NodeId, Timestamp};
 
 use super::ClusterError;
-use super::core::{Core, ask};
-use super::wire::{Known, Request, Response};
+use super::core::{Core, call};
+use super::wire::{NodeAddresses, Request, Response};
 use super::{status, workers};
 use crate::meta::ProposeError;
 use orama_mesh::Mesh;
 
-/// How long a member must have been out of reach before another node may take over its name: a link that
-/// breaks for a moment is no death.
-const REPLACE_NAMESAKE_DELAY: Duration = Duration::from_secs(5);
+/// How long a member must be unreachable before another node may take over its name. A brief outage is not enough.
+const NAME_TAKEOVER_DELAY: Duration = Duration::from_secs(5);
 /// How long the leader may take to confirm that it leads.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long one request to join may take.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
-/// How often the log says what the node waits for.
+/// How often the node logs why it is waiting.
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Whether two versions work together: `1.4.2` and `1.5.0` do, `1.4` and `1.6` or `2.0` do not.
@@ -34,34 +33,33 @@ pub(super) fn compatible(one: &str, other: &str) -> bool {
         (Some((major, minor)), Some((their_major, their_minor))) => {
             major == their_major && minor.abs_diff(their_minor) <= 1
         }
-        // Not one of ours; somebody's build. Equal is all that can be asked.
+        // A custom build's version cannot be parsed, so it must match exactly.
         _ => one == other,
     }
 }
 
-/// Admits a node to the cluster, if this node leads and no rule is against it. The request may be
-/// repeated at any time, because admitting a member again changes nothing.
+/// Admits a node to the cluster, if this node leads and all checks pass. The request is idempotent.
 pub(super) async fn admit(core: &Core, from: NodeId, member: Member, pristine: bool) -> Response {
     let name = member.name.clone();
-    let answer = check_and_admit(core, from, member, pristine).await;
-    let result = match &answer {
+    let response = check_and_admit(core, from, member, pristine).await;
+    let result = match &response {
         Response::Joined { .. } => {
             tracing::info!(node = %from, name, "a node joined");
             "joined"
         }
-        Response::Elsewhere(_) => "elsewhere",
-        Response::Refused(why) => {
+        Response::Redirect(_) => "elsewhere",
+        Response::Rejected(why) => {
             tracing::warn!(node = %from, name, why, "rejected a node's request to join");
             "refused"
         }
         _ => "later",
     };
     core.metrics.joins.with_label_values(&[result]).inc();
-    answer
+    response
 }
 
-/// Whether this node leads the metadata, confirmed; else what the caller is answered.
-pub(super) async fn leads(core: &Core) -> Result<(), Response> {
+/// Confirms that this node leads `meta`. The error is the response for the caller.
+pub(super) async fn confirm_leadership(core: &Core) -> Result<(), Response> {
     let topology = core.meta.topology();
     match core.meta_group.view().leader {
         Some(leader) if leader == core.node => {}
@@ -71,34 +69,34 @@ pub(super) async fn leads(core: &Core) -> Result<(), Response> {
                 .get(&leader)
                 .map(|m| core.addresses_of(m))
                 .unwrap_or_default();
-            return Err(Response::Elsewhere(Known {
+            return Err(Response::Redirect(NodeAddresses {
                 node: leader,
                 addresses,
             }));
         }
-        None => return Err(Response::Later("the cluster has no leader".into())),
+        None => return Err(Response::RetryLater("the cluster has no leader".into())),
     }
     let confirmed = core.meta.confirm(Instant::now() + CONFIRM_TIMEOUT).await;
-    confirmed.map_err(|error| Response::Later(error.to_string()))
+    confirmed.map_err(|error| Response::RetryLater(error.to_string()))
 }
 
 async fn check_and_admit(core: &Core, from: NodeId, member: Member, pristine: bool) -> Response {
-    if let Err(answer) = leads(core).await {
-        return answer;
+    if let Err(response) = confirm_leadership(core).await {
+        return response;
     }
     let view = core.meta_group.view();
     let topology = core.meta.topology();
     if member.id != from || member.name.is_empty() {
-        return Response::Refused("the member record does not belong to the caller".into());
+        return Response::Rejected("the member record does not belong to the caller".into());
     }
     if !compatible(&core.options.version, &member.version) {
-        return Response::Refused(format!(
+        return Response::Rejected(format!(
             "version {} is not compatible with version {}",
             member.version, core.options.version
         ));
     }
     if let Some(why) = lacks_added_groups(&topology, &member) {
-        return Response::Refused(why);
+        return Response::Rejected(why);
     }
     // As a leader, it would drop the platform's database like that of a deleted namespace. It could not
     // decode audited commands either.
@@ -106,40 +104,41 @@ async fn check_and_admit(core: &Core, from: NodeId, member: Member, pristine: bo
         && topology.all_know(Release::PLATFORM_DATABASE)
         && !topology.groups.is_empty()
     {
-        return Response::Refused(format!(
+        return Response::Rejected(format!(
             "the cluster has data that version {} cannot keep: install version {}",
             member.version, core.options.version
         ));
     }
-    // Its databases may have entries that an older program cannot judge. Until they are placed there are none.
+    // The databases' logs may have entries that an older binary cannot apply. There are none before the groups are
+    // placed.
     if SqlRules::known_by(&member.version) < topology.sql_rules() && !topology.groups.is_empty() {
-        return Response::Refused(format!(
+        return Response::Rejected(format!(
             "all members use newer SQL rules than version {} supports: install version {}",
             member.version, core.options.version
         ));
     }
     let known = topology.nodes.get(&from);
     if known.is_some_and(|m| m.state == NodeState::Leaving) {
-        return Response::Refused("the node is leaving the cluster".into());
+        return Response::Rejected("the node is leaving the cluster".into());
     }
     if pristine && known.is_some() {
-        if let Some(group) = counted_on(core, from).await {
-            return Response::Refused(format!(
+        if let Some(group) = dependent_group(core, from).await {
+            return Response::Rejected(format!(
                 "{group} depends on data that this node stored, but its disk is empty: remove the \
                  whole data directory, so that it rejoins as a new node"
             ));
         }
-        // Its copy of the metadata is gone: what it acknowledged does not count any more.
+        // The node has lost its metadata, so its earlier acknowledgements are void.
         if view.learners.contains(&from)
             && view.matched.contains_key(&from)
             && let Err(error) = core.meta_group.remove_learner(from).await
         {
-            return Response::Later(error.to_string());
+            return Response::RetryLater(error.to_string());
         }
     }
-    let replaces = match namesake(core, &topology, from, &member.name) {
+    let replaces = match member_to_replace(core, &topology, from, &member.name) {
         Ok(replaces) => replaces,
-        Err(answer) => return answer,
+        Err(response) => return response,
     };
     let record = Member {
         state: NodeState::Active,
@@ -151,34 +150,33 @@ async fn check_and_admit(core: &Core, from: NodeId, member: Member, pristine: bo
         replaces,
     };
     match core.propose(command).await {
-        Ok(_) => joined(core),
-        Err(ProposeError::Refused(refusal @ MetaRefusal::Conflict { .. })) => {
-            Response::Later(refusal.to_string())
+        Ok(_) => joined_response(core),
+        Err(ProposeError::Refused(rejection @ MetaRefusal::Conflict { .. })) => {
+            Response::RetryLater(rejection.to_string())
         }
-        Err(ProposeError::Refused(refusal)) => Response::Refused(refusal.to_string()),
-        Err(error) => Response::Later(error.to_string()),
+        Err(ProposeError::Refused(rejection)) => Response::Rejected(rejection.to_string()),
+        Err(error) => Response::RetryLater(error.to_string()),
     }
 }
 
-/// A group that counts on the data on the node's disk: `meta` if the node votes there, or any data
-/// group with a replica on it.
-async fn counted_on(core: &Core, node: NodeId) -> Option<GroupId> {
+/// A group that depends on the node's stored data: `meta` if the node is a voter, or a data group with a replica on it.
+async fn dependent_group(core: &Core, node: NodeId) -> Option<GroupId> {
     if core.meta_group.view().voters.contains(&node) {
         return Some(GroupId::META);
     }
     let views = status::leaders(core, Duration::from_secs(1)).await;
     let topology = core.meta.topology();
     let mut groups = topology.groups.iter().filter(|(_, p)| p.formed);
-    let inside = groups.find(|(group, placement)| match views.get(*group) {
+    let dependent = groups.find(|(group, placement)| match views.get(*group) {
         Some(v) => v.voters.contains(&node) || v.learners.contains(&node),
-        // Nobody knows: as if it did. This is when its vote would matter most.
+        // Without a leader to query, trust the placement. This is when the node's vote would matter most.
         None => placement.replicas.contains(&node),
     });
-    inside.map(|(group, _)| *group)
+    dependent.map(|(group, _)| *group)
 }
 
 /// The unreachable member with the same name, which the new node replaces.
-fn namesake(
+fn member_to_replace(
     core: &Core,
     topology: &Topology,
     from: NodeId,
@@ -190,23 +188,23 @@ fn namesake(
     };
     let linked = core.linked(topology);
     if linked.contains(&old.id) {
-        return Err(Response::Refused(format!(
+        return Err(Response::Rejected(format!(
             "the name {name:?} is used by node {}, which is running",
             old.id
         )));
     }
-    if core.silent_for(old.id) < REPLACE_NAMESAKE_DELAY {
-        return Err(Response::Later(format!(
+    if core.unreachable_for(old.id) < NAME_TAKEOVER_DELAY {
+        return Err(Response::RetryLater(format!(
             "the name {name:?} was used by node {} a moment ago",
             old.id
         )));
     }
     let mut placements = topology.groups.iter();
-    let only = placements.find(|(_, p)| {
+    let stranded = placements.find(|(_, p)| {
         p.formed && p.replicas.contains(&old.id) && !p.replicas.iter().any(|n| linked.contains(n))
     });
-    match only {
-        Some((group, _)) => Err(Response::Refused(format!(
+    match stranded {
+        Some((group, _)) => Err(Response::Rejected(format!(
             "the earlier node {name:?} holds a replica of {group}, and no other replica can be \
              reached: bring it back, or use another name"
         ))),
@@ -214,19 +212,19 @@ fn namesake(
     }
 }
 
-pub(super) fn joined(core: &Core) -> Response {
+pub(super) fn joined_response(core: &Core) -> Response {
     let topology = core.meta.topology();
     let Some(cluster) = topology.cluster else {
-        return Response::Later("the cluster is being formed".into());
+        return Response::RetryLater("the cluster is being formed".into());
     };
-    let members = topology.nodes.values().map(|m| Known {
+    let members = topology.nodes.values().map(|m| NodeAddresses {
         node: m.id,
         addresses: core.addresses_of(m),
     });
-    let mut members: Vec<Known> = members.collect();
-    for known in core.known() {
+    let mut members: Vec<NodeAddresses> = members.collect();
+    for known in core.known_addresses() {
         match members.iter_mut().find(|m| m.node == known.node) {
-            // First hand comes first.
+            // Addresses from current links take priority over recorded addresses.
             Some(member) => {
                 let recorded = std::mem::take(&mut member.addresses);
                 member.addresses = known.addresses;
@@ -258,7 +256,7 @@ pub(super) fn lacks_added_groups(topology: &Topology, node: &Member) -> Option<S
     })
 }
 
-/// Asks to join until a leader agrees. Answers the id of the cluster.
+/// Sends join requests until a leader accepts. Returns the cluster's id.
 pub(super) async fn request(
     core: &Core,
     mesh: &Mesh,
@@ -286,16 +284,16 @@ pub(super) async fn request(
                     true => Request::Work { worker: member },
                     false => Request::Join { member, pristine },
                 };
-                match ask(mesh, target, &request, REQUEST_TIMEOUT).await {
+                match call(mesh, target, &request, REQUEST_TIMEOUT).await {
                     Ok(Response::Joined { cluster, members }) => {
                         for known in members.iter().filter(|k| k.node != core.node) {
                             mesh.keep(known.node, &known.addresses);
                         }
-                        core.learn(members);
+                        core.learn_addresses(members);
                         return Ok(cluster);
                     }
-                    Ok(Response::Elsewhere(leader)) => {
-                        if !leader.addresses.is_empty() && leader.is_sound() {
+                    Ok(Response::Redirect(leader)) => {
+                        if !leader.addresses.is_empty() && leader.is_within_limits() {
                             mesh.keep(leader.node, &leader.addresses);
                         }
                         hint = Some(leader.node);
@@ -307,8 +305,8 @@ pub(super) async fn request(
                         }
                         format!("the leader {} cannot be reached", leader.node)
                     }
-                    Ok(Response::Refused(why)) => return Err(ClusterError::Refused(why)),
-                    Ok(Response::Later(why)) => why,
+                    Ok(Response::Rejected(why)) => return Err(ClusterError::Refused(why)),
+                    Ok(Response::RetryLater(why)) => why,
                     Ok(_) => "cannot decode the response".into(),
                     Err(error) => error.to_string(),
                 }

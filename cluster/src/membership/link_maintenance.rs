@@ -17,29 +17,29 @@ use orama_mesh::Mesh;
 
 /// How often links and addresses are checked when no change is announced.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// How often linked members are asked for the addresses that they know.
+/// How often addresses are exchanged with the linked members.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
-/// The same while nobody has said yet that this node's data directory is current.
-const ASK_AGAIN_DELAY: Duration = Duration::from_millis(50);
-/// How long one such request may take.
+/// The probe interval until this node's data directory is confirmed to be current.
+const UNCONFIRMED_PROBE_INTERVAL: Duration = Duration::from_millis(50);
+/// How long one probe may take.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a removed node's links may stay open for running invocations: as long as the longest
 /// invocation.
 const CLOSE_LINKS_TIMEOUT: Duration = Duration::from_secs(300);
-/// Pause before updating this node's record is tried again after a failure.
+/// The delay before a failed update of this node's record is retried.
 const RECORD_RETRY_DELAY: Duration = Duration::from_secs(3);
 
-const WENT_BACK: &str = "its data directory is an older copy and lacks changes that this node had acknowledged, or \
+const STALE_DATA_DIR: &str = "its data directory is an older copy and lacks changes that this node had acknowledged, or \
     another node is running on a copy of it: move the directory aside and start the node with an \
     empty one; it copies its data from the others. If most nodes report this, stop all nodes and \
     first compare their directories with `orama node recover`";
 
-const PARTED: &str = "its metadata has changes that the leader lacks: see the previous error";
+const DIVERGED: &str = "its metadata has changes that the leader lacks: see the previous error";
 
 const STOPPED: &str = "its metadata replica has stopped, perhaps because the members run a newer release than this \
     worker: restart it with their release";
 
-/// Runs as long as the node. `idle` tells the search for seeds whether everybody is linked.
+/// Runs as long as the node. It sets `idle` while all members are linked, which pauses the seed search.
 pub(super) async fn run(core: Arc<Core>, mesh: Mesh, idle: Arc<watch::Sender<bool>>) {
     let mut changes = core.meta.changes();
     let mut peers = mesh.changes();
@@ -49,12 +49,12 @@ pub(super) async fn run(core: Arc<Core>, mesh: Mesh, idle: Arc<watch::Sender<boo
     loop {
         let topology = core.meta.topology();
         core.watch_membership(&topology);
-        core.note_contact(&topology);
+        core.record_contact(&topology);
         if core.meta_group.divergence().is_some() {
-            core.turn_out(PARTED);
+            core.expel(DIVERGED);
         }
         if core.options.worker && core.meta_group.is_stopped() {
-            core.turn_out(STOPPED);
+            core.expel(STOPPED);
         }
         core.metrics.topology(&topology, core.options.worker);
         keep(&core, &mesh, &topology, &mut kept);
@@ -62,22 +62,25 @@ pub(super) async fn run(core: Arc<Core>, mesh: Mesh, idle: Arc<watch::Sender<boo
         let all = !topology.nodes.is_empty() && topology.nodes.keys().all(|n| linked.contains(n));
         let linked = linked.len();
         idle.send_if_modified(|idle| std::mem::replace(idle, all) != all);
-        let (check, ask) = match core.awaits_word(&topology) {
-            true => (ASK_AGAIN_DELAY, ASK_AGAIN_DELAY),
+        let (check, probe_interval) = match core.awaits_start_confirmation(&topology) {
+            true => (UNCONFIRMED_PROBE_INTERVAL, UNCONFIRMED_PROBE_INTERVAL),
             false => (CHECK_INTERVAL, PROBE_INTERVAL),
         };
-        let due = probed.is_none_or(|(at, count)| at.elapsed() >= ask || count < linked);
+        let due = probed.is_none_or(|(at, count)| at.elapsed() >= probe_interval || count < linked);
         if due {
             probed = Some((Instant::now(), linked));
-            tokio::join!(probe(&core, &mesh, &topology), tell_start(&core, &topology));
+            tokio::join!(
+                probe(&core, &mesh, &topology),
+                announce_start(&core, &topology)
+            );
         }
-        if core.turned_out.get().is_some() {
+        if core.expelled.get().is_some() {
             core.groups.set_votes(false);
         } else if core.may_vote(&topology) {
             core.groups.set_votes(true);
         }
         if record_after.is_none_or(|at| Instant::now() >= at) {
-            record_after = match record(&core, &topology).await {
+            record_after = match update_own_record(&core, &topology).await {
                 Ok(()) => None,
                 Err(why) => {
                     tracing::info!(why, "this node's record is not up to date");
@@ -104,23 +107,23 @@ fn keep(core: &Core, mesh: &Mesh, topology: &Topology, kept: &mut BTreeMap<NodeI
             kept.insert(member.id, addresses);
         }
     }
-    // Before the topology is there, links come from the search and from joining.
+    // Until the topology lists this node, its links come from the seed search and from joining.
     if topology.knows(core.node) {
-        let gone: Vec<NodeId> = kept
+        let removed: Vec<NodeId> = kept
             .keys()
             .filter(|n| !topology.knows(**n))
             .copied()
             .collect();
-        for node in gone {
+        for node in removed {
             kept.remove(&node);
-            tokio::spawn(let_go(mesh.clone(), core.meta.clone(), node));
+            tokio::spawn(close_links_when_idle(mesh.clone(), core.meta.clone(), node));
         }
     }
 }
 
 /// Closes the links of a removed node once no calls are in flight on them: the two nodes may be
 /// running invocations for each other.
-async fn let_go(mesh: Mesh, meta: MetaStore, node: NodeId) {
+async fn close_links_when_idle(mesh: Mesh, meta: MetaStore, node: NodeId) {
     let until = Instant::now() + CLOSE_LINKS_TIMEOUT;
     while mesh.is_busy(node) && Instant::now() < until {
         tokio::time::sleep(Duration::from_millis(100)).await;
@@ -134,54 +137,53 @@ async fn let_go(mesh: Mesh, meta: MetaStore, node: NodeId) {
 /// Exchanges known addresses with the linked members.
 async fn probe(core: &Core, mesh: &Mesh, topology: &Topology) {
     let request = Request::Probe {
-        known: core.known(),
+        known: core.known_addresses(),
     };
-    // Whoever was removed is in nobody's topology but perhaps its own: asking
-    // all peers, it is told.
+    // A removed node may still be listed in its own stale topology. It learns of its removal by probing all peers.
     let peers = mesh.peers();
     let peers = peers
         .iter()
         .filter(|p| p.cluster.is_some() && p.cluster == topology.cluster);
-    let answers = peers.map(|peer| core.ask(peer.id, &request, PROBE_TIMEOUT));
-    for answer in futures::future::join_all(answers).await {
-        if let Ok(Response::Probe { status, known, .. }) = answer {
-            core.learn(known);
-            // Confirmed by them, and this node's record was committed before it
-            // heard the first word of the cluster: it is there no more.
+    let responses = peers.map(|peer| core.call(peer.id, &request, PROBE_TIMEOUT));
+    for response in futures::future::join_all(responses).await {
+        if let Ok(Response::Probe { status, known, .. }) = response {
+            core.learn_addresses(known);
+            // This node's record was committed before it received any metadata. So if the leader confirms that the
+            // record is missing, the node was removed.
             match status {
-                MemberStatus::Stranger => core.mark_removed(),
-                MemberStatus::WentBack => core.turn_out(WENT_BACK),
+                MemberStatus::NotMember => core.mark_removed(),
+                MemberStatus::StaleDataDir => core.expel(STALE_DATA_DIR),
                 MemberStatus::Member | MemberStatus::Unknown => {}
             }
         }
     }
 }
 
-/// Tells the linked members which start of this node this is.
-async fn tell_start(core: &Core, topology: &Topology) {
+/// Announces this node's current start to the linked members.
+async fn announce_start(core: &Core, topology: &Topology) {
     let Some(start) = core.starts.own() else {
         return;
     };
     let others = core.linked_with(topology, Release::PROVEN_COPIES);
     let request = Request::Started(start);
-    let answers = others
+    let responses = others
         .iter()
-        .map(|node| core.ask(*node, &request, PROBE_TIMEOUT));
-    let answers = futures::future::join_all(answers).await;
-    // One that begins itself may know more than the others, and is asked again.
-    if !answers.is_empty() && answers.iter().all(|a| matches!(a, Ok(Response::Done))) {
-        core.starts.vouched();
+        .map(|node| core.call(*node, &request, PROBE_TIMEOUT));
+    let responses = futures::future::join_all(responses).await;
+    // All members must confirm. A member that is still starting may know of a later start, so it is retried.
+    if !responses.is_empty() && responses.iter().all(|a| matches!(a, Ok(Response::Done))) {
+        core.starts.mark_confirmed();
     }
-    if answers
+    if responses
         .iter()
-        .any(|a| matches!(a, Ok(Response::Refused(_))))
+        .any(|a| matches!(a, Ok(Response::Rejected(_))))
     {
-        core.turn_out(WENT_BACK);
+        core.expel(STALE_DATA_DIR);
     }
 }
 
-/// Proposes this node's record when it is not what the topology says.
-async fn record(core: &Core, topology: &Topology) -> Result<(), String> {
+/// Proposes this node's record if it differs from the topology.
+async fn update_own_record(core: &Core, topology: &Topology) -> Result<(), String> {
     let Some(recorded) = topology.nodes.get(&core.node) else {
         return Ok(());
     };
@@ -204,7 +206,7 @@ async fn record(core: &Core, topology: &Topology) -> Result<(), String> {
             let used = format!("another member is called {name:?}; this node keeps its old name");
             member.name.clone_from(&recorded.name);
             if member != *recorded {
-                // The rest of the record still counts.
+                // The other fields still need updating.
                 core.propose(command(member))
                     .await
                     .map_err(|e| format!("{used}; {e}"))?;

@@ -1,7 +1,7 @@
 //! The zones and machines of members, over which replicas, voters and files are spread.
 //!
-//! Locations are not replicated. Whoever plans with them asks the members: a location follows from a node's settings, so
-//! it is known as long as the node can be reached, and nothing is placed on one that cannot.
+//! Locations are not replicated. The planning node queries the members, which know their location from their settings.
+//! That is enough, because nothing is placed on an unreachable node.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -13,20 +13,20 @@ use parking_lot::Mutex;
 use super::core::Core;
 use super::wire::{Request, Response};
 
-/// How long an answer is used before the member is asked again. It may have been restarted elsewhere.
+/// How long a location is cached. The member may have restarted elsewhere since.
 const LOCATION_MAX_AGE: Duration = Duration::from_secs(5);
 
-/// The locations of those members of which they are known.
+/// The known locations of members.
 pub type Locations = BTreeMap<NodeId, Location>;
 
-/// How many pairs of some nodes share a zone, and how many a machine. Less is better, and zones count first.
+/// How many pairs of nodes share a zone, and how many share a machine. Lower is better, and zones take priority.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Crowding {
     zones: usize,
     machines: usize,
 }
 
-/// The pairs that a node forms with these others. Nodes whose location is not known form none.
+/// How many of `others` share the node's zone and machine. Nodes with an unknown location are not counted.
 pub fn crowding<'a>(
     locations: &Locations,
     node: NodeId,
@@ -43,7 +43,7 @@ pub fn crowding<'a>(
     crowding
 }
 
-/// What members have answered, and when.
+/// The locations that members reported, with the time of each report.
 #[derive(Default)]
 pub(super) struct LocationCache(Mutex<BTreeMap<NodeId, (Instant, Location)>>);
 
@@ -70,8 +70,8 @@ pub(super) async fn known(core: &Core, topology: &Topology, within: Duration) ->
     }
 }
 
-/// Asks the members that were not asked lately. For one that cannot be reached its last answer counts. While a member
-/// is too old to be asked, all count as being in one place.
+/// Refreshes outdated locations. An unreachable member keeps its last location. While any member's release lacks zones,
+/// all members get the same location.
 pub(super) async fn gather(core: &Core, topology: &Topology, within: Duration) -> Locations {
     if !topology.all_know(Release::ZONES) {
         let members = topology.nodes.keys();
@@ -79,22 +79,22 @@ pub(super) async fn gather(core: &Core, topology: &Topology, within: Duration) -
     }
     let mut due = core.linked_with(topology, Release::ZONES);
     {
-        let answers = core.locations.0.lock();
+        let cache = core.locations.0.lock();
         let is_old = |(at, _): &(Instant, Location)| at.elapsed() >= LOCATION_MAX_AGE;
-        due.retain(|node| answers.get(node).is_none_or(is_old));
+        due.retain(|node| cache.get(node).is_none_or(is_old));
     }
-    let asked = due
+    let calls = due
         .iter()
-        .map(|node| core.ask(*node, &Request::Location, within));
-    let asked = futures::future::join_all(asked).await;
-    let mut answers = core.locations.0.lock();
-    for (node, answer) in due.into_iter().zip(asked) {
-        if let Ok(Response::Location(location)) = answer {
-            answers.insert(node, (Instant::now(), location));
+        .map(|node| core.call(*node, &Request::Location, within));
+    let results = futures::future::join_all(calls).await;
+    let mut cache = core.locations.0.lock();
+    for (node, response) in due.into_iter().zip(results) {
+        if let Ok(Response::Location(location)) = response {
+            cache.insert(node, (Instant::now(), location));
         }
     }
-    answers.insert(core.node, (Instant::now(), core.options.location.clone()));
-    answers.retain(|node, _| topology.nodes.contains_key(node));
-    drop(answers);
+    cache.insert(core.node, (Instant::now(), core.options.location.clone()));
+    cache.retain(|node, _| topology.nodes.contains_key(node));
+    drop(cache);
     core.locations.all()
 }

@@ -84,8 +84,8 @@ impl Metrics {
         })
     }
 
-    /// Notes the members and workers. Only members count the members, so that alerts compare their number with
-    /// that of the nodes that report it.
+    /// Updates the topology gauges. Workers do not report the member count, because alerts compare it with the number
+    /// of nodes that report it.
     pub(super) fn topology(&self, topology: &Topology, is_worker: bool) {
         self.workers
             .set(i64::try_from(topology.workers.len()).unwrap_or(i64::MAX));

@@ -1,6 +1,6 @@
 //! Forming a cluster, joining it, growing and shrinking it, leaving it.
 //!
-//! [`Cluster`] is the rest of the program's access to the metadata, the data groups and the links.
+//! [`Cluster`] gives the rest of the node access to the metadata, the data groups and the mesh.
 //! `OVERVIEW.md` beside this file explains how it works.
 
 mod backup_age;
@@ -60,16 +60,16 @@ pub(crate) use start::draw;
 
 pub use seeds::Seed;
 
-/// The mesh of a node that has one.
+/// The mesh settings of a node.
 #[derive(Debug, Clone)]
 pub struct LinkOptions {
     /// Multiaddresses to listen on.
     pub listen: Vec<String>,
-    /// Multiaddresses told to peers; empty: those listened on.
+    /// Multiaddresses to advertise to peers. If empty, the listen addresses are used.
     pub advertise: Vec<String>,
     /// The secrets that admit nodes to the mesh.
     pub secrets: ClusterSecrets,
-    /// Where members are looked for.
+    /// The seeds at which to look for members.
     pub join: Vec<Seed>,
     /// A node without state forms a new cluster once this many such nodes see each
     /// other; 0 never forms one (the default with `join`). Ignored on a node that has state.
@@ -82,7 +82,7 @@ pub struct ClusterOptions {
     /// The node's display name, unique in the cluster.
     pub name: String,
     pub version: String,
-    /// `None`: a node for itself, without a mesh.
+    /// `None` for a standalone node, which has no mesh.
     pub links: Option<LinkOptions>,
     /// Whether the node is a worker: it holds no data, and its data directory is new at every start. It needs
     /// links.
@@ -91,11 +91,11 @@ pub struct ClusterOptions {
     pub location: Location,
     /// Data groups of a cluster that is formed by this node.
     pub data_groups: u32,
-    /// Replicas of a data group, as far as there are nodes.
+    /// The number of replicas per data group, if there are enough nodes.
     pub replicas: usize,
-    /// Voters of the metadata group at most; odd.
+    /// The maximum number of voters in the metadata group. Must be odd.
     pub voters_max: usize,
-    /// A voter or replica whose node is out of contact for this long is replaced when another can take its place.
+    /// A voter or replica is replaced when its node has been unreachable for this long and another node can take over.
     pub replace_after: Duration,
     /// The interval of Raft's heartbeats, from which its other timeouts follow.
     pub raft_heartbeat: Duration,
@@ -109,7 +109,7 @@ pub struct ClusterOptions {
     pub erasure_deadline: Duration,
     /// Memory for the caches of all namespaces.
     pub live_bytes: u64,
-    /// A node for itself that is not ready after this long does not start. With peers it waits for them.
+    /// The startup timeout of a standalone node. A node with peers waits for them indefinitely.
     pub ready_within: Duration,
 }
 
@@ -147,10 +147,11 @@ pub enum ClusterError {
     NotReady(Duration),
     #[error(transparent)]
     Mesh(#[from] orama_mesh::MeshError),
-    /// The cluster does not take this node: its name is another's, it was removed, the versions do not fit.
+    /// The cluster rejects this node: its name is in use, it was removed, or its version is incompatible.
     #[error("the cluster refuses this node: {0}")]
+    // RENAME Refused Rejected
     Refused(String),
-    /// The settings contradict what is on disk.
+    /// The settings are invalid, or conflict with the data directory.
     #[error("{0}")]
     Settings(String),
 }
@@ -158,9 +159,10 @@ pub enum ClusterError {
 /// The result of asking a member to leave.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Departure {
-    /// The member, found in metadata that a majority had confirmed.
+    /// The member's id, resolved in metadata that a quorum had confirmed.
     pub id: NodeId,
     /// Whether it has left already. If not, its removal continues in the background.
+    // RENAME gone has_left
     pub gone: bool,
 }
 
@@ -172,6 +174,7 @@ pub enum OperationError {
     Missing(String),
     /// The operation would endanger the cluster, or has no effect now.
     #[error("{0}")]
+    // RENAME Refused Rejected
     Refused(String),
     /// No leader could be reached in time.
     #[error("{0}")]
@@ -186,7 +189,7 @@ pub struct Cluster {
     _last: Arc<StopTasks>,
 }
 
-/// Ends the tasks with the last handle; they hold the core themselves.
+/// Stops the tasks when the last handle is dropped. They hold the core, so dropping it cannot stop them.
 struct StopTasks(tokio::sync::watch::Sender<bool>);
 
 impl Drop for StopTasks {
@@ -196,7 +199,7 @@ impl Drop for StopTasks {
 }
 
 impl Cluster {
-    fn over(core: Arc<Core>, server: Option<Arc<MembershipServer>>) -> Self {
+    fn new(core: Arc<Core>, server: Option<Arc<MembershipServer>>) -> Self {
         let last = Arc::new(StopTasks(core.stop.clone()));
         Self {
             core,
@@ -204,9 +207,8 @@ impl Cluster {
             _last: last,
         }
     }
-    /// Opens what the node has, finds or forms its cluster, and answers when
-    /// the node is a member and its metadata is up to date. With peers that can
-    /// take any time; progress is logged.
+    /// Opens the node's storage, and joins or forms its cluster. Returns when the node is a member and its metadata is
+    /// up to date. With peers there is no timeout, and progress is logged.
     pub async fn start(
         dir: &DataDir,
         options: ClusterOptions,
@@ -214,9 +216,10 @@ impl Cluster {
     ) -> Result<Self, ClusterError> {
         start::start(dir, options, registry).await
     }
-    /// Answers when databases of every data group can be read and written through this node;
-    /// also, with a warning, when nobody serves some for 30 s, or this node's copies of them do not come
-    /// on for ten minutes. To be awaited once, before the node is called ready.
+    /// Waits until the databases of every data group can be read and written through this node. It gives up with a
+    /// warning if a group is unavailable for 30 s, or if this node's replicas make no progress for ten minutes. Await
+    /// it once, before the node reports ready.
+    // RENAME usable wait_until_usable
     pub async fn usable(&self) {
         readiness::usable(&self.core).await;
     }
@@ -248,11 +251,11 @@ impl Cluster {
     pub fn before_leaving(&self, may_leave: MayLeave) {
         let _ = self.core.before_leaving.set(may_leave);
     }
-    /// The links; `None` for a node for itself.
+    /// The mesh, or `None` on a standalone node.
     pub fn mesh(&self) -> Option<&Mesh> {
         self.core.mesh.as_ref()
     }
-    /// Members and placement as this node knows them: local memory.
+    /// The members and placements, read from local memory.
     pub fn topology(&self) -> Arc<Topology> {
         self.core.meta.topology()
     }
@@ -272,6 +275,7 @@ impl Cluster {
         others
     }
     /// The members and workers that have a link to this node now.
+    // RENAME everyone_linked linked_nodes
     pub fn everyone_linked(&self) -> Vec<Member> {
         let Some(mesh) = &self.core.mesh else {
             return Vec::new();
@@ -284,7 +288,7 @@ impl Cluster {
     pub fn is_healthy(&self, node: NodeId) -> bool {
         node == self.core.node || self.mesh().is_some_and(|mesh| mesh.is_healthy(node))
     }
-    /// The zones and machines of the members. Without `refresh`, only members that never said theirs are asked.
+    /// The zones and machines of the members. Without `refresh`, members are queried only if a location is missing.
     pub async fn locations(&self, refresh: bool) -> Locations {
         let (topology, within) = (self.topology(), Duration::from_secs(1));
         match refresh {
@@ -300,10 +304,10 @@ impl Cluster {
     pub fn is_worker(&self) -> bool {
         self.core.options.worker
     }
-    /// Members that were out of contact for so long that others take their place, as far as this
-    /// node has watched.
+    /// The members that this node has been unable to reach for long enough that they are replaced.
+    // RENAME lost replaceable_members
     pub fn lost(&self) -> std::collections::BTreeSet<NodeId> {
-        self.core.gone(&self.topology(), None)
+        self.core.replaceable(&self.topology(), None)
     }
     /// The voters of the metadata group, this node included when it is one.
     pub fn voters(&self) -> Vec<NodeId> {
@@ -315,12 +319,11 @@ impl Cluster {
     pub fn removed(&self) -> tokio::sync::watch::Receiver<bool> {
         self.core.removed.subscribe()
     }
-    /// Whether this node has left the cluster: others have what it held.
+    /// Whether this node has left the cluster, so that other nodes have its data.
     pub fn has_left(&self) -> bool {
-        self.core.turned_out.get() == Some(&core::REMOVED)
+        self.core.expelled.get() == Some(&core::REMOVED)
     }
-    /// The state of the cluster, asked of every member that can be reached. The nodes' `load` is
-    /// left out.
+    /// The state of the cluster, gathered from all reachable members. It omits the nodes' `load`.
     pub async fn status(&self, deadline: Instant) -> ClusterStatus {
         status::status(&self.core, deadline).await
     }
@@ -333,8 +336,8 @@ impl Cluster {
     ) -> Result<(), OperationError> {
         operations::drain(&self.core, request_id, node, undo).await
     }
-    /// Moves everything away from a member and removes it. Answers when it is gone, or
-    /// when the deadline passes: then it goes on by itself. `node` is an id or a name.
+    /// Moves all replicas off a member and removes it. Returns when that is done, or at the deadline, after which the
+    /// removal continues in the background. `node` is an id or a name.
     pub async fn leave(
         &self,
         request_id: &RequestId,
@@ -364,15 +367,15 @@ impl Cluster {
         tracing::info!(%request_id, %group, node, "leadership transfer requested");
         operations::transfer(&self.core, group, node, deadline).await
     }
-    /// Whether nothing may be deleted because the metadata do not know it, as after a recovery.
+    /// Whether data that the metadata does not list must be kept, as after a recovery.
     pub fn orphan_cleanup_paused(&self) -> bool {
         crate::recovery::mark::orphan_cleanup_paused(&self.core.disk)
     }
-    /// Hands over what this node leads to voters that have caught up; bounded by 3 s.
+    /// Transfers this node's leaderships to voters that have caught up. Takes at most 3 s.
     pub async fn step_down(&self) {
         stop::hand_over_all(&self.core).await;
     }
-    /// Hands over what this node leads, stops the groups, flushes, closes the links.
+    /// Transfers this node's leaderships, stops and flushes the groups, and closes the links.
     pub async fn shutdown(&self) {
         stop::shutdown(&self.core, self.server.as_deref()).await;
     }

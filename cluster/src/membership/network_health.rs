@@ -1,5 +1,5 @@
-//! What the mesh's probes say about the cluster: which links are bad, and which members should not lead because of
-//! their links or clocks.
+//! Evaluates the mesh's probes: which links are bad, and which members should not lead because of their links or
+//! clocks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -65,7 +65,7 @@ fn outliers(
         let agreeing = members().filter(|(_, other)| own.abs_diff(**other) <= CLOCK_SKEW_MAX_MS);
         2 * agreeing.count() < members().count()
     };
-    // If too few agree, nobody knows which is right.
+    // If too few clocks agree, the right time is unknown.
     if members().all(|(_, ahead)| is_outlier(ahead)) {
         return BTreeSet::new();
     }
@@ -102,7 +102,7 @@ pub(super) fn may_lead(core: &Core, topology: &Topology) -> BTreeSet<NodeId> {
 }
 
 /// The members that get no leadership merely for balance. One recent outage is enough for that.
-pub(super) fn unfit_for_more(core: &Core, topology: &Topology) -> BTreeSet<NodeId> {
+pub(super) fn unfit_for_balancing(core: &Core, topology: &Topology) -> BTreeSet<NodeId> {
     let may_lead = may_lead(core, topology);
     let is_stable = |node: &NodeId| core.mesh.as_ref().is_none_or(|it| it.is_stable(*node));
     let members = topology.nodes.keys().copied();
@@ -119,7 +119,7 @@ pub(super) fn own(core: &Core, mesh: &Mesh) -> Response {
     }
 }
 
-/// Asks all nodes, because the last probes would show a link that has just come up as down.
+/// Queries all nodes, because the last probes would show a link that has just come up as down.
 pub(super) async fn problems(
     core: &Core,
     topology: &Topology,
@@ -129,14 +129,14 @@ pub(super) async fn problems(
     let Some(mesh) = &core.mesh else {
         return problems;
     };
-    let linked = core.everyone_linked(topology);
+    let linked = core.linked_nodes(topology);
     let mut nodes = Vec::from_iter(topology.everyone());
     nodes.sort_by_key(|node| &node.name);
     let responses = nodes.iter().map(|node| async {
         match node.id {
             id if id == core.node => Some(own(core, mesh)),
             _ if Release::of(&node.version) < Release::LINK_HEALTH => None,
-            id => core.ask(id, &Request::Network, within).await.ok(),
+            id => core.call(id, &Request::Network, within).await.ok(),
         }
     });
     let responses = futures::future::join_all(responses).await;
@@ -228,7 +228,7 @@ mod tests {
 
     use super::*;
 
-    /// The unstable ones of the members 1 to `count`, if the first node of each pair finds its link degraded.
+    /// The unstable members among 1 to `count`, if the first node of each pair reports its link as degraded.
     fn unstable(count: u64, dead: &[u64], degraded: &[[u64; 2]]) -> Vec<u64> {
         let (mut topology, mut links) = (Topology::default(), Links(BTreeMap::new()));
         for n in 1..=count {
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_is_wrong_only_against_a_majority() {
+    fn a_clock_is_wrong_only_if_most_members_disagree() {
         let wrong = |ahead: &[i64]| {
             let clocks = (0..).map(NodeId).zip(ahead.iter().copied()).collect();
             Vec::from_iter(
@@ -278,7 +278,7 @@ mod tests {
         };
         assert_eq!(wrong(&[0, -600_000, -600_100]), [0]);
         assert_eq!(wrong(&[0, 40, 600_000, 600_000, -3]), [2, 3]);
-        // The last ones are workers.
+        // The last six nodes are workers.
         assert_eq!(
             wrong(&[0, 0, 0, 0, 0, 9_000, 9_000, 9_000, 9_000, 9_000, 9_000]).len(),
             6

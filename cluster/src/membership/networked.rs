@@ -1,4 +1,4 @@
-//! Starts a node with a mesh. It returns to its cluster, joins one, or begins one.
+//! Starts a node with a mesh. The node resumes in its cluster, joins a cluster, or founds one.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,7 +12,7 @@ use super::bootstrap::{self, BootstrapChoice};
 use super::core::Core;
 use super::seed_search::SeedSearch;
 use super::server::{MembershipHandler, MembershipServer, State};
-use super::start::{Opened, draw, storage};
+use super::start::{StartingNode, draw, storage};
 use super::{
     Cluster, ClusterError, LinkOptions, controller, health, join, link_maintenance, network_health,
     replicas, staleness, workers,
@@ -23,20 +23,18 @@ use orama_raft::Begin;
 
 /// How long one attempt to confirm that the metadata is up to date may take.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a node asks its seeds whether they belong to another cluster, when its own has no other
-/// member.
+/// How long the only member of a cluster checks whether its seeds belong to another cluster.
 const SEEDS_TIMEOUT: Duration = Duration::from_secs(4);
-/// When an admitted node that has received no metadata asks to join again.
+/// An admitted node repeats its join request if it receives no metadata for this long.
 const REJOIN_DELAY: Duration = Duration::from_secs(20);
-/// How often the log says what the node waits for.
+/// How often the node logs why it is waiting.
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
 /// How often the node's progress is checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Returns to the node's cluster, joins one, or forms one, and answers when the node is a usable
-/// member.
+/// Resumes, joins or founds a cluster. Returns when the node is a usable member.
 pub(super) async fn start(
-    opened: Opened,
+    opened: StartingNode,
     mesh: Mesh,
     links: LinkOptions,
 ) -> Result<Cluster, ClusterError> {
@@ -53,17 +51,17 @@ pub(super) async fn start(
         idle.subscribe(),
         stop.subscribe(),
     );
-    let begun = begin(opened, &mesh, &server, &seed_search, &links, &idle).await;
-    match begun {
+    let started = start_core(opened, &mesh, &server, &seed_search, &links, &idle).await;
+    match started {
         Ok(core) => {
             let ended = core.stop.subscribe();
             tokio::spawn(async move {
                 let mut ended = ended;
-                // Also when the core is dropped without being stopped.
+                // This also completes if the core is dropped without being stopped.
                 let _ = ended.wait_for(|stop| *stop).await;
                 stop.send_replace(true);
             });
-            Ok(Cluster::over(core, Some(server)))
+            Ok(Cluster::new(core, Some(server)))
         }
         Err(error) => {
             stop.send_replace(true);
@@ -73,8 +71,8 @@ pub(super) async fn start(
     }
 }
 
-async fn begin(
-    opened: Opened,
+async fn start_core(
+    opened: StartingNode,
     mesh: &Mesh,
     server: &Arc<MembershipServer>,
     seed_search: &SeedSearch,
@@ -82,20 +80,20 @@ async fn begin(
     idle: &Arc<watch::Sender<bool>>,
 ) -> Result<Arc<Core>, ClusterError> {
     let pristine = opened.groups.is_pristine(GroupId::META).map_err(storage)?;
-    let way = match pristine {
-        // It forms no cluster: it asks until there is one that lets it in.
+    let choice = match pristine {
+        // A worker never founds a cluster. It retries until a cluster admits it.
         _ if opened.is_worker() => None,
         true => Some(bootstrap::decide(mesh, server, seed_search, links).await?),
         false => None,
     };
-    let how = match way {
+    let mode = match choice {
         Some(BootstrapChoice::Found) => Begin::Found,
         _ => Begin::Wait,
     };
-    // Until the others have said that its data directory is no older copy.
+    // A node with state must not vote until its peers confirm that its data directory is current.
     opened.groups.set_votes(pristine);
-    let core = opened.run_meta(how).await?;
-    let result = become_member(&core, mesh, server, seed_search, idle, way, pristine).await;
+    let core = opened.run_meta(mode).await?;
+    let result = become_member(&core, mesh, server, seed_search, idle, choice, pristine).await;
     match result {
         Ok(()) => Ok(core),
         Err(error) => {
@@ -111,7 +109,7 @@ async fn become_member(
     server: &Arc<MembershipServer>,
     seed_search: &SeedSearch,
     idle: &Arc<watch::Sender<bool>>,
-    way: Option<BootstrapChoice>,
+    choice: Option<BootstrapChoice>,
     pristine: bool,
 ) -> Result<(), ClusterError> {
     let topology = core.meta.topology();
@@ -120,16 +118,16 @@ async fn become_member(
     let own = match topology.cluster {
         Some(cluster) => {
             core.watch_membership(&topology);
-            // A directory of a cluster of one needs nobody to go on: whether it
-            // was meant for another cluster must be asked first.
+            // A single-node cluster could resume without any peer, so first check whether the seeds belong to another
+            // cluster.
             let mut seed_search = seed_search.clone();
             if topology.nodes.len() <= 1 && seed_search.seeds > 0 {
                 seed_search.first_round(SEEDS_TIMEOUT).await;
             }
-            refuse_foreign(&seed_search, cluster)?;
+            reject_foreign_seeds(&seed_search, cluster)?;
             cluster
         }
-        None if way == Some(BootstrapChoice::Found) || sole => found(core).await?,
+        None if choice == Some(BootstrapChoice::Found) || sole => found_cluster(core).await?,
         None if core.options.worker => {
             server.set(State::OnlyJoins);
             join::request(core, mesh, pristine).await?
@@ -151,12 +149,12 @@ async fn become_member(
     core.spawn(network_health::run(Arc::clone(core), mesh.clone()));
     core.spawn(staleness::run(Arc::clone(core)));
     if core.options.worker {
-        core.spawn(workers::stay(Arc::clone(core), mesh.clone()));
+        core.spawn(workers::rejoin_when_removed(Arc::clone(core), mesh.clone()));
     }
     core.spawn(replicas::run(Arc::clone(core)));
     core.spawn(core.pubsub.clone().run());
     core.spawn(core.live.clone().run());
-    arrive(
+    wait_until_member(
         core,
         mesh,
         seed_search,
@@ -166,7 +164,7 @@ async fn become_member(
     .await
 }
 
-fn refuse_foreign(seed_search: &SeedSearch, own: ClusterId) -> Result<(), ClusterError> {
+fn reject_foreign_seeds(seed_search: &SeedSearch, own: ClusterId) -> Result<(), ClusterError> {
     match seed_search.foreign(own) {
         None => Ok(()),
         Some((name, other)) => Err(ClusterError::Refused(format!(
@@ -176,8 +174,8 @@ fn refuse_foreign(seed_search: &SeedSearch, own: ClusterId) -> Result<(), Cluste
     }
 }
 
-/// Begins a cluster, or goes on where an earlier try stopped.
-async fn found(core: &Core) -> Result<ClusterId, ClusterError> {
+/// Founds a cluster, or resumes an interrupted attempt.
+async fn found_cluster(core: &Core) -> Result<ClusterId, ClusterError> {
     let init = MetaCommand::InitCluster {
         cluster: draw()?,
         data_groups: core.options.data_groups,
@@ -197,7 +195,7 @@ async fn found(core: &Core) -> Result<ClusterId, ClusterError> {
 }
 
 /// Waits until this node is a member of a usable cluster and its metadata is up to date.
-async fn arrive(
+async fn wait_until_member(
     core: &Arc<Core>,
     mesh: &Mesh,
     seed_search: &SeedSearch,
@@ -206,22 +204,22 @@ async fn arrive(
 ) -> Result<(), ClusterError> {
     let start = Instant::now();
     let mut reported = start;
-    let mut asked = Instant::now();
+    let mut requested_at = Instant::now();
     loop {
         let deadline = Instant::now() + CONFIRM_TIMEOUT;
         let confirmed = core.meta.confirm(deadline).await;
         let topology = core.meta.topology();
-        let inside = topology.knows(core.node);
+        let is_member = topology.knows(core.node);
         core.watch_membership(&topology);
-        if let Some(why) = core.turned_out.get() {
+        if let Some(why) = core.expelled.get() {
             return Err(ClusterError::Refused((*why).to_owned()));
         }
-        if let Some(parted) = core.meta_group.divergence() {
-            return Err(storage(parted));
+        if let Some(divergence) = core.meta_group.divergence() {
+            return Err(storage(divergence));
         }
         let why = match &confirmed {
-            Ok(()) if !inside => "admission to the cluster".to_owned(),
-            Ok(()) if core.is_complete() && core.awaits_word(&topology) => {
+            Ok(()) if !is_member => "admission to the cluster".to_owned(),
+            Ok(()) if core.is_complete() && core.awaits_start_confirmation(&topology) => {
                 "another member to confirm that this node's data directory is current".to_owned()
             }
             Ok(()) if core.is_complete() => {
@@ -231,16 +229,16 @@ async fn arrive(
             }
             Ok(()) => {
                 let voters = core.meta_group.view().voters.len();
-                format!("{} voters, there are {voters}", core.voters_at_first())
+                format!("{} voters, there are {voters}", core.initial_voters())
             }
             Err(ConfirmError::Stopped(why)) => return Err(storage(why)),
             Err(error) => error.to_string(),
         };
         if confirmed.is_err() || !core.is_complete() {
-            refuse_foreign(seed_search, own)?;
+            reject_foreign_seeds(seed_search, own)?;
         }
-        if joins && !inside && asked.elapsed() >= REJOIN_DELAY {
-            asked = Instant::now();
+        if joins && !is_member && requested_at.elapsed() >= REJOIN_DELAY {
+            requested_at = Instant::now();
             join::request(core, mesh, false).await?;
         }
         if reported.elapsed() >= LOG_INTERVAL {

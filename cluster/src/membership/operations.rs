@@ -30,8 +30,8 @@ fn find<'a>(topology: &'a Topology, text: &str) -> Result<&'a Member, OperationE
     if let Some(member) = members().find(|m| m.name == text || m.id.to_string() == text) {
         return Ok(member);
     }
-    let mut alike = members().filter(|m| text.len() >= 4 && m.id.to_string().starts_with(text));
-    match (alike.next(), alike.next()) {
+    let mut matches = members().filter(|m| text.len() >= 4 && m.id.to_string().starts_with(text));
+    match (matches.next(), matches.next()) {
         (Some(member), None) => Ok(member),
         _ => Err(OperationError::Missing(format!("node {text:?}"))),
     }
@@ -42,7 +42,7 @@ fn failed(error: ProposeError) -> OperationError {
         ProposeError::Refused(MetaRefusal::Missing { what, name }) => {
             OperationError::Missing(format!("{what} {name}"))
         }
-        ProposeError::Refused(refusal) => OperationError::Refused(refusal.to_string()),
+        ProposeError::Refused(rejection) => OperationError::Refused(rejection.to_string()),
         other => OperationError::Unavailable(other.to_string()),
     }
 }
@@ -84,9 +84,8 @@ pub(super) async fn drain(
     set_state(core, request_id, member.id, state).await
 }
 
-/// Why a member must stay; `None` when it may leave. `voters` are those of `meta`, and of the data groups that have
-/// a leader.
-pub(super) fn needed(
+/// Why a member must stay, or `None` if it may leave. `voters` covers `meta` and the data groups that have a leader.
+pub(super) fn reason_to_stay(
     topology: &Topology,
     voters: &BTreeMap<GroupId, BTreeSet<NodeId>>,
     linked: &BTreeSet<NodeId>,
@@ -97,13 +96,13 @@ pub(super) fn needed(
     if stays.is_empty() {
         return Some("it is the last node".into());
     }
-    let takes = |n: &NodeId| {
+    let is_active = |n: &NodeId| {
         topology
             .nodes
             .get(n)
             .is_some_and(|m| m.state == NodeState::Active)
     };
-    if !stays.intersection(linked).any(takes) {
+    if !stays.intersection(linked).any(is_active) {
         return Some("no other active node can be reached".into());
     }
     if !voters
@@ -116,7 +115,7 @@ pub(super) fn needed(
         if !placement.replicas.contains(&node) {
             continue;
         }
-        // Not all replicas vote: of two only one does.
+        // Not all replicas vote. A group of two has one voter.
         let can_decide = match voters.get(group) {
             Some(voters) => has_quorum(voters, linked),
             None => has_quorum(&placement.replicas.iter().copied().collect(), linked),
@@ -145,7 +144,7 @@ pub(super) async fn leave(
             .map(|(group, view)| (group, view.voters))
             .collect();
         voters.insert(GroupId::META, core.meta_group.view().voters);
-        if let Some(why) = needed(&topology, &voters, &core.linked(&topology), id) {
+        if let Some(why) = reason_to_stay(&topology, &voters, &core.linked(&topology), id) {
             let name = &member.name;
             return Err(OperationError::Refused(format!(
                 "{name} cannot leave: {why}"
@@ -159,13 +158,13 @@ pub(super) async fn leave(
         while core.meta.topology().nodes.contains_key(&id) {
             tokio::select! {
                 changed = changes.changed() => if changed.is_err() { return false },
-                // Whoever leaves itself may not see the end of it.
-                told = removed.wait_for(|removed| *removed) => return told.is_ok(),
+                // A node that removes itself may never apply the final entry.
+                signal = removed.wait_for(|removed| *removed) => return signal.is_ok(),
             }
         }
         true
     };
-    // When it takes longer it goes on by itself.
+    // After the deadline, the removal continues in the background.
     let gone = tokio::time::timeout_at(deadline.into(), gone).await;
     Ok(Departure {
         id,
@@ -212,7 +211,7 @@ pub(super) async fn transfer(
     node: &str,
     deadline: Instant,
 ) -> Result<(), OperationError> {
-    // As fresh as can be had: moving a leader must also work when `meta` has none.
+    // This is best effort, because a transfer must also work while `meta` has no leader.
     let _ = core
         .meta
         .confirm(Instant::now() + CONFIRM_TIMEOUT / 3)
@@ -257,9 +256,12 @@ pub(super) async fn transfer(
         return moved.map_err(OperationError::Unavailable);
     }
     let within = deadline.saturating_duration_since(Instant::now());
-    match core.ask(leader, &Request::Lead { group, to }, within).await {
+    match core
+        .call(leader, &Request::Lead { group, to }, within)
+        .await
+    {
         Ok(Response::Done) => Ok(()),
-        Ok(Response::Later(why)) => Err(OperationError::Unavailable(why)),
+        Ok(Response::RetryLater(why)) => Err(OperationError::Unavailable(why)),
         Ok(_) => Err(OperationError::Unavailable(
             "cannot decode the response".into(),
         )),
@@ -302,41 +304,43 @@ mod tests {
     }
 
     #[test]
-    fn a_node_stays_while_data_depends_on_it() {
+    fn a_node_cannot_leave_while_data_depends_on_it() {
         let three = topology(3, &[1, 2, 3]);
         let voters = |meta: &[u64], data: &[u64]| {
             BTreeMap::from([(GroupId::META, set(meta)), (GroupId(1), set(data))])
         };
         let all = voters(&[1, 2, 3], &[1, 2, 3]);
-        let why = |t: &Topology, linked: &[u64], node| needed(t, &all, &set(linked), NodeId(node));
+        let why = |t: &Topology, linked: &[u64], node| {
+            reason_to_stay(t, &all, &set(linked), NodeId(node))
+        };
         assert_eq!(why(&three, &[1, 2, 3], 3), None);
-        assert_eq!(why(&three, &[1, 2], 3), None, "a dead one may be taken out");
-        assert!(why(&three, &[3], 3).is_some(), "nobody else is there");
+        assert_eq!(why(&three, &[1, 2], 3), None, "a dead node may be removed");
+        assert!(why(&three, &[3], 3).is_some(), "no other node is reachable");
         assert!(why(&three, &[1], 3).unwrap().contains("meta"));
         let one = voters(&[1], &[1]);
-        assert!(needed(&topology(1, &[1]), &one, &set(&[1]), NodeId(1)).is_some());
+        assert!(reason_to_stay(&topology(1, &[1]), &one, &set(&[1]), NodeId(1)).is_some());
         let two = topology(2, &[1, 2]);
-        assert_eq!(needed(&two, &one, &set(&[1, 2]), NodeId(1)), None);
+        assert_eq!(reason_to_stay(&two, &one, &set(&[1, 2]), NodeId(1)), None);
         assert_eq!(
-            needed(&two, &one, &set(&[1]), NodeId(2)),
+            reason_to_stay(&two, &one, &set(&[1]), NodeId(2)),
             None,
-            "its copy is one too many"
+            "a learner is not needed for a quorum"
         );
         let no_leader = BTreeMap::from([(GroupId::META, set(&[1]))]);
-        assert!(needed(&two, &no_leader, &set(&[1]), NodeId(2)).is_some());
+        assert!(reason_to_stay(&two, &no_leader, &set(&[1]), NodeId(2)).is_some());
         let mut drained = topology(2, &[1]);
         drained.nodes.get_mut(&NodeId(2)).unwrap().state = NodeState::Draining;
-        let why = needed(&drained, &one, &set(&[1, 2]), NodeId(1));
+        let why = reason_to_stay(&drained, &one, &set(&[1, 2]), NodeId(1));
         assert!(why.unwrap().contains("active"));
     }
 
     #[test]
-    fn a_member_is_found_by_name_id_or_its_beginning() {
+    fn a_member_is_found_by_name_id_or_id_prefix() {
         let topology = topology(3, &[1]);
         assert_eq!(find(&topology, "n2").unwrap().id, NodeId(2));
         let id = NodeId(3).to_string();
         assert_eq!(find(&topology, &id).unwrap().id, NodeId(3));
-        assert!(find(&topology, "0000").is_err(), "it says not which");
+        assert!(find(&topology, "0000").is_err(), "the prefix is ambiguous");
         assert!(find(&topology, "n9").is_err());
     }
 }

@@ -15,7 +15,7 @@ use orama_proto::topology::{NodeState, Placement, Release, Topology};
 use orama_proto::{GroupId, NodeId};
 
 use super::locations::{Locations, crowding};
-use super::quorum::{CLOSE, odd};
+use super::quorum::{MAX_LAG, round_down_to_odd};
 use orama_raft::GroupView;
 
 /// With fewer members, the default of four groups gives each at least two replicas.
@@ -26,7 +26,7 @@ const MEMBERS_TO_GROW: usize = 7;
 pub(super) struct ClusterView<'a> {
     pub(super) topology: &'a Topology,
     pub(super) meta: &'a GroupView,
-    /// Data groups as their leaders see them; one without a leader is missing.
+    /// The data groups as their leaders see them. Groups without a leader are omitted.
     pub(super) groups: &'a BTreeMap<GroupId, GroupView>,
     /// Members that can be reached, this node among them.
     pub(super) linked: &'a BTreeSet<NodeId>,
@@ -36,7 +36,7 @@ pub(super) struct ClusterView<'a> {
     pub(super) unfit: &'a BTreeSet<NodeId>,
     pub(super) locations: &'a Locations,
     /// Groups whose leader was moved recently.
-    pub(super) resting: &'a BTreeSet<GroupId>,
+    pub(super) recently_moved: &'a BTreeSet<GroupId>,
     /// Replicas that a group should have if there are enough nodes.
     pub(super) replicas: usize,
     /// Whether a cluster that is being formed has the voters that it waits for.
@@ -76,12 +76,12 @@ impl Action {
 }
 
 /// The changes that are due now, at most one of each kind.
-pub(super) fn plan(picture: &ClusterView<'_>) -> Vec<Action> {
-    let mut actions: Vec<Action> = picture.removal().into_iter().collect();
-    actions.extend(picture.grow());
-    match picture.place() {
+pub(super) fn plan(view: &ClusterView<'_>) -> Vec<Action> {
+    let mut actions: Vec<Action> = view.removal().into_iter().collect();
+    actions.extend(view.grow());
+    match view.place() {
         Some(action) => actions.push(action),
-        None => actions.extend(picture.balance_leaders()),
+        None => actions.extend(view.balance_leaders()),
     }
     actions
 }
@@ -111,7 +111,7 @@ impl ClusterView<'_> {
                 self.groups.get(&GroupId(*id)),
                 topology.groups.get(&GroupId(*id)),
             );
-            let voters = odd(self.replicas.min(topology.nodes.len()));
+            let voters = round_down_to_odd(self.replicas.min(topology.nodes.len()));
             placement.is_some_and(|p| p.formed)
                 && view.is_some_and(|v| !v.changing && v.voters.len() >= voters)
         };
@@ -137,12 +137,12 @@ impl ClusterView<'_> {
         self.topology.groups.iter().any(|(group, placement)| {
             let named = placement.replicas.contains(&node)
                 || (!placement.formed && placement.founder == node);
-            let inside = match self.groups.get(group) {
+            let in_group = match self.groups.get(group) {
                 Some(view) => view.voters.contains(&node) || view.learners.contains(&node),
-                // Nobody knows: as if it did.
+                // Without a leader to query, assume that the group still includes the node.
                 None => placement.formed,
             };
-            named || inside
+            named || in_group
         })
     }
 
@@ -156,9 +156,9 @@ impl ClusterView<'_> {
         counts
     }
 
-    /// The best member for a further replica, perhaps in place of one of these: it is furthest from those that stay,
-    /// and then the emptiest. One whose location is not known comes last.
-    fn spare(&self, replicas: &[NodeId], in_place_of: Option<NodeId>) -> Option<NodeId> {
+    /// The best member for a new replica, which may replace `in_place_of`. It shares the fewest zones and machines with
+    /// the remaining replicas, and then has the fewest replicas. Members with an unknown location come last.
+    fn best_candidate(&self, replicas: &[NodeId], in_place_of: Option<NodeId>) -> Option<NodeId> {
         let staying = || replicas.iter().filter(|n| Some(**n) != in_place_of);
         let counts = self.counts().into_iter();
         counts
@@ -183,9 +183,9 @@ impl ClusterView<'_> {
         let all = (1..=self.topology.data_groups).map(GroupId);
         for group in all {
             let next = match self.topology.groups.get(&group) {
-                None => self.first(),
-                Some(now) if !now.formed => self.other_founder(now),
-                Some(now) => self.mend(group, now),
+                None => self.initial_placement(),
+                Some(current) if !current.formed => self.replace_founder(current),
+                Some(current) => self.repair(group, current),
             };
             if let Some(next) = next {
                 return Some(Action::Place(group, next));
@@ -194,10 +194,10 @@ impl ClusterView<'_> {
         self.spread()
     }
 
-    fn first(&self) -> Option<Placement> {
+    fn initial_placement(&self) -> Option<Placement> {
         let mut replicas = Vec::new();
         for _ in 0..self.replicas.max(1) {
-            replicas.extend(self.spare(&replicas, None));
+            replicas.extend(self.best_candidate(&replicas, None));
         }
         let founded = |node: &NodeId| {
             let placements = self.topology.groups.values();
@@ -211,38 +211,37 @@ impl ClusterView<'_> {
         })
     }
 
-    /// Another founder for one that leaves and cannot be reached. Its group was
-    /// never used, and leaving is final, so that it cannot begin it any more.
-    fn other_founder(&self, now: &Placement) -> Option<Placement> {
-        let leaves = self.state(now.founder) == Some(NodeState::Leaving);
-        (leaves && !self.linked.contains(&now.founder)).then(|| self.first())?
+    /// Replaces a founder that is leaving and unreachable. This is safe because the group was never used, and a leaving
+    /// node cannot return to initialize it.
+    fn replace_founder(&self, current: &Placement) -> Option<Placement> {
+        let leaves = self.state(current.founder) == Some(NodeState::Leaving);
+        (leaves && !self.linked.contains(&current.founder)).then(|| self.initial_placement())?
     }
 
-    /// Whether the last change of the placement has arrived in the group.
-    fn settled(&self, group: GroupId, now: &Placement) -> bool {
+    /// Whether the group's members match its placement.
+    fn settled(&self, group: GroupId, current: &Placement) -> bool {
         self.groups.get(&group).is_some_and(|view| {
-            let inside: BTreeSet<_> = view.voters.union(&view.learners).collect();
-            let named: BTreeSet<_> = now.replicas.iter().collect();
-            view.leader.is_some() && !view.changing && inside == named
+            let in_group: BTreeSet<_> = view.voters.union(&view.learners).collect();
+            let named: BTreeSet<_> = current.replicas.iter().collect();
+            view.leader.is_some() && !view.changing && in_group == named
         })
     }
 
-    fn mend(&self, group: GroupId, now: &Placement) -> Option<Placement> {
+    fn repair(&self, group: GroupId, current: &Placement) -> Option<Placement> {
         let view = self.groups.get(&group).filter(|v| v.leader.is_some())?;
-        let settled = self.settled(group, now);
-        let inside = |n: &NodeId| view.voters.contains(n) || view.learners.contains(n);
+        let settled = self.settled(group, current);
+        let in_group = |n: &NodeId| view.voters.contains(n) || view.learners.contains(n);
         let leaves = |n: &NodeId| matches!(self.state(*n), Some(NodeState::Leaving) | None);
         let lost = |n: &NodeId| self.gone.contains(n) && !self.linked.contains(n);
-        // One that is not in the group yet can be exchanged although the change
-        // that brings it is under way: it has nothing to lose.
-        let bad = now
+        // A replica that has not joined the group has no data to lose, so it can be replaced during a pending change.
+        let bad = current
             .replicas
             .iter()
-            .filter(|n| settled || !inside(n))
+            .filter(|n| settled || !in_group(n))
             .find(|n| leaves(n) || lost(n));
         if let Some(bad) = bad {
-            let mut replicas = now.replicas.clone();
-            match self.spare(&now.replicas, Some(*bad)) {
+            let mut replicas = current.replicas.clone();
+            match self.best_candidate(&current.replicas, Some(*bad)) {
                 Some(other) => {
                     for node in &mut replicas {
                         if node == bad {
@@ -250,43 +249,46 @@ impl ClusterView<'_> {
                         }
                     }
                 }
-                // Fewer replicas only for one that leaves for good, and only when
-                // one that has everything stays.
+                // The group shrinks only for a member that leaves permanently, and only if an up-to-date replica
+                // remains.
                 None if leaves(bad) => replicas.retain(|n| n != bad),
                 None => return None,
             }
-            let keeps = |n: &NodeId| {
-                inside(n)
+            let is_up_to_date = |n: &NodeId| {
+                in_group(n)
                     && self.linked.contains(n)
-                    && (view.leader == Some(*n) || view.caught_up(*n, CLOSE))
+                    && (view.leader == Some(*n) || view.caught_up(*n, MAX_LAG))
             };
-            if !replicas.iter().any(keeps) {
-                // The only full copy goes last: first there is one more.
-                let room = settled && now.replicas.len() < self.replicas.max(2);
-                replicas = now.replicas.clone();
-                replicas.push(self.spare(&now.replicas, Some(*bad)).filter(|_| room)?);
-                if !replicas.iter().any(keeps) {
+            if !replicas.iter().any(is_up_to_date) {
+                // This is the only up-to-date replica, so add another before removing it.
+                let can_grow = settled && current.replicas.len() < self.replicas.max(2);
+                replicas = current.replicas.clone();
+                replicas.push(
+                    self.best_candidate(&current.replicas, Some(*bad))
+                        .filter(|_| can_grow)?,
+                );
+                if !replicas.iter().any(is_up_to_date) {
                     return None;
                 }
             }
             return Some(Placement {
                 replicas,
-                ..now.clone()
+                ..current.clone()
             });
         }
-        if settled && now.replicas.len() < self.replicas {
-            let mut replicas = now.replicas.clone();
-            replicas.push(self.spare(&now.replicas, None)?);
+        if settled && current.replicas.len() < self.replicas {
+            let mut replicas = current.replicas.clone();
+            replicas.push(self.best_candidate(&current.replicas, None)?);
             return Some(Placement {
                 replicas,
-                ..now.clone()
+                ..current.clone()
             });
         }
         None
     }
 
-    /// Moves one replica when all groups are settled: to where fewer of its group share a zone or a machine, or else,
-    /// if no more do then, to a member that has at least two less.
+    /// Moves one replica, once all groups are settled. The move must spread its group over more zones or machines, or
+    /// else keep the spread and go to a member with at least two fewer replicas.
     fn spread(&self) -> Option<Action> {
         let groups = &self.topology.groups;
         if !groups.iter().all(|(g, p)| p.formed && self.settled(*g, p)) {
@@ -296,20 +298,26 @@ impl ClusterView<'_> {
         let mut counts = self.counts();
         counts.retain(|node, _| self.eligible(*node) && is_located(node));
         let mut moves = Vec::new();
-        for (group, now) in groups {
-            if !now.replicas.iter().all(is_located) {
+        for (group, current) in groups {
+            if !current.replicas.iter().all(is_located) {
                 continue;
             }
             let leader = self.groups.get(group).and_then(|view| view.leader);
-            for (from, has) in counts.iter().filter(|(n, _)| now.replicas.contains(n)) {
-                let staying = || now.replicas.iter().filter(|n| *n != from);
+            for (from, from_count) in counts.iter().filter(|(n, _)| current.replicas.contains(n)) {
+                let staying = || current.replicas.iter().filter(|n| *n != from);
                 let before = crowding(self.locations, *from, staying());
-                for (to, gets) in counts.iter().filter(|(n, _)| !now.replicas.contains(n)) {
+                for (to, to_count) in counts.iter().filter(|(n, _)| !current.replicas.contains(n)) {
                     let after = crowding(self.locations, *to, staying());
-                    if after < before || (after == before && *has >= gets + 2) {
-                        // Rather a follower's copy than the leader's.
+                    if after < before || (after == before && *from_count >= to_count + 2) {
+                        // Prefer moving a follower's replica to moving the leader's.
                         let leads = leader == Some(*from);
-                        let rank = (after == before, after, *gets, Reverse(*has), leads);
+                        let rank = (
+                            after == before,
+                            after,
+                            *to_count,
+                            Reverse(*from_count),
+                            leads,
+                        );
                         moves.push((rank, *group, *from, *to));
                     }
                 }
@@ -340,21 +348,22 @@ impl ClusterView<'_> {
             let Some(view) = self.groups.get(group) else {
                 continue;
             };
-            if self.resting.contains(group) || !self.settled(*group, placement) {
+            if self.recently_moved.contains(group) || !self.settled(*group, placement) {
                 continue;
             }
             // A leader that drains or is unstable hands over by itself.
-            let Some((from, has)) = view.leader.and_then(|n| Some((n, *leads.get(&n)?))) else {
+            let Some((from, from_count)) = view.leader.and_then(|n| Some((n, *leads.get(&n)?)))
+            else {
                 continue;
             };
             let to = view
                 .voters
                 .iter()
-                .filter(|n| **n != from && view.caught_up(**n, CLOSE))
+                .filter(|n| **n != from && view.caught_up(**n, MAX_LAG))
                 .filter_map(|n| Some((*leads.get(n)?, *n)))
                 .min();
             if let Some((count, to)) = to
-                && has >= count + 2
+                && from_count >= count + 2
             {
                 let group = *group;
                 return Some(Action::Lead { group, from, to });

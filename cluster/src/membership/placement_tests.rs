@@ -1,4 +1,4 @@
-//! What the planner decides, case by case and over random histories.
+//! Tests of the placement planner, with examples and random histories.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +18,7 @@ struct World {
     gone: BTreeSet<NodeId>,
     locations: Locations,
     unfit: BTreeSet<NodeId>,
-    resting: BTreeSet<GroupId>,
+    recently_moved: BTreeSet<GroupId>,
     complete: bool,
 }
 
@@ -36,7 +36,7 @@ impl World {
             gone: BTreeSet::new(),
             locations: Locations::new(),
             unfit: BTreeSet::new(),
-            resting: BTreeSet::new(),
+            recently_moved: BTreeSet::new(),
             complete: true,
         };
         for n in 1..=nodes {
@@ -59,8 +59,8 @@ impl World {
         self.locations.insert(id, Location::default());
     }
     /// Gives the nodes their zones and machines, in order.
-    fn locate(&mut self, places: &[(u8, u8)]) {
-        for (n, (zone, machine)) in (1..).zip(places) {
+    fn locate(&mut self, locations: &[(u8, u8)]) {
+        for (n, (zone, machine)) in (1..).zip(locations) {
             let location = Location {
                 zone: Some(format!("z{zone}")),
                 machine: Some(format!("z{zone}-m{machine}")),
@@ -72,8 +72,8 @@ impl World {
     fn spread(&self) -> (usize, usize) {
         let fewest = |part: fn(&Location) -> &Option<String>| {
             let of_group = |placement: &Placement| {
-                let places = placement.replicas.iter().map(|n| part(&self.locations[n]));
-                places.collect::<BTreeSet<_>>().len()
+                let locations = placement.replicas.iter().map(|n| part(&self.locations[n]));
+                locations.collect::<BTreeSet<_>>().len()
             };
             self.topology.groups.values().map(of_group).min().unwrap()
         };
@@ -82,7 +82,7 @@ impl World {
     fn state(&mut self, n: u64, state: NodeState) {
         self.topology.nodes.get_mut(&NodeId(n)).unwrap().state = state;
     }
-    fn die(&mut self, n: u64) {
+    fn kill(&mut self, n: u64) {
         self.linked.remove(&NodeId(n));
         self.gone.insert(NodeId(n));
     }
@@ -95,12 +95,12 @@ impl World {
             gone: &self.gone,
             unfit: &self.unfit,
             locations: &self.locations,
-            resting: &self.resting,
+            recently_moved: &self.recently_moved,
             replicas: 3,
             complete: self.complete,
         })
     }
-    /// The groups do what the placement says, as far as their members live.
+    /// Lets each group converge on its placement, as far as its members are up.
     fn follow(&mut self) {
         for (group, placement) in &mut self.topology.groups {
             if !placement.formed {
@@ -170,7 +170,7 @@ impl World {
             }
         }
     }
-    /// What may never be planned.
+    /// Asserts the safety rules of a placement change.
     fn check(&self, group: GroupId, before: Option<Placement>, after: &Placement) {
         assert!(!after.replicas.is_empty() && after.replicas.len() <= 3);
         let Some(before) = before else { return };
@@ -190,7 +190,7 @@ impl World {
             let full = |n: &NodeId| self.linked.contains(n) && view.matched.contains_key(n);
             assert!(
                 after.replicas.iter().any(full),
-                "the last full replica went"
+                "the last up-to-date replica was removed"
             );
         }
         for new in after
@@ -212,7 +212,7 @@ impl World {
             let action = actions.into_iter().next().unwrap();
             self.act(action);
         }
-        panic!("it never comes to rest: {:?}", self.plan());
+        panic!("the planner does not converge: {:?}", self.plan());
     }
     fn counts(&self) -> Vec<usize> {
         let nodes = self.topology.nodes.values();
@@ -246,7 +246,7 @@ fn groups_are_placed_when_the_cluster_is_complete() {
 }
 
 #[test]
-fn a_cluster_of_one_grows_and_is_evened_out() {
+fn replicas_are_rebalanced_as_the_cluster_grows() {
     let mut world = World::new(1, 4);
     world.settle();
     assert_eq!(world.counts(), [4]);
@@ -265,7 +265,7 @@ fn a_cluster_of_one_grows_and_is_evened_out() {
 }
 
 #[test]
-fn zones_count_more_than_numbers_and_a_lost_one_gets_its_replicas_back() {
+fn zone_spread_beats_balance_and_is_restored_after_an_outage() {
     let mut world = World::new(5, 4);
     world.locate(&[(1, 1), (1, 2), (2, 1), (2, 2), (3, 1)]);
     world.settle();
@@ -273,7 +273,7 @@ fn zones_count_more_than_numbers_and_a_lost_one_gets_its_replicas_back() {
         (world.spread(), world.counts()),
         ((3, 3), vec![2, 2, 2, 2, 4])
     );
-    world.die(5);
+    world.kill(5);
     world.settle();
     assert_eq!((world.spread(), world.counts()), ((2, 3), vec![3, 3, 3, 3]));
     world.gone.clear();
@@ -284,7 +284,7 @@ fn zones_count_more_than_numbers_and_a_lost_one_gets_its_replicas_back() {
         ((3, 3), vec![2, 2, 2, 2, 4])
     );
 
-    // A new leader that has not heard from the fullest member does not take it for a crowded one, or an empty one.
+    // A new leader may lack a member's location. It must not move replicas to or from that member.
     for silent in [5, 1] {
         let known = world.locations.remove(&NodeId(silent)).unwrap();
         assert_eq!(world.plan(), []);
@@ -298,25 +298,25 @@ fn lost_contact_alone_changes_nothing() {
     world.settle();
     world.linked.remove(&NodeId(2));
     world.follow();
-    let places = world
+    let locations = world
         .plan()
         .into_iter()
         .filter(|a| !matches!(a, Action::Lead { .. }));
-    assert_eq!(places.count(), 0);
+    assert_eq!(locations.count(), 0);
 }
 
 #[test]
-fn one_that_is_gone_for_long_is_replaced_where_another_can() {
+fn a_dead_node_is_replaced_once_a_spare_exists() {
     let mut world = World::new(3, 4);
     world.settle();
-    world.die(3);
+    world.kill(3);
     let before = world.topology.groups.clone();
     world.settle();
-    assert_eq!(world.topology.groups, before, "nobody to take over");
+    assert_eq!(world.topology.groups, before, "no node can take over");
     world.join(4);
     world.settle();
     assert_eq!(world.counts(), [4, 4, 4]);
-    // It comes back and is used again, evenly.
+    // The node returns, and gets an equal share of the replicas.
     world.gone.clear();
     world.linked.insert(NodeId(3));
     world.settle();
@@ -328,14 +328,14 @@ fn a_group_without_a_leader_is_left_alone() {
     let mut world = World::new(4, 1);
     world.settle();
     let held = world.topology.groups[&GroupId(1)].replicas.clone();
-    world.die(held[0].0);
-    world.die(held[1].0);
+    world.kill(held[0].0);
+    world.kill(held[1].0);
     world.groups.clear();
     assert!(world.plan().is_empty());
 }
 
 #[test]
-fn whoever_leaves_loses_everything_and_is_removed_last() {
+fn a_leaving_member_is_removed_after_its_replicas_and_vote() {
     let mut world = World::new(4, 4);
     world.settle();
     world.state(1, NodeState::Leaving);
@@ -355,7 +355,7 @@ fn whoever_leaves_loses_everything_and_is_removed_last() {
 }
 
 #[test]
-fn a_draining_node_gets_nothing_new() {
+fn a_draining_node_gets_no_new_replicas() {
     let mut world = World::new(3, 3);
     world.state(3, NodeState::Draining);
     world.settle();
@@ -369,7 +369,7 @@ fn a_draining_node_gets_nothing_new() {
 }
 
 #[test]
-fn leaders_rest_after_a_move() {
+fn leader_balancing_skips_unfit_nodes_and_recently_moved_groups() {
     let mut world = World::new(3, 4);
     world.settle();
     for view in world.groups.values_mut() {
@@ -383,10 +383,10 @@ fn leaders_rest_after_a_move() {
     world.unfit = [NodeId(2), NodeId(3)].into();
     assert!(world.plan().is_empty());
     world.unfit.clear();
-    world.resting.insert(group);
+    world.recently_moved.insert(group);
     let next = world.plan();
     assert!(matches!(next[..], [Action::Lead { group: other, .. }] if other != group));
-    world.resting = world.groups.keys().copied().collect();
+    world.recently_moved = world.groups.keys().copied().collect();
     assert!(world.plan().is_empty());
 }
 
@@ -414,21 +414,21 @@ fn events() -> impl Strategy<Value = Event> {
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
-    /// Wherever the replicas were before the members had locations.
+    /// The result must not depend on where the replicas were before the members had locations.
     #[test]
-    fn groups_end_in_as_many_zones_and_machines_as_there_are(
-        places in prop::collection::vec((0u8..4, 0u8..2), 3..9),
+    fn replicas_spread_over_all_available_zones_and_machines(
+        locations in prop::collection::vec((0u8..4, 0u8..2), 3..9),
     ) {
-        let mut world = World::new(places.len() as u64, 4);
+        let mut world = World::new(locations.len() as u64, 4);
         world.settle();
-        world.locate(&places);
+        world.locate(&locations);
         world.settle();
-        let zones: BTreeSet<_> = places.iter().map(|(zone, _)| zone).collect();
-        let machines: BTreeSet<_> = places.iter().collect();
+        let zones: BTreeSet<_> = locations.iter().map(|(zone, _)| zone).collect();
+        let machines: BTreeSet<_> = locations.iter().collect();
         prop_assert_eq!(world.spread(), (zones.len().min(3), machines.len().min(3)));
     }
 
-    /// `World::act` checks every decision; here the world just turns.
+    /// `World::act` checks every decision, so this test only generates events.
     #[test]
     fn no_history_leads_to_a_dangerous_plan(events in prop::collection::vec(events(), 1..60)) {
         let mut world = World::new(3, 4);
@@ -438,7 +438,7 @@ proptest! {
             match event {
                 Event::Join if next < 8 => { world.join(next); next += 1; }
                 Event::Join => {}
-                Event::Die(n) if present(&world, n) && world.linked.len() > 1 => world.die(n),
+                Event::Die(n) if present(&world, n) && world.linked.len() > 1 => world.kill(n),
                 Event::Return(n) if present(&world, n) => {
                     world.linked.insert(NodeId(n));
                     world.gone.remove(&NodeId(n));
@@ -456,13 +456,13 @@ proptest! {
                 _ => {}
             }
         }
-        // Everybody back: it comes to rest, and whoever leaves is gone.
+        // Once all nodes are back, the planner converges and the leaving members are removed.
         let all: Vec<_> = world.topology.nodes.keys().copied().collect();
         world.linked.extend(all);
         world.gone.clear();
         world.settle();
         let any = |state| world.topology.nodes.values().any(|m| m.state == state);
-        // Only draining nodes left: nobody takes anything new, and whoever has it stays.
+        // If no active node remains, no replica can move, so leaving members stay.
         prop_assert!(any(NodeState::Active) || any(NodeState::Draining));
         if any(NodeState::Active) {
             prop_assert!(!any(NodeState::Leaving));

@@ -14,17 +14,17 @@ use orama_proto::NodeId;
 use super::locations::{Locations, crowding};
 use orama_raft::GroupView;
 
-/// A learner may vote, and a voter take over, when it is at most this many entries behind.
-pub(super) const CLOSE: u64 = 100;
+/// The maximum lag, in entries, at which a learner may be promoted or a voter may become the leader.
+pub(super) const MAX_LAG: u64 = 100;
 
 /// The state of a group as its leader sees it, and the members that it should have.
 #[derive(Debug)]
-pub(super) struct Wanted<'a> {
+pub(super) struct MembershipPlanner<'a> {
     pub(super) me: NodeId,
     pub(super) view: &'a GroupView,
     /// Nodes that may vote.
     pub(super) want: &'a BTreeSet<NodeId>,
-    /// Nodes that have a copy: all of `want`, and perhaps more, which never vote.
+    /// The nodes that should have a replica: all of `want`, and possibly permanent learners.
     pub(super) hold: &'a BTreeSet<NodeId>,
     /// Nodes that can be reached now, this one included.
     pub(super) linked: &'a BTreeSet<NodeId>,
@@ -61,7 +61,7 @@ impl Step {
 }
 
 /// The largest odd number up to `n`, and 1 for 0.
-pub(super) fn odd(n: usize) -> usize {
+pub(super) fn round_down_to_odd(n: usize) -> usize {
     if n.is_multiple_of(2) {
         n.saturating_sub(1).max(1)
     } else {
@@ -69,20 +69,19 @@ pub(super) fn odd(n: usize) -> usize {
     }
 }
 
-/// Whether those of `nodes` that can be reached can decide alone.
+/// Whether the reachable `nodes` form a quorum.
 pub(super) fn has_quorum(nodes: &BTreeSet<NodeId>, linked: &BTreeSet<NodeId>) -> bool {
     nodes.intersection(linked).count() * 2 > nodes.len()
 }
 
-impl Wanted<'_> {
-    /// The next step; `None` when all is as it should be, or nothing can be done now.
+impl MembershipPlanner<'_> {
+    /// The next step. `None` if the group has converged, or if no step is possible now.
     pub(super) fn step(&self) -> Option<Step> {
         let view = self.view;
         if view.leader != Some(self.me) || view.changing || view.stopped {
             return None;
         }
-        // Without a majority nothing would be committed, and a change that is
-        // begun and cannot end blocks the next one.
+        // Without a quorum the change could not commit, and an unfinished change blocks the next.
         if !has_quorum(&view.voters, self.linked) {
             return None;
         }
@@ -100,7 +99,7 @@ impl Wanted<'_> {
             return Some(Step::RemoveLearner(*node));
         }
         if !self.active.contains(&self.me) {
-            return self.heir(&view.voters, true).map(Step::HandOver);
+            return self.successor(&view.voters, true).map(Step::HandOver);
         }
         None
     }
@@ -112,11 +111,11 @@ impl Wanted<'_> {
     fn ready(&self, node: NodeId) -> bool {
         self.view.learners.contains(&node)
             && self.linked.contains(&node)
-            && self.view.caught_up(node, CLOSE)
+            && self.view.caught_up(node, MAX_LAG)
     }
 
-    /// The voters that could take over from this node at once.
-    fn heir(&self, among: &BTreeSet<NodeId>, active_only: bool) -> Option<NodeId> {
+    /// The best voter that could take over the leadership at once.
+    fn successor(&self, among: &BTreeSet<NodeId>, active_only: bool) -> Option<NodeId> {
         among
             .iter()
             .copied()
@@ -124,7 +123,7 @@ impl Wanted<'_> {
                 *n != self.me
                     && self.view.voters.contains(n)
                     && self.linked.contains(n)
-                    && self.view.caught_up(*n, CLOSE)
+                    && self.view.caught_up(*n, MAX_LAG)
             })
             .filter(|n| !active_only || self.active.contains(n))
             .min_by_key(|n| (!self.active.contains(n), *n))
@@ -139,15 +138,15 @@ impl Wanted<'_> {
             return None;
         }
         if !new.contains(&self.me)
-            && let Some(heir) = self.heir(&new, false)
+            && let Some(successor) = self.successor(&new, false)
         {
-            return Some(Step::HandOver(heir));
+            return Some(Step::HandOver(successor));
         }
         Some(Step::SetVoters(new))
     }
 
-    /// The voters with one of them exchanged for a learner, if fewer of them share a zone or a machine then. That can
-    /// wait until all voters are there.
+    /// Swaps one voter for a learner if that spreads the voters over more zones or machines. This is not urgent, so it
+    /// waits until all voters are reachable.
     fn spread_voters(&self) -> Option<BTreeSet<NodeId>> {
         let voters = &self.view.voters;
         let is_known = |n: &NodeId| self.linked.contains(n) && self.locations.contains_key(n);
@@ -172,7 +171,7 @@ impl Wanted<'_> {
     /// missing voter.
     fn voters(&self) -> Option<BTreeSet<NodeId>> {
         let voters = &self.view.voters;
-        let (mut able, mut coming) = (Vec::new(), 0);
+        let (mut candidates, mut catching_up) = (Vec::new(), 0);
         for node in self.want {
             let gone = self.gone.contains(node);
             let class = match (voters.contains(node), self.ready(*node)) {
@@ -180,11 +179,11 @@ impl Wanted<'_> {
                 (_, true) => 1,
                 (true, _) => 2,
                 (false, false) => {
-                    coming += usize::from(!gone);
+                    catching_up += usize::from(!gone);
                     continue;
                 }
             };
-            able.push((
+            candidates.push((
                 class,
                 *node != self.me,
                 !self.linked.contains(node),
@@ -192,13 +191,19 @@ impl Wanted<'_> {
                 *node,
             ));
         }
-        let most = self.voters_max.max(1);
-        let size = odd(able.len().min(most));
-        let later = odd((able.len() + coming).min(most));
-        if able.is_empty() || (later > size && size < voters.len()) {
+        let max = self.voters_max.max(1);
+        let size = round_down_to_odd(candidates.len().min(max));
+        let later = round_down_to_odd((candidates.len() + catching_up).min(max));
+        if candidates.is_empty() || (later > size && size < voters.len()) {
             return None;
         }
-        able.sort_unstable();
-        Some(able.into_iter().take(size).map(|entry| entry.4).collect())
+        candidates.sort_unstable();
+        Some(
+            candidates
+                .into_iter()
+                .take(size)
+                .map(|entry| entry.4)
+                .collect(),
+        )
     }
 }

@@ -1,4 +1,4 @@
-//! Steps towards the wanted members, one by one and at random.
+//! Tests of a group's membership steps, with examples and random states.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,7 @@ use orama_proto::topology::Location;
 use proptest::prelude::*;
 
 use super::locations::Locations;
-use super::quorum::{Step, Wanted, has_quorum, odd};
+use super::quorum::{MembershipPlanner, Step, has_quorum, round_down_to_odd};
 use orama_raft::GroupView;
 
 fn set(nodes: &[u64]) -> BTreeSet<NodeId> {
@@ -76,7 +76,7 @@ impl Case {
         self
     }
     fn step(&self) -> Option<Step> {
-        Wanted {
+        MembershipPlanner {
             me: NodeId(1),
             view: &self.view,
             want: &self.want,
@@ -96,7 +96,7 @@ fn voters(nodes: &[u64]) -> Option<Step> {
 }
 
 #[test]
-fn no_zone_keeps_a_majority_of_the_voters_where_a_learner_can_help() {
+fn a_learner_replaces_a_voter_to_improve_zone_spread() {
     let case = |zones| Case::new(&[1, 2, 3], &[4], &[1, 2, 3, 4]).zones(zones);
     assert_eq!(case("aabc").step(), Some(Step::SetVoters(set(&[1, 3, 4]))));
     for stays in [
@@ -112,7 +112,7 @@ fn no_zone_keeps_a_majority_of_the_voters_where_a_learner_can_help() {
 }
 
 #[test]
-fn a_cluster_grows_to_odd_numbers() {
+fn the_voter_count_stays_odd_as_the_cluster_grows() {
     assert_eq!(Case::new(&[1], &[], &[1]).step(), None);
     let two = Case::new(&[1], &[], &[1, 2]).step();
     assert_eq!(two, Some(Step::AddLearner(NodeId(2))));
@@ -136,9 +136,9 @@ fn a_cluster_grows_to_odd_numbers() {
 }
 
 #[test]
-fn a_voter_is_replaced_only_by_one_that_is_there() {
+fn a_voter_is_replaced_only_by_a_reachable_caught_up_learner() {
     let gone = Case::new(&[1, 2, 3], &[], &[1, 2, 3]).dead(3);
-    assert_eq!(gone.step(), None, "nobody else");
+    assert_eq!(gone.step(), None, "no replacement exists");
     let spare = || Case::new(&[1, 2, 3], &[4], &[1, 2, 3, 4]);
     assert_eq!(spare().dead(3).step(), voters(&[1, 2, 4]));
     assert_eq!(spare().cut(3).step(), None, "not gone long enough");
@@ -147,7 +147,7 @@ fn a_voter_is_replaced_only_by_one_that_is_there() {
 }
 
 #[test]
-fn one_that_was_removed_stays_until_its_successor_votes() {
+fn a_removed_voter_stays_until_its_successor_votes() {
     let next = |learners: &[u64]| Case::new(&[1, 2, 3], learners, &[1, 2, 4]).cut(3);
     assert_eq!(next(&[]).step(), Some(Step::AddLearner(NodeId(4))));
     assert_eq!(next(&[4]).behind(4).step(), None);
@@ -158,21 +158,21 @@ fn one_that_was_removed_stays_until_its_successor_votes() {
 }
 
 #[test]
-fn whoever_leaves_is_demoted_first_and_a_leader_hands_over() {
+fn a_leaving_voter_is_demoted_and_a_leaving_leader_hands_over() {
     let mut five = Case::new(&[1, 2, 3, 4, 5], &[], &[1, 2, 3, 4]);
     five.hold = set(&[1, 2, 3, 4, 5]);
     assert_eq!(five.step(), voters(&[1, 2, 3]));
     let leader = Case::new(&[1, 2, 3], &[], &[2, 3]);
     assert_eq!(leader.step(), Some(Step::HandOver(NodeId(2))));
     let last = Case::new(&[1], &[2], &[2]);
-    assert_eq!(last.step(), voters(&[2]), "nobody to hand over to");
+    assert_eq!(last.step(), voters(&[2]), "no other voter can take over");
     let draining = Case::new(&[1, 2, 3], &[], &[1, 2, 3]).drained(1);
     assert_eq!(draining.step(), Some(Step::HandOver(NodeId(2))));
     assert_eq!(draining.drained(2).behind(3).step(), None);
 }
 
 #[test]
-fn without_a_majority_nothing_is_begun() {
+fn no_change_starts_without_a_quorum() {
     let cut = Case::new(&[1, 2, 3], &[4], &[1, 2, 3, 4, 5]);
     assert_eq!(cut.dead(2).dead(3).step(), None);
     let mut busy = Case::new(&[1], &[2, 3], &[1, 2, 3]);
@@ -184,8 +184,8 @@ fn without_a_majority_nothing_is_begun() {
 }
 
 #[test]
-fn odd_numbers() {
-    let odds: Vec<_> = (0..7).map(odd).collect();
+fn counts_round_down_to_an_odd_number() {
+    let odds: Vec<_> = (0..7).map(round_down_to_odd).collect();
     assert_eq!(odds, [1, 1, 1, 3, 3, 5, 5]);
 }
 
@@ -214,7 +214,7 @@ proptest! {
         let view = GroupView {
             leader: Some(me), last: 1000, voters, learners, matched, ..GroupView::default()
         };
-        let wanted = Wanted {
+        let wanted = MembershipPlanner {
             me, view: &view, want: &want, hold: &hold, linked: &linked, gone: &gone,
             active: &active, locations: &Locations::new(), voters_max: 5,
         };
@@ -231,11 +231,11 @@ proptest! {
                 prop_assert!(!new.is_empty() && new.len() <= 5 && new.len() % 2 == 1);
                 prop_assert!(new.is_subset(&want));
                 prop_assert!(has_quorum(&new, &linked) && has_quorum(&view.voters, &linked));
-                // Who is new has caught up, so something up to date decides on.
+                // Every new voter is reachable and has caught up.
                 for node in new.difference(&view.voters) {
                     prop_assert!(linked.contains(node) && !slow.contains(node));
                 }
-                // A voter in contact goes only for good or for an even number.
+                // A reachable voter is removed only if it is leaving, or to make the number of voters odd.
                 let lost: Vec<_> = view.voters.difference(&new)
                     .filter(|n| want.contains(n) && !gone.contains(n)).collect();
                 prop_assert!(lost.is_empty() || view.voters.len() > new.len(), "{lost:?}");

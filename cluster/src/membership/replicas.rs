@@ -10,16 +10,16 @@ use orama_proto::{GroupId, NodeId};
 
 use super::core::Core;
 use super::locations::Locations;
-use super::quorum::{Step, Wanted};
+use super::quorum::{MembershipPlanner, Step};
 use super::{controller, network_health, status};
 use crate::meta::ProposeError;
 use orama_raft::{Begin, Group, GroupView, OpenFault};
 
-/// How often the copies are checked when no change is announced.
+/// How often the replicas are checked when no change is announced.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Pause before a failed step is tried again.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
-/// How long it may take to confirm the topology before a copy is begun or deleted.
+/// How long it may take to confirm the topology before a replica is founded or deleted.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long handing over a group's leadership may take.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -29,10 +29,10 @@ pub(super) async fn run(core: Arc<Core>) {
     let mut changes = core.meta.changes();
     loop {
         let topology = core.meta.topology();
-        start_copies(&core, &topology).await;
+        start_replicas(&core, &topology).await;
         announce_founded(&core).await;
-        let mut done = follow(&core).await;
-        done |= drop_copies(&core).await;
+        let mut done = reconcile_members(&core).await;
+        done |= drop_replicas(&core).await;
         count_leaderless(&core);
         if done {
             tokio::time::sleep(RETRY_DELAY).await;
@@ -45,7 +45,7 @@ pub(super) async fn run(core: Arc<Core>) {
     }
 }
 
-fn named(topology: &Topology, node: NodeId) -> impl Iterator<Item = (GroupId, &Placement)> {
+fn placed_on(topology: &Topology, node: NodeId) -> impl Iterator<Item = (GroupId, &Placement)> {
     let groups = topology.groups.iter();
     groups
         .filter(move |(_, p)| p.replicas.contains(&node))
@@ -57,9 +57,9 @@ fn stored(core: &Core, group: GroupId) -> bool {
     !core.groups.is_pristine(group).unwrap_or(false)
 }
 
-/// Starts the copies that belong here, and those that are still here although they do not: such a
-/// copy may have to vote until its group has removed it.
-pub(super) async fn start_copies(core: &Core, topology: &Topology) {
+/// Starts the replicas that are placed here, and any others that are still stored here. Such a leftover replica may
+/// have to vote until its group removes it.
+pub(super) async fn start_replicas(core: &Core, topology: &Topology) {
     let groups = (1..=topology.data_groups).map(GroupId);
     let missing = groups.filter(|g| core.groups.get(*g).is_none());
     let starts = missing.filter_map(|group| {
@@ -70,7 +70,7 @@ pub(super) async fn start_copies(core: &Core, topology: &Topology) {
     });
     let starts = starts.map(|(group, found)| async move {
         let result = if found && !stored(core, group) {
-            begin(core, group).await
+            found_group(core, group).await
         } else {
             core.data.start(group, Begin::Wait).await.map(drop)
         };
@@ -81,10 +81,9 @@ pub(super) async fn start_copies(core: &Core, topology: &Topology) {
     futures::future::join_all(starts).await;
 }
 
-/// Begins a group's log: only when the topology, confirmed, still says that
-/// nobody did. Otherwise a node that comes back with an old topology could begin
-/// it a second time.
-async fn begin(core: &Core, group: GroupId) -> Result<(), OpenFault> {
+/// Initializes a group's log, but only if the confirmed topology says that the group is not formed. Otherwise a node
+/// with a stale topology could initialize it a second time.
+async fn found_group(core: &Core, group: GroupId) -> Result<(), OpenFault> {
     if core.mesh.is_some() {
         let deadline = Instant::now() + CONFIRM_TIMEOUT;
         if core.meta.confirm(deadline).await.is_err() {
@@ -99,17 +98,17 @@ async fn begin(core: &Core, group: GroupId) -> Result<(), OpenFault> {
     core.data.start(group, Begin::Found).await.map(drop)
 }
 
-/// Tells the cluster that groups this node founds exist.
+/// Marks the groups that this node has founded as formed.
 async fn announce_founded(core: &Core) {
-    // Each change raises the epoch; a few tries are enough for all of them.
+    // A concurrent change raises the epoch and causes a conflict. A few attempts are enough.
     for _ in 0..3 {
         let topology = core.meta.topology();
-        let founded = named(&topology, core.node).filter(|(group, p)| {
+        let founded = placed_on(&topology, core.node).filter(|(group, p)| {
             !p.formed && p.founder == core.node && core.groups.get(*group).is_some()
         });
         let mut conflict = false;
         let mut epoch = topology.epoch;
-        // One after the other in the log, all under way at once: the epochs follow from each other.
+        // The proposals are pipelined and reach the log in order, so their epochs are consecutive.
         let proposals = founded.map(|(group, placement)| {
             let formed = Placement {
                 formed: true,
@@ -140,17 +139,17 @@ async fn announce_founded(core: &Core) {
 }
 
 /// Brings the members of the groups this node leads in line with their placement.
-async fn follow(core: &Core) -> bool {
+async fn reconcile_members(core: &Core) -> bool {
     let topology = core.meta.topology();
     let linked = core.linked(&topology);
-    let gone = core.gone(&topology, None);
+    let gone = core.replaceable(&topology, None);
     let active = network_health::may_lead(core, &topology);
     let steps = topology.groups.iter().filter(|(_, p)| p.formed);
     let steps = steps.filter_map(|(id, placement)| {
         let group = core.groups.get(*id)?;
         let view = group.view();
         let want: BTreeSet<NodeId> = placement.replicas.iter().copied().collect();
-        let wanted = Wanted {
+        let wanted = MembershipPlanner {
             me: core.node,
             view: &view,
             want: &want,
@@ -163,34 +162,33 @@ async fn follow(core: &Core) -> bool {
             voters_max: want.len(),
         };
         let step = wanted.step()?;
-        let stays = stays(&view, &step, &linked);
-        // Else what only the others have would be gone with them. It is on its way.
-        let safe = stays.is_none_or(|stays| core.live.can_rely_on(*id, &stays));
+        let remaining = remaining(&view, &step, &linked);
+        // Wait until the remaining replicas have the live state, or removing a replica could lose it.
+        let safe = remaining.is_none_or(|remaining| core.live.can_rely_on(*id, &remaining));
         safe.then_some((*id, group, step))
     });
     let steps: Vec<_> = steps.collect();
-    let taken = steps
+    let results = steps
         .iter()
-        .map(|(id, group, step)| controller::take(core, *id, group, step.clone()));
-    let taken = futures::future::join_all(taken).await;
-    taken.into_iter().any(|done| done)
+        .map(|(id, group, step)| controller::take_step(core, *id, group, step.clone()));
+    let results = futures::future::join_all(results).await;
+    results.into_iter().any(|done| done)
 }
 
-/// The nodes that keep a copy after a step that removes one, as far as they can be reached; `None`
-/// for other steps.
-fn stays(view: &GroupView, step: &Step, linked: &BTreeSet<NodeId>) -> Option<Vec<NodeId>> {
-    let stays: BTreeSet<NodeId> = match step {
+/// The reachable voters that remain after a step that removes a member. `None` for other steps.
+fn remaining(view: &GroupView, step: &Step, linked: &BTreeSet<NodeId>) -> Option<Vec<NodeId>> {
+    let remaining: BTreeSet<NodeId> = match step {
         Step::SetVoters(voters) if !voters.is_superset(&view.voters) => voters.clone(),
         Step::RemoveLearner(_) => view.voters.clone(),
         _ => return None,
     };
-    Some(stays.intersection(linked).copied().collect())
+    Some(remaining.intersection(linked).copied().collect())
 }
 
-/// Deletes copies that neither the topology nor their group counts on.
-async fn drop_copies(core: &Core) -> bool {
+/// Deletes replicas that neither the topology nor their group needs.
+async fn drop_replicas(core: &Core) -> bool {
     let topology = core.meta.topology();
-    let idle = |t: &Topology, g: GroupId| {
+    let is_placed_elsewhere = |t: &Topology, g: GroupId| {
         let placement = t.groups.get(&g);
         placement.is_some_and(|p| p.formed && !p.replicas.contains(&core.node))
     };
@@ -198,7 +196,7 @@ async fn drop_copies(core: &Core) -> bool {
         .groups
         .keys()
         .copied()
-        .filter(|g| idle(&topology, *g) && core.groups.get(*g).is_some())
+        .filter(|g| is_placed_elsewhere(&topology, *g) && core.groups.get(*g).is_some())
         .collect();
     if candidates.is_empty()
         || core.mesh.is_none()
@@ -210,9 +208,9 @@ async fn drop_copies(core: &Core) -> bool {
     {
         return false;
     }
-    // What the others say: this copy may be behind and not know that it was let go.
+    // Query the leaders, because this replica may lag and not know of its removal.
     let views = status::leaders(core, Duration::from_secs(1)).await;
-    // Asking took its time: the copy may have been wanted here again since.
+    // The group may have been placed here again during that query.
     let confirmed = core.meta.confirm(Instant::now() + CONFIRM_TIMEOUT).await;
     if confirmed.is_err() {
         return false;
@@ -220,10 +218,10 @@ async fn drop_copies(core: &Core) -> bool {
     let topology = core.meta.topology();
     let mut done = false;
     for group in candidates {
-        let out = views.get(&group).is_some_and(|v| {
+        let is_removed = views.get(&group).is_some_and(|v| {
             !v.changing && !v.voters.contains(&core.node) && !v.learners.contains(&core.node)
         });
-        if !out || !idle(&topology, group) {
+        if !is_removed || !is_placed_elsewhere(&topology, group) {
             continue;
         }
         match core.data.remove(group).await {
@@ -239,9 +237,9 @@ async fn drop_copies(core: &Core) -> bool {
 
 fn count_leaderless(core: &Core) {
     let topology = core.meta.topology();
-    let copies = named(&topology, core.node).filter_map(|(group, _)| core.groups.get(group));
-    let copies = copies.chain([core.meta_group.clone()]);
-    let count = copies.filter(|g| !g.has_leader()).count();
+    let replicas = placed_on(&topology, core.node).filter_map(|(group, _)| core.groups.get(group));
+    let replicas = replicas.chain([core.meta_group.clone()]);
+    let count = replicas.filter(|g| !g.has_leader()).count();
     core.metrics
         .leaderless
         .set(i64::try_from(count).unwrap_or(i64::MAX));

@@ -1,4 +1,4 @@
-//! Looks for members at the addresses that the settings name.
+//! Searches for members at the configured seed addresses.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,30 +15,30 @@ use orama_mesh::{FOREIGN, ITSELF, Mesh, Peer};
 /// How long connecting to one address may take.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Addresses that are tried at the same time.
-const AT_ONCE: usize = 8;
+const CONNECT_CONCURRENCY: usize = 8;
 /// The first and the longest pause between two rounds.
 const ROUND_DELAY: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(10));
 
 /// Result of the last attempt to reach the seed addresses.
 #[derive(Debug, Default, Clone)]
-pub(super) struct Seen {
-    /// The nodes that answered.
+pub(super) struct SearchResult {
+    /// The nodes that responded.
     pub(super) peers: Vec<Peer>,
     /// Failures by address, as texts for the operator.
     pub(super) failures: Vec<String>,
-    /// How many seeds were not resolved or did not turn out to be this node.
-    elsewhere: usize,
-    /// The clusters of all nodes that ever answered, with their names. Links between clusters are closed
-    /// at once, so that the next attempt may find nobody.
+    /// How many seeds failed to resolve or were not identified as this node.
+    other_seeds: usize,
+    /// The name and cluster of every node that has ever responded. They are kept because links between clusters are
+    /// closed at once, so the next round may find no peer.
     clusters: BTreeMap<NodeId, (String, ClusterId)>,
-    /// An address where a link was closed for that reason before the node had a name.
+    /// An address whose link was closed for belonging to another cluster, before the node's name was known.
     foreign: Option<String>,
 }
 
 /// Handle of the search for seeds. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct SeedSearch {
-    seen: Arc<Mutex<Seen>>,
+    seen: Arc<Mutex<SearchResult>>,
     rounds: watch::Receiver<u64>,
     pub(super) seeds: usize,
 }
@@ -51,7 +51,7 @@ impl SeedSearch {
         idle: watch::Receiver<bool>,
         stop: watch::Receiver<bool>,
     ) -> Self {
-        let seen = Arc::<Mutex<Seen>>::default();
+        let seen = Arc::<Mutex<SearchResult>>::default();
         let (announce, rounds) = watch::channel(0);
         let count = seeds.len();
         let state = Arc::clone(&seen);
@@ -70,24 +70,23 @@ impl SeedSearch {
     }
 
     /// Result of the last attempt to reach the seed addresses.
-    pub(super) fn seen(&self) -> Seen {
+    pub(super) fn seen(&self) -> SearchResult {
         self.seen.lock().clone()
     }
 
     /// Waits until every seed was tried once, or for this long.
     pub(super) async fn first_round(&mut self, within: Duration) {
         let round = self.rounds.wait_for(|n| *n > 0);
-        // Whether it came to it is seen in what was found.
+        // After a timeout, the caller simply sees no results.
         let _ = tokio::time::timeout(within, round).await;
     }
 
-    /// Whether every seed was tried and led to this very node.
+    /// Whether every seed was tried and turned out to be this node.
     pub(super) fn only_itself(&self) -> bool {
-        *self.rounds.borrow() > 0 && self.seen.lock().elsewhere == 0
+        *self.rounds.borrow() > 0 && self.seen.lock().other_seeds == 0
     }
 
-    /// Another cluster that answers at the seed addresses, if no member of this node's own cluster
-    /// does.
+    /// Another cluster that responds at the seed addresses, if no member of this node's own cluster does.
     pub(super) fn foreign(&self, own: ClusterId) -> Option<(String, String)> {
         let seen = self.seen.lock();
         if seen.clusters.values().any(|(_, cluster)| *cluster == own) {
@@ -104,7 +103,7 @@ async fn search(
     mesh: Mesh,
     seeds: Vec<Seed>,
     mut idle: watch::Receiver<bool>,
-    state: Arc<Mutex<Seen>>,
+    state: Arc<Mutex<SearchResult>>,
     announce: watch::Sender<u64>,
 ) {
     let (mut pause, longest) = ROUND_DELAY;
@@ -118,7 +117,7 @@ async fn search(
         }
         let found = !seen.peers.is_empty();
         for peer in &seen.peers {
-            // Until it is known who is a member: whoever was found stays linked.
+            // The members are not known yet, so stay linked to every node found.
             mesh.keep(peer.id, &peer.addresses);
         }
         seen.clusters = std::mem::take(&mut state.lock().clusters);
@@ -136,14 +135,14 @@ async fn search(
     }
 }
 
-async fn round(mesh: &Mesh, seeds: &[Seed]) -> Seen {
-    let mut seen = Seen::default();
+async fn round(mesh: &Mesh, seeds: &[Seed]) -> SearchResult {
+    let mut seen = SearchResult::default();
     let mut addresses = Vec::new();
     for seed in seeds {
         match seed.resolve().await {
             Ok(found) => addresses.extend(found),
             Err(why) => {
-                seen.elsewhere += 1;
+                seen.other_seeds += 1;
                 seen.failures.push(why);
             }
         }
@@ -154,7 +153,7 @@ async fn round(mesh: &Mesh, seeds: &[Seed]) -> Seen {
         let found = mesh.find(address, Instant::now() + CONNECT_TIMEOUT).await;
         (address, found)
     }));
-    let mut tries = tries.buffer_unordered(AT_ONCE);
+    let mut tries = tries.buffer_unordered(CONNECT_CONCURRENCY);
     while let Some((address, found)) = tries.next().await {
         match found {
             Ok(mut peer) => {
@@ -163,11 +162,11 @@ async fn round(mesh: &Mesh, seeds: &[Seed]) -> Seen {
                 if !peer.addresses.contains(&address) {
                     peer.addresses.push(address);
                 }
-                seen.elsewhere += 1;
+                seen.other_seeds += 1;
                 seen.peers.push(peer);
             }
             Err(why) => {
-                seen.elsewhere += usize::from(why != ITSELF);
+                seen.other_seeds += usize::from(why != ITSELF);
                 if why == FOREIGN {
                     seen.foreign = Some(address.to_string());
                 }

@@ -1,4 +1,4 @@
-//! Seeds, the addresses at which members are looked for: parsing the setting and resolving names.
+//! Parses and resolves seeds, the addresses at which a node looks for members.
 
 use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
@@ -6,10 +6,10 @@ use std::str::FromStr;
 use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
 
-/// How many addresses of one seed are used; further ones are ignored.
+/// The maximum number of addresses used per seed.
 const ADDRESSES_MAX: usize = 64;
 
-/// Where a member is looked for.
+/// An address at which to look for members.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Seed {
     /// `/ip4/…/tcp/…`, `/ip6/…/tcp/…` or `/dns4/…/tcp/…`.
@@ -35,9 +35,8 @@ enum Target {
     Name(String, u16, Option<bool>),
 }
 
-/// Reads `/ip4|ip6|dns|dns4|dns6/HOST/tcp/PORT`. A `/p2p/…` behind it is
-/// ignored: who is there is proven by admission, and a member may have come
-/// back on a new disk under another key.
+/// Parses `/ip4|ip6|dns|dns4|dns6/HOST/tcp/PORT`. A trailing `/p2p/…` is ignored, because admission authenticates the
+/// peer, and a member with a new disk has a new key.
 fn target(text: &str) -> Result<Target, String> {
     let wrong = |why: &str| format!("{text:?} is not a valid member address: {why}");
     let address = Multiaddr::from_str(text).map_err(|e| wrong(&e.to_string()))?;
@@ -90,7 +89,7 @@ impl FromStr for Seed {
 }
 
 impl Seed {
-    /// Resolves the seed to its present addresses.
+    /// Resolves the seed to its current addresses.
     pub(super) async fn resolve(&self) -> Result<Vec<SocketAddr>, String> {
         let (name, port, family) = match self {
             Self::Dns { name, port } => (name.clone(), *port, None),
@@ -119,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_seed_may_look_like() {
+    fn valid_seeds_parse_and_errors_quote_invalid_seeds() {
         let dns = |name: &str, port| Seed::Dns {
             name: name.into(),
             port,
@@ -158,7 +157,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn addresses_are_looked_up_at_each_try() {
+    async fn seeds_resolve_to_socket_addresses() {
         let seed: Seed = "/ip4/127.0.0.1/tcp/7".parse().unwrap();
         assert_eq!(
             seed.resolve().await.unwrap(),

@@ -10,20 +10,20 @@ use parking_lot::Mutex;
 
 use super::bootstrap::Fresh;
 use super::core::Core;
-use super::wire::{self, Known, MemberStatus, Phase, Request, Response};
+use super::wire::{self, MemberStatus, NodeAddresses, Phase, Request, Response};
 use super::{join, network_health, status, workers};
 use orama_mesh::{BoxFuture, Declined, Handler, Incoming, Mesh};
 use orama_sql::disk::free_bytes;
 
-/// How long the leader may take to confirm that a caller is no member.
+/// How long the leader may take to confirm that a caller is not a member.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How far this node has come.
+/// The startup state of this node.
 pub(super) enum State {
     Starting,
     Fresh(Fresh),
     Joining,
-    /// It looks for a cluster, and helps to form none.
+    /// The node looks for a cluster, and takes no part in a bootstrap.
     OnlyJoins,
     /// Weak: the mesh holds the server, and the core holds the mesh.
     Member(Weak<Core>),
@@ -34,7 +34,7 @@ pub(super) struct MembershipServer {
     node: NodeId,
     mesh: Mesh,
     state: Mutex<State>,
-    /// Linked nodes that only join. They do not count where new nodes form a cluster.
+    /// Linked nodes that only join. A bootstrap does not count them.
     only_join: Mutex<BTreeSet<NodeId>>,
 }
 
@@ -52,17 +52,17 @@ impl MembershipServer {
         *self.state.lock() = state;
     }
 
-    /// Answers as a starting node from now on, and releases the core.
+    /// Releases the core, and responds as a starting node from now on.
     pub(super) fn close(&self) {
         self.set(State::Starting);
     }
 
-    /// Notes the linked nodes that only join.
+    /// Records the linked nodes that only join.
     pub(super) fn set_only_join(&self, nodes: BTreeSet<NodeId>) {
         *self.only_join.lock() = nodes;
     }
 
-    /// Whether this node may back `candidate`; see [`Fresh::agree`].
+    /// Whether this node may support `candidate`; see [`Fresh::agree`].
     pub(super) fn agree(&self, candidate: NodeId, expect: u32) -> Result<(), String> {
         let peers = self.mesh.peers();
         if let Some(member) = peers.iter().find(|p| p.cluster.is_some()) {
@@ -77,12 +77,12 @@ impl MembershipServer {
         }
     }
 
-    fn linked(&self) -> Vec<Known> {
+    fn linked(&self) -> Vec<NodeAddresses> {
         let peers = self.mesh.peers();
         peers
             .into_iter()
             .take(limits::MEMBERS_MAX)
-            .map(|peer| Known {
+            .map(|peer| NodeAddresses {
                 node: peer.id,
                 addresses: peer.addresses,
             })
@@ -109,24 +109,24 @@ impl MembershipServer {
         }
     }
 
-    async fn answer(&self, from: NodeId, request: Request) -> Result<Response, String> {
+    async fn handle(&self, from: NodeId, request: Request) -> Result<Response, String> {
         let core = self.core();
         match (request, core) {
             (Request::Probe { known }, core) => Ok(self.probe(from, known, core).await),
             (Request::Agree { expect }, _) => Ok(match self.agree(from, expect) {
                 Ok(()) => Response::Done,
-                Err(why) => Response::Later(why),
+                Err(why) => Response::RetryLater(why),
             }),
             (Request::Stopping, core) => {
                 self.mesh.expect_disconnect(from);
                 if let Some(core) = core {
-                    workers::forget_at_once(&core, from);
+                    workers::remove_stopping(&core, from);
                 }
                 Ok(Response::Done)
             }
             (_, None) => Err("this node is not a member of a cluster yet".into()),
             (Request::Join { member, pristine }, Some(core)) => {
-                // The caller may go; what was begun for it is finished.
+                // The admission has its own task, so that it finishes even if the caller disconnects.
                 let work = async move { join::admit(&core, from, member, pristine).await };
                 tokio::spawn(work).await.map_err(|e| e.to_string())
             }
@@ -147,10 +147,10 @@ impl MembershipServer {
                 now: Timestamp::now(),
             }),
             (Request::Started(start), Some(core)) => {
-                let noted = move || core.starts.note(from, start, &core.meta.topology());
+                let noted = move || core.starts.record(from, start, &core.meta.topology());
                 match tokio::task::spawn_blocking(noted).await {
                     Ok(true) => Ok(Response::Done),
-                    Ok(false) => Ok(Response::Refused(
+                    Ok(false) => Ok(Response::Rejected(
                         "a later start of this node is already known".into(),
                     )),
                     Err(e) => Err(e.to_string()),
@@ -164,33 +164,38 @@ impl MembershipServer {
                     Some(may_leave) => may_leave().await,
                     None => Ok(()),
                 };
-                Ok(may_leave.map_or_else(Response::Later, |()| Response::Done))
+                Ok(may_leave.map_or_else(Response::RetryLater, |()| Response::Done))
             }
             (Request::Lead { group, to }, Some(core)) => {
                 match super::replicas::hand_over(&core, group, to).await {
                     Ok(()) => Ok(Response::Done),
-                    Err(why) => Ok(Response::Later(why)),
+                    Err(why) => Ok(Response::RetryLater(why)),
                 }
             }
         }
     }
 
-    async fn probe(&self, from: NodeId, known: Vec<Known>, core: Option<Arc<Core>>) -> Response {
+    async fn probe(
+        &self,
+        from: NodeId,
+        known: Vec<NodeAddresses>,
+        core: Option<Arc<Core>>,
+    ) -> Response {
         let phase = self.phase();
         let Some(core) = core else {
             return Response::Probe {
                 phase,
                 status: MemberStatus::Unknown,
-                // New nodes may share one seed only: through it they find each other.
+                // Fresh nodes that share only one seed find each other through this list.
                 known: self.linked(),
             };
         };
-        core.learn(known);
+        core.learn_addresses(known);
         if core.groups.lost_acknowledged(from) {
             return Response::Probe {
                 phase,
-                status: MemberStatus::WentBack,
-                known: core.known(),
+                status: MemberStatus::StaleDataDir,
+                known: core.known_addresses(),
             };
         }
         let knows = || core.meta.topology().knows(from);
@@ -198,17 +203,17 @@ impl MembershipServer {
             MemberStatus::Member
         } else {
             let deadline = Instant::now() + CONFIRM_TIMEOUT;
-            // It may have been let in a moment ago.
+            // The caller may have been admitted a moment ago.
             match core.meta.confirm(deadline).await {
                 _ if knows() => MemberStatus::Member,
-                Ok(()) if core.is_complete() => MemberStatus::Stranger,
+                Ok(()) if core.is_complete() => MemberStatus::NotMember,
                 _ => MemberStatus::Unknown,
             }
         };
         Response::Probe {
             phase,
             status,
-            known: core.known(),
+            known: core.known_addresses(),
         }
     }
 }
@@ -221,11 +226,11 @@ impl Handler for MembershipHandler {
         let server = Arc::clone(&self.0);
         Box::pin(async move {
             let request: Request = wire::decode(&incoming.body).map_err(Declined)?;
-            let answer = server
-                .answer(incoming.from, request)
+            let response = server
+                .handle(incoming.from, request)
                 .await
                 .map_err(Declined)?;
-            wire::encode(&answer).map_err(Declined)
+            wire::encode(&response).map_err(Declined)
         })
     }
 }

@@ -7,18 +7,18 @@ use orama_proto::command::MetaCommand;
 use orama_proto::topology::Placement;
 
 use super::core::Core;
-use super::start::{Opened, draw, opened, storage};
+use super::start::{StartingNode, draw, open_error, storage};
 use super::{Cluster, ClusterError, replicas};
 use orama_raft::Begin;
 
 /// Runs the metadata and every data group here.
-pub(super) async fn start(opened: Opened) -> Result<Cluster, ClusterError> {
+pub(super) async fn start(opened: StartingNode) -> Result<Cluster, ClusterError> {
     let groups = opened.groups.clone();
     let core = match opened.run_meta(Begin::Found).await {
         Ok(core) => core,
         Err(error) => return Err(error),
     };
-    let result = settle_alone(&core).await;
+    let result = initialize(&core).await;
     if let Err(error) = result {
         core.stop_tasks().await;
         groups.shutdown().await;
@@ -29,12 +29,12 @@ pub(super) async fn start(opened: Opened) -> Result<Cluster, ClusterError> {
     core.metrics.voters.set(1);
     core.spawn(replicas::run(Arc::clone(&core)));
     core.spawn(core.live.clone().run());
-    Ok(Cluster::over(core, None))
+    Ok(Cluster::new(core, None))
 }
 
-/// Creates the cluster, the member and the data groups of a single node. Whatever is missing is
-/// begun at once, so that all of it shares the log's commits.
-async fn settle_alone(core: &Core) -> Result<(), ClusterError> {
+/// Creates the cluster, the member and the data groups of a single node. All missing parts are proposed together, so
+/// that they share the log's commits.
+async fn initialize(core: &Core) -> Result<(), ClusterError> {
     let topology = core.meta.topology();
     let voters = core.meta_group.view().voters;
     let others = topology.nodes.keys().any(|n| *n != core.node);
@@ -51,7 +51,7 @@ async fn settle_alone(core: &Core) -> Result<(), ClusterError> {
     let ids: Vec<GroupId> = (1..=count).map(GroupId).collect();
     let starts = ids.iter().map(|g| core.data.start(*g, Begin::Found));
     for started in futures::future::join_all(starts).await {
-        started.map_err(opened)?;
+        started.map_err(open_error)?;
     }
     let mut commands = Vec::new();
     let mut epoch = topology.epoch;
@@ -90,7 +90,7 @@ async fn settle_alone(core: &Core) -> Result<(), ClusterError> {
             epoch += 1;
         }
     }
-    // They reach the log in this order, and each counts on the one before it.
+    // The commands reach the log in this order, and each depends on the previous command.
     let proposals = commands.into_iter().map(|command| core.propose(command));
     for done in futures::future::join_all(proposals).await {
         done.map_err(storage)?;

@@ -33,6 +33,7 @@ impl Cluster {
     }
 
     /// Waits until [`Self::is_stale`].
+    // RENAME turns_stale wait_until_stale
     pub async fn turns_stale(&self) {
         while !self.is_stale() {
             match self.stale_at() {

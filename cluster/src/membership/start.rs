@@ -1,5 +1,5 @@
 //! Starts a node on its data directory: checks the settings, opens mesh and log, and runs the
-//! metadata group. [`super::single_node`] and [`super::networked`] go on from there.
+//! metadata group. [`super::single_node`] and [`super::networked`] continue from there.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ pub(super) fn storage(what: impl ToString) -> ClusterError {
     ClusterError::Storage(what.to_string())
 }
 
-pub(super) fn opened(fault: OpenFault) -> ClusterError {
+pub(super) fn open_error(fault: OpenFault) -> ClusterError {
     match fault {
         OpenFault::NotReady(after) => ClusterError::NotReady(after),
         OpenFault::Storage(StorageFault::Foreign { group, .. }) if group == GroupId::META => {
@@ -50,8 +50,8 @@ fn check(options: &ClusterOptions) -> Result<(), ClusterError> {
     Ok(())
 }
 
-/// What is open before the metadata group runs.
-pub(super) struct Opened {
+/// The parts of a node that are opened before the metadata group starts.
+pub(super) struct StartingNode {
     node: NodeId,
     options: ClusterOptions,
     pub(super) groups: Groups,
@@ -62,7 +62,7 @@ pub(super) struct Opened {
     starts: Starts,
 }
 
-impl Opened {
+impl StartingNode {
     pub(super) fn is_worker(&self) -> bool {
         self.options.worker
     }
@@ -80,8 +80,8 @@ impl Opened {
             .groups
             .start(GroupId::META, shared, &group_options, begin)
             .await
-            .map_err(opened)?;
-        let meta = MetaStore::over(group.clone(), machine);
+            .map_err(open_error)?;
+        let meta = MetaStore::new(group.clone(), machine);
         let mut options = DataOptions::new(self.databases.clone(), group_options);
         options.history = self.options.database_history;
         options.drop_every = options.drop_every.min(self.options.erasure_deadline / 8);
@@ -124,7 +124,7 @@ impl Opened {
 }
 
 /// The node's directories and its identity.
-pub(super) struct Home {
+pub(super) struct NodeFiles {
     pub(super) dir: PathBuf,
     pub(super) paths: Paths,
     pub(super) node: NodeId,
@@ -138,7 +138,7 @@ pub(super) async fn start(
     options: ClusterOptions,
     registry: &prometheus::Registry,
 ) -> Result<Cluster, ClusterError> {
-    let home = Home {
+    let home = NodeFiles {
         dir: dir.path().to_owned(),
         paths: dir.groups(),
         node: dir.node_id(),
@@ -147,22 +147,22 @@ pub(super) async fn start(
     start_in(home, options, registry).await
 }
 
-/// The same without a data directory's lock and key file.
+/// Like [`start`], but without a data directory's lock and key file.
 pub(super) async fn start_in(
-    home: Home,
+    home: NodeFiles,
     options: ClusterOptions,
     registry: &prometheus::Registry,
 ) -> Result<Cluster, ClusterError> {
-    let Home {
+    let NodeFiles {
         dir,
         paths,
         node,
         key,
     } = home;
     check(&options)?;
-    let metered = |e: prometheus::Error| ClusterError::Mesh(MeshError::Metrics(e));
-    let metrics = Metrics::register(registry).map_err(metered)?;
-    let consensus = orama_raft::Metrics::register(registry).map_err(metered)?;
+    let metrics_error = |e: prometheus::Error| ClusterError::Mesh(MeshError::Metrics(e));
+    let metrics = Metrics::register(registry).map_err(metrics_error)?;
+    let consensus = orama_raft::Metrics::register(registry).map_err(metrics_error)?;
     let mesh = match (&options.links, key) {
         (None, _) => None,
         (Some(_), None) => return Err(ClusterError::Settings("the node has no key".into())),
@@ -198,7 +198,7 @@ pub(super) async fn start_in(
         true => Starts::uncounted(&dir, node),
         false => Starts::count(&dir, node),
     });
-    let opened = Opened {
+    let opened = StartingNode {
         starts: starts.await.map_err(storage)?,
         node,
         groups: groups.clone(),
@@ -213,9 +213,9 @@ pub(super) async fn start_in(
         _ => single_node::start(opened).await,
     };
     let started = started.and_then(|cluster| {
-        backup_age::register(&cluster.core, registry).map_err(metered)?;
+        backup_age::register(&cluster.core, registry).map_err(metrics_error)?;
         let core = &cluster.core;
-        core.erasure.register(registry).map_err(metered)?;
+        core.erasure.register(registry).map_err(metrics_error)?;
         core.spawn(erasure::run(Arc::clone(core), data_dir));
         Ok(cluster)
     });

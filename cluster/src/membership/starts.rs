@@ -1,8 +1,8 @@
 //! Tracks each member's latest start, to detect a data directory that was restored from an older copy.
 //!
 //! A node counts its starts in its data directory, tags each with a random mark, and announces it. The other nodes
-//! store what they hear. A restored node, or a second node started from a copy, repeats a known start number with a
-//! different mark. This needs no leader state and still works after all nodes have restarted.
+//! store these announcements. A restored node, or a second node started from a copy, repeats a known start number with
+//! a different mark. This needs no leader state and still works after all nodes have restarted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -27,7 +27,7 @@ const NAME: &str = "starts";
 /// One start of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Start {
-    /// The first one has the number 1.
+    /// Starts are numbered from 1.
     number: u64,
     /// A random number, which no other start has.
     mark: u64,
@@ -48,15 +48,15 @@ impl Start {
 pub(super) struct Starts {
     dir: PathBuf,
     node: NodeId,
-    /// `None` when it could not be written down: then others are told nothing that would not be true
-    /// after the next start.
+    /// `None` if this start could not be stored. It is then not announced, because the next start would repeat its
+    /// number.
     own: Option<Start>,
     others: Mutex<BTreeMap<NodeId, Start>>,
-    /// Nodes that came back from an older copy, and have not gone yet.
-    refused: Mutex<BTreeSet<NodeId>>,
-    vouched_for: AtomicBool,
-    /// When it was first asked whether they vouch: what the node reads from its disk before may take long.
-    awaited: OnceLock<Instant>,
+    /// Nodes that are running on an older copy of their data directory.
+    stale: Mutex<BTreeSet<NodeId>>,
+    confirmed: AtomicBool,
+    /// When the wait for confirmation began. It excludes opening the storage, which may take long.
+    waiting_since: OnceLock<Instant>,
 }
 
 impl Starts {
@@ -67,61 +67,61 @@ impl Starts {
         if let Err(error) = &counted {
             tracing::warn!(file = %dir.join(NAME).display(), %error, "cannot record this start, so a restored older copy of the data directory cannot be detected");
         }
-        Self::of(dir, node, counted.ok())
+        Self::new(dir, node, counted.ok())
     }
 
     /// For a worker, which never comes back to a data directory.
     pub(super) fn uncounted(dir: &Path, node: NodeId) -> Self {
-        Self::of(dir, node, None)
+        Self::new(dir, node, None)
     }
 
-    fn of(dir: &Path, node: NodeId, counted: Option<(Start, BTreeMap<NodeId, Start>)>) -> Self {
+    fn new(dir: &Path, node: NodeId, counted: Option<(Start, BTreeMap<NodeId, Start>)>) -> Self {
         let (own, others) = counted.unzip();
         Self {
             dir: dir.to_owned(),
             node,
             own,
             others: Mutex::new(others.unwrap_or_default()),
-            refused: Mutex::default(),
-            vouched_for: AtomicBool::new(false),
-            awaited: OnceLock::new(),
+            stale: Mutex::default(),
+            confirmed: AtomicBool::new(false),
+            waiting_since: OnceLock::new(),
         }
     }
 
-    /// What the others are told.
+    /// The start that this node announces.
     pub(super) fn own(&self) -> Option<Start> {
         self.own
     }
 
-    /// All members that can be reached say that they know of no later start of this node.
-    pub(super) fn vouched(&self) {
-        self.vouched_for.store(true, Ordering::Relaxed);
+    /// Records that no reachable member knows of a later start of this node.
+    pub(super) fn mark_confirmed(&self) {
+        self.confirmed.store(true, Ordering::Relaxed);
     }
 
-    /// Whether they said so, or did not for so long.
-    pub(super) fn is_vouched_for(&self, within: Duration) -> bool {
+    /// Whether this start is confirmed, or the wait for that has timed out.
+    pub(super) fn is_confirmed(&self, within: Duration) -> bool {
         self.own.is_none()
-            || self.vouched_for.load(Ordering::Relaxed)
-            || self.awaited.get_or_init(Instant::now).elapsed() >= within
+            || self.confirmed.load(Ordering::Relaxed)
+            || self.waiting_since.get_or_init(Instant::now).elapsed() >= within
     }
 
-    /// Whether a node runs on an older copy. It counts for nothing until it has gone.
-    pub(super) fn is_refused(&self, node: NodeId) -> bool {
-        self.refused.lock().contains(&node)
+    /// Whether a node runs on an older copy. Such a node is treated as unreachable.
+    pub(super) fn is_stale(&self, node: NodeId) -> bool {
+        self.stale.lock().contains(&node)
     }
 
-    /// Notes the start of another node. Answers whether it is the latest that is known of it. Blocks.
-    pub(super) fn note(&self, node: NodeId, start: Start, topology: &Topology) -> bool {
-        let is_latest = self.note_latest(node, start, topology);
-        let mut refused = self.refused.lock();
+    /// Records another node's start. Returns whether it is that node's latest known start. Blocks.
+    pub(super) fn record(&self, node: NodeId, start: Start, topology: &Topology) -> bool {
+        let is_latest = self.record_latest(node, start, topology);
+        let mut stale = self.stale.lock();
         match is_latest {
-            true => refused.remove(&node),
-            false => refused.insert(node),
+            true => stale.remove(&node),
+            false => stale.insert(node),
         };
         is_latest
     }
 
-    fn note_latest(&self, node: NodeId, start: Start, topology: &Topology) -> bool {
+    fn record_latest(&self, node: NodeId, start: Start, topology: &Topology) -> bool {
         let mut others = self.others.lock();
         match others.get(&node) {
             Some(known) if *known == start => return true,
@@ -148,7 +148,7 @@ fn count(dir: &Path, node: NodeId) -> io::Result<(Start, BTreeMap<NodeId, Start>
             let own = known.remove(&node).ok_or_else(damaged)?;
             (known, own.number)
         }
-        // The directory is new, or of a release that did not count.
+        // The directory is new, or was written by a release that did not count starts.
         Err(e) if e.kind() == ErrorKind::NotFound => (BTreeMap::new(), 0),
         Err(e) => return Err(e),
     };
@@ -196,28 +196,28 @@ mod tests {
     const B: NodeId = NodeId(2);
 
     #[test]
-    fn a_start_from_an_older_copy_is_known_already() {
+    fn a_start_from_a_restored_directory_is_detected() {
         let (a, b) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let topology = Topology::default();
-        let told = |start: &Starts| {
-            // The other node may have been restarted since it was told last.
+        let is_accepted = |start: &Starts| {
+            // The other node restarts before each announcement.
             let other = Starts::count(b.path(), B);
-            other.note(A, start.own().unwrap(), &topology)
+            other.record(A, start.own().unwrap(), &topology)
         };
-        assert!(told(&Starts::count(a.path(), A)));
+        assert!(is_accepted(&Starts::count(a.path(), A)));
         let old = fs::read(a.path().join(NAME)).unwrap();
         let current = Starts::count(a.path(), A);
-        assert!(told(&current) && told(&current));
+        assert!(is_accepted(&current) && is_accepted(&current));
         fs::write(a.path().join(NAME), old).unwrap();
-        assert!(!told(&Starts::count(a.path(), A)));
-        assert!(told(&current));
-        // One that the others never heard of takes nothing away.
+        assert!(!is_accepted(&Starts::count(a.path(), A)));
+        assert!(is_accepted(&current));
+        // A start that was never announced does no harm.
         Starts::count(a.path(), A);
-        assert!(told(&Starts::count(a.path(), A)));
+        assert!(is_accepted(&Starts::count(a.path(), A)));
     }
 
     #[test]
-    fn a_damaged_count_is_no_new_beginning() {
+    fn a_damaged_start_counter_is_not_reset() {
         let dir = tempfile::tempdir().unwrap();
         assert!(Starts::count(dir.path(), A).own().is_some());
         let path = dir.path().join(NAME);

@@ -25,13 +25,13 @@ fn own(core: &Core) -> Vec<(GroupId, GroupView)> {
         .collect()
 }
 
-/// The same for a peer.
+/// The same views in their wire format.
 pub(super) fn own_views(core: &Core) -> Vec<(GroupId, View)> {
     let own = own(core).into_iter();
     own.map(|(group, view)| (group, view.into())).collect()
 }
 
-/// Every group as every member that answers sees it, and who did not answer.
+/// Collects each member's view of each group, and the members that did not respond.
 async fn gather(
     core: &Core,
     within: Duration,
@@ -44,18 +44,18 @@ async fn gather(
         .filter(|n| *n != core.node)
         .collect();
     let linked = core.linked(&topology);
-    let answers = others.iter().map(|node| async {
+    let responses = others.iter().map(|node| async {
         match linked.contains(node) {
-            true => core.ask(*node, &Request::Views, within).await.ok(),
+            true => core.call(*node, &Request::Views, within).await.ok(),
             false => None,
         }
     });
-    let answers = futures::future::join_all(answers).await;
+    let responses = futures::future::join_all(responses).await;
     let mut silent = BTreeSet::new();
     let own = own(core).into_iter();
     let mut views: Vec<_> = own.map(|(g, v)| (core.node, g, v)).collect();
-    for (node, answer) in others.into_iter().zip(answers) {
-        match answer {
+    for (node, response) in others.into_iter().zip(responses) {
+        match response {
             Some(Response::Views(theirs)) => {
                 views.extend(theirs.into_iter().map(|(g, v)| (node, g, v.into())));
             }
@@ -97,18 +97,18 @@ pub(super) async fn leaders(core: &Core, within: Duration) -> BTreeMap<GroupId, 
 pub(super) async fn status(core: &Core, deadline: Instant) -> ClusterStatus {
     let within = deadline.saturating_duration_since(Instant::now());
     let within = within.min(REQUEST_TIMEOUT);
-    let asked = core.meta.topology();
+    let initial_topology = core.meta.topology();
     let ((views, silent), mut healths, mut locations, mut overdue, network) = tokio::join!(
         gather(core, within),
-        health::ask(core, within),
-        locations::gather(core, &asked, within),
-        erasure::gather(core, &asked, within),
-        network_health::problems(core, &asked, within)
+        health::gather(core, within),
+        locations::gather(core, &initial_topology, within),
+        erasure::gather(core, &initial_topology, within),
+        network_health::problems(core, &initial_topology, within)
     );
     let mut best = best(views);
     let topology = core.meta.topology();
-    let linked = core.everyone_linked(&topology);
-    // Who leads says more than who was heard last.
+    let linked = core.linked_nodes(&topology);
+    // The leader's view takes priority over this node's last known leader.
     let meta = best
         .get(&GroupId::META)
         .map(|(_, v)| v.clone())
@@ -154,7 +154,7 @@ pub(super) async fn status(core: &Core, deadline: Instant) -> ClusterStatus {
         .chain((1..=topology.data_groups).map(GroupId));
     let groups = groups.map(|group| {
         let mut view = best.remove(&group).map(|(_, v)| v).unwrap_or_default();
-        // A worker follows the metadata, and nobody counts on it.
+        // Workers replicate the metadata, but nothing depends on them.
         view.learners
             .retain(|node| !topology.workers.contains_key(node));
         let ids = |nodes: &BTreeSet<NodeId>| nodes.iter().map(NodeId::to_string).collect();

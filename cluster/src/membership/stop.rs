@@ -15,7 +15,7 @@ pub(super) async fn shutdown(core: &Core, server: Option<&MembershipServer>) {
     core.stop_tasks().await;
     hand_over_all(core).await;
     core.groups.shutdown().await;
-    say_farewell(core).await;
+    announce_shutdown(core).await;
     if let Some(server) = server {
         server.close();
     }
@@ -25,20 +25,20 @@ pub(super) async fn shutdown(core: &Core, server: Option<&MembershipServer>) {
     core.was_member.store(false, Ordering::Relaxed);
 }
 
-/// Whoever does not hear it logs a broken link.
-async fn say_farewell(core: &Core) {
-    const FAREWELL_TIMEOUT: Duration = Duration::from_millis(500);
+/// Announces the shutdown. A peer that misses the announcement logs a broken link.
+async fn announce_shutdown(core: &Core) {
+    const ANNOUNCE_TIMEOUT: Duration = Duration::from_millis(500);
     let topology = core.meta.topology();
     let mut others = core.linked_with(&topology, Release::PROVEN_COPIES);
-    let linked = core.everyone_linked(&topology).into_iter();
+    let linked = core.linked_nodes(&topology).into_iter();
     others.extend(linked.filter(|node| *node != core.node && topology.workers.contains_key(node)));
-    let told = others
+    let calls = others
         .iter()
-        .map(|node| core.ask(*node, &Request::Stopping, FAREWELL_TIMEOUT));
-    futures::future::join_all(told).await;
+        .map(|node| core.call(*node, &Request::Stopping, ANNOUNCE_TIMEOUT));
+    futures::future::join_all(calls).await;
 }
 
-/// Leadership goes to voters that have caught up, so that nobody waits for an election.
+/// Transfers leaderships to voters that have caught up, so that no request waits for an election.
 pub(super) async fn hand_over_all(core: &Core) {
     const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(3);
     let topology = core.meta.topology();
@@ -51,18 +51,18 @@ pub(super) async fn hand_over_all(core: &Core) {
     let moves = ids.filter_map(|id| {
         let group = replicas::running(core, id)?;
         let view = group.view();
-        let heirs = view.voters.iter().filter(|n| {
-            **n != core.node && linked.contains(n) && view.caught_up(**n, quorum::CLOSE)
+        let successors = view.voters.iter().filter(|n| {
+            **n != core.node && linked.contains(n) && view.caught_up(**n, quorum::MAX_LAG)
         });
-        let heir = heirs.min_by_key(|n| {
+        let successor = successors.min_by_key(|n| {
             let state = topology.nodes.get(n).map(|m| m.state);
             (state != Some(NodeState::Active), !fit.contains(n), **n)
         })?;
-        let heir = *heir;
+        let successor = *successor;
         (view.leader == Some(core.node)).then_some(async move {
             let _paused = core.live.pause(id).await;
             if let Err(error) = group
-                .transfer(heir, Instant::now() + HAND_OVER_TIMEOUT)
+                .transfer(successor, Instant::now() + HAND_OVER_TIMEOUT)
                 .await
             {
                 tracing::info!(group = %id, %error, "the leadership transfer failed");

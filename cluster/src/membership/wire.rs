@@ -18,14 +18,14 @@ pub(super) const WIRE_VERSION: u8 = 1;
 
 /// The addresses of a node, as far as the sender knows them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Known {
+pub(super) struct NodeAddresses {
     pub(super) node: NodeId,
     pub(super) addresses: Vec<String>,
 }
 
-impl Known {
-    /// Whether it keeps the limits of a member's record; a larger one is ignored.
-    pub(super) fn is_sound(&self) -> bool {
+impl NodeAddresses {
+    /// Whether the addresses are within the limits of a member's record. Otherwise they are ignored.
+    pub(super) fn is_within_limits(&self) -> bool {
         self.addresses.len() <= limits::ADDRESSES_PER_MEMBER
             && self
                 .addresses
@@ -34,7 +34,7 @@ impl Known {
     }
 }
 
-/// How far a node has come since its start.
+/// The startup phase of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Phase {
     /// The node is opening its data directory.
@@ -49,52 +49,52 @@ pub(super) enum Phase {
     OnlyJoins,
 }
 
-/// Whether the caller is a member, as the answering node knows it.
+/// Whether the caller is a member, according to the responding node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum MemberStatus {
     Member,
-    /// The leader of `meta` has confirmed that the caller is no member.
-    Stranger,
-    /// The leader could not be asked.
+    /// The leader of `meta` has confirmed that the caller is not a member.
+    NotMember,
+    /// The leader could not be reached.
     Unknown,
-    /// The caller lacks what it had acknowledged: its data directory is an older copy.
-    WentBack,
+    /// The caller lacks entries that it had acknowledged, so its data directory is an older copy.
+    StaleDataDir,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Request {
-    /// Asks for the state of the node, and tells it the addresses that the caller knows.
-    Probe { known: Vec<Known> },
-    /// Asks a new node to agree that the caller begins the cluster.
+    /// Requests the node's state, and shares the addresses that the caller knows.
+    Probe { known: Vec<NodeAddresses> },
+    /// Requests a fresh node's support for the caller as the cluster's founder.
     Agree { expect: u32 },
-    /// Asks to join the cluster.
+    /// Requests to join the cluster.
     Join {
         member: Member,
         /// Whether the caller's data directory is new.
         pristine: bool,
     },
-    /// Asks for the state of the groups that run on the node.
+    /// Requests the state of the groups that run on the node.
     Views,
-    /// Asks the group's leader to hand over to another node.
+    /// Requests that the group's leader hand over to another node.
     Lead { group: GroupId, to: NodeId },
-    /// Asks a leaving node whether its data is still needed.
+    /// Checks whether a leaving node's data is still needed.
     Needed,
-    /// Asks about the node's disk and clock.
+    /// Requests the node's free disk space and time.
     Health,
-    /// Says which start of the caller this is. The answer is `Refused` when a later one is known: then its
-    /// data directory is an older copy. Since release 0.2.6, like what follows.
+    /// Announces the caller's current start. The response is `Rejected` if a later start is known, which means that the
+    /// caller's data directory is an older copy. This and the next two requests exist since release 0.2.6.
     Started(Start),
-    /// Asks for the hash of the metadata as they were after this entry.
+    /// Requests the hash of the metadata at this log index.
     MetadataHash { after: u64 },
-    /// Says that the caller stops, so that nobody takes the end of its links for a fault.
+    /// Announces the caller's shutdown, so that its closing links are not treated as a fault.
     Stopping,
-    /// Asks to be let in as a worker. Since release 0.2.8.
+    /// Requests to join as a worker. Since release 0.2.8.
     Work { worker: Member },
-    /// Asks for the node's zone and machine. Since release 0.2.9.
+    /// Requests the node's zone and machine. Since release 0.2.9.
     Location,
-    /// Asks which of the node's stores are past the erasure deadline. Since release 0.2.14.
+    /// Requests the node's stores that are past the erasure deadline. Since release 0.2.14.
     ErasureOverdue,
-    /// Asks for the node's view of its links, and its Raft timing. Since release 0.2.17.
+    /// Requests the node's view of its links, and its Raft timing. Since release 0.2.17.
     Network,
 }
 
@@ -103,28 +103,28 @@ pub(super) enum Response {
     Probe {
         phase: Phase,
         status: MemberStatus,
-        known: Vec<Known>,
+        known: Vec<NodeAddresses>,
     },
     /// The request was carried out or agreed to.
     Done,
     /// The caller was admitted. Has the addresses of the members.
     Joined {
         cluster: ClusterId,
-        members: Vec<Known>,
+        members: Vec<NodeAddresses>,
     },
-    /// The caller should ask this node, which leads.
-    Elsewhere(Known),
+    /// The caller should send its request to this leader.
+    Redirect(NodeAddresses),
     /// Not possible now, for this reason; the caller may try again.
-    Later(String),
-    /// Refused for good, for this reason.
-    Refused(String),
+    RetryLater(String),
+    /// The request is permanently rejected, for this reason.
+    Rejected(String),
     Views(Vec<(GroupId, View)>),
     Health {
-        /// Free bytes of the disk that holds the node's data, if the system says.
+        /// The free bytes on the node's data disk, if known.
         free_bytes: Option<u64>,
         now: Timestamp,
     },
-    /// `None` when the node does not remember it, or has not come so far.
+    /// `None` if the node no longer has that hash, or has not applied that entry yet.
     MetadataHash(Option<u128>),
     Location(Location),
     ErasureOverdue(Vec<String>),
@@ -196,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_view_survives_the_wire() {
+    fn a_group_view_round_trips() {
         let view = GroupView {
             leader: Some(NodeId(1)),
             term: 3,
@@ -214,7 +214,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn any_bytes_are_refused_or_decoded_without_panic(mut bytes: Vec<u8>) {
+        fn decoding_arbitrary_bytes_never_panics(mut bytes: Vec<u8>) {
             if let Some(first) = bytes.first_mut() {
                 *first = WIRE_VERSION;
             }

@@ -13,18 +13,18 @@ use orama_proto::{NodeId, Timestamp};
 
 use super::ClusterError;
 use super::core::{Core, REMOVED};
-use super::join::{self, compatible, joined, leads};
+use super::join::{self, compatible, confirm_leadership, joined_response};
 use super::wire::Response;
 use crate::meta::ProposeError;
 use crate::pubsub::REMOVED_PUBLISHER_KEPT;
 use orama_mesh::{Mesh, Peer};
 
-/// How long a worker may be out of contact before it is forgotten.
-const FORGET_AFTER: Duration = Duration::from_secs(30);
+/// How long a worker may be unreachable before it is removed.
+const REMOVE_AFTER: Duration = Duration::from_secs(30);
 /// How often a worker checks whether it was removed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Refuses to wait for members that do not know workers.
+/// Fails if a member's release does not support workers, because waiting would not help.
 ///
 /// # Errors
 /// [`ClusterError::Refused`].
@@ -39,15 +39,15 @@ pub(super) fn check_releases(peers: &[Peer]) -> Result<(), ClusterError> {
     }
 }
 
-/// Lets a worker in, if this node leads. The request may be repeated at any time.
+/// Admits a worker, if this node leads. The request is idempotent.
 pub(super) async fn admit(core: &Core, from: NodeId, worker: Member) -> Response {
-    if let Err(answer) = leads(core).await {
-        return answer;
+    if let Err(response) = confirm_leadership(core).await {
+        return response;
     }
     let topology = core.meta.topology();
-    if let Some(why) = refusal(&topology, from, &worker) {
+    if let Some(why) = rejection_reason(&topology, from, &worker) {
         tracing::warn!(node = %from, name = worker.name, why, "rejected a worker's request to join");
-        return Response::Refused(why);
+        return Response::Rejected(why);
     }
     let (name, known) = (worker.name.clone(), topology.workers.get(&from));
     let record = Member {
@@ -61,14 +61,14 @@ pub(super) async fn admit(core: &Core, from: NodeId, worker: Member) -> Response
     {
         Ok(_) => {
             tracing::info!(node = %from, name, "a worker joined");
-            joined(core)
+            joined_response(core)
         }
-        Err(ProposeError::Refused(refusal)) => Response::Refused(refusal.to_string()),
-        Err(error) => Response::Later(error.to_string()),
+        Err(ProposeError::Refused(rejection)) => Response::Rejected(rejection.to_string()),
+        Err(error) => Response::RetryLater(error.to_string()),
     }
 }
 
-fn refusal(topology: &Topology, from: NodeId, worker: &Member) -> Option<String> {
+fn rejection_reason(topology: &Topology, from: NodeId, worker: &Member) -> Option<String> {
     if worker.id != from {
         return Some("the member record does not belong to the caller".into());
     }
@@ -80,7 +80,7 @@ fn refusal(topology: &Topology, from: NodeId, worker: &Member) -> Option<String>
             oldest.name, oldest.version
         ));
     }
-    // The metadata may have what only the members' release can read.
+    // The metadata may have entries that an older release cannot read.
     if release(worker) < release(oldest) || !compatible(&worker.version, &oldest.version) {
         return Some(format!(
             "version {} is not compatible with version {} of the members",
@@ -91,7 +91,7 @@ fn refusal(topology: &Topology, from: NodeId, worker: &Member) -> Option<String>
 }
 
 /// Runs on a worker, and joins again after the leader has removed it.
-pub(super) async fn stay(core: Arc<Core>, mesh: Mesh) {
+pub(super) async fn rejoin_when_removed(core: Arc<Core>, mesh: Mesh) {
     let mut followed_at = Instant::now();
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
@@ -106,31 +106,32 @@ pub(super) async fn stay(core: Arc<Core>, mesh: Mesh) {
         let deadline = followed_at + REMOVED_PUBLISHER_KEPT / 2;
         let joined = tokio::time::timeout_at(deadline.into(), join::request(&core, &mesh, false));
         if Instant::now() >= deadline || !matches!(joined.await, Ok(Ok(_))) {
-            return core.turn_out(REMOVED);
+            return core.expel(REMOVED);
         }
     }
 }
 
-/// Forgets workers that were out of contact for too long. Answers whether there were any.
-pub(super) async fn forget_silent(core: &Core, topology: &Topology) -> bool {
-    let linked = core.everyone_linked(topology);
+/// Removes workers that have been unreachable for too long. Returns whether there were any.
+pub(super) async fn remove_unreachable(core: &Core, topology: &Topology) -> bool {
+    let linked = core.linked_nodes(topology);
     let workers = topology.workers.keys().copied();
-    let silent = workers.filter(|n| !linked.contains(n) && core.silent_for(*n) >= FORGET_AFTER);
-    let forgotten = silent.map(|node| forget(core, node));
-    let forgotten = futures::future::join_all(forgotten).await;
-    forgotten.into_iter().any(|done| done)
+    let silent =
+        workers.filter(|n| !linked.contains(n) && core.unreachable_for(*n) >= REMOVE_AFTER);
+    let removed = silent.map(|node| remove(core, node));
+    let removed = futures::future::join_all(removed).await;
+    removed.into_iter().any(|done| done)
 }
 
-/// Forgets a worker that stops, if this node leads; otherwise another one does.
-pub(super) fn forget_at_once(core: &Arc<Core>, node: NodeId) {
+/// Removes a worker that announced its shutdown. Only the leader acts on the announcement.
+pub(super) fn remove_stopping(core: &Arc<Core>, node: NodeId) {
     let leads = core.meta_group.view().leader == Some(core.node);
     if leads && core.meta.topology().workers.contains_key(&node) {
         let core = Arc::clone(core);
-        tokio::spawn(async move { forget(&core, node).await });
+        tokio::spawn(async move { remove(&core, node).await });
     }
 }
 
-async fn forget(core: &Core, node: NodeId) -> bool {
+async fn remove(core: &Core, node: NodeId) -> bool {
     match core.propose(MetaCommand::RemoveWorker { node }).await {
         Ok(_) => {
             tracing::info!(%node, "removed a worker that is gone");
@@ -159,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_worker_needs_members_that_know_it_and_at_least_their_release() {
+    fn a_worker_with_an_incompatible_release_is_rejected() {
         let members = |versions: [&str; 2]| Topology {
             nodes: (1..)
                 .zip(versions)
@@ -167,14 +168,14 @@ mod tests {
                 .collect(),
             ..Topology::default()
         };
-        let refused = |versions, worker| {
-            let refusal = refusal(&members(versions), NodeId(9), &node(9, worker));
-            refusal.is_some()
+        let rejected = |versions, worker| {
+            let rejection = rejection_reason(&members(versions), NodeId(9), &node(9, worker));
+            rejection.is_some()
         };
-        assert!(refused(["0.2.8", "0.2.7"], "0.2.8"));
-        assert!(refused(["0.2.9", "0.2.9"], "0.2.8"));
-        assert!(refused(["0.2.8", "0.2.8"], "0.4.0"));
-        assert!(!refused(["0.2.8", "0.2.9"], "0.2.8"));
-        assert!(!refused(["0.2.8", "0.2.8"], "0.2.9"));
+        assert!(rejected(["0.2.8", "0.2.7"], "0.2.8"));
+        assert!(rejected(["0.2.9", "0.2.9"], "0.2.8"));
+        assert!(rejected(["0.2.8", "0.2.8"], "0.4.0"));
+        assert!(!rejected(["0.2.8", "0.2.9"], "0.2.8"));
+        assert!(!rejected(["0.2.8", "0.2.8"], "0.2.9"));
     }
 }

@@ -1,9 +1,7 @@
-//! What each command does: from the decoded state to the changed one, together
-//! with the pairs that change in the stored one.
+//! Applies commands to the catalog, and collects the resulting changes to the stored key-value pairs.
 //!
-//! No clock, no randomness, no I/O: everything comes from the command, so every
-//! replica comes to the same state. A command checks everything before it
-//! changes anything.
+//! Applying uses no clock, randomness or I/O, so every replica reaches the same state. A command checks everything
+//! before it changes anything.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,57 +13,57 @@ use orama_proto::trigger::NewTrigger;
 use orama_proto::{FunctionName, Namespace, Timestamp};
 use serde::Serialize;
 
-use super::catalog::{Catalog, Function, Space};
+use super::catalog::{Catalog, Function, NamespaceContents};
 use super::keys::{self, NameRecord};
 use super::{pins, restore, topology, triggers};
 use orama_raft::Change;
 
-/// Function names a namespace may ever have used, deleted ones included: their
-/// counters stay, so that a version number never comes back.
+/// The maximum number of function names that a namespace may ever use. Deleted functions count, because they keep their
+/// counters so that no version number is reused.
 pub(super) const NAMES_PER_NAMESPACE: usize = 10 * limits::FUNCTIONS_PER_NAMESPACE;
 
 /// Why a command was not applied.
 #[derive(Debug)]
-pub(super) enum Stop {
-    /// A rule forbids the command. Nothing changed, and every replica answers the same.
-    Refused(MetaRefusal),
-    /// The program is at fault, and the group must stop.
+pub(super) enum ApplyError {
+    /// A rule forbids the command. Nothing changed, and every replica rejects it too.
+    Rejected(MetaRefusal),
+    /// An internal error, after which the group must stop.
     Fault(String),
 }
 
-impl From<MetaRefusal> for Stop {
-    fn from(refusal: MetaRefusal) -> Self {
-        Self::Refused(refusal)
+impl From<MetaRefusal> for ApplyError {
+    fn from(rejection: MetaRefusal) -> Self {
+        Self::Rejected(rejection)
     }
 }
 
-pub(super) type Outcome = Result<MetaResponse, Stop>;
+pub(super) type Outcome = Result<MetaResponse, ApplyError>;
 
-pub(super) fn missing(what: &str, name: impl ToString) -> Stop {
-    Stop::Refused(MetaRefusal::Missing {
+pub(super) fn missing(what: &str, name: impl ToString) -> ApplyError {
+    ApplyError::Rejected(MetaRefusal::Missing {
         what: what.into(),
         name: name.to_string(),
     })
 }
 
-pub(super) fn exists(what: &str, name: impl ToString) -> Stop {
-    Stop::Refused(MetaRefusal::Exists {
+pub(super) fn exists(what: &str, name: impl ToString) -> ApplyError {
+    ApplyError::Rejected(MetaRefusal::Exists {
         what: what.into(),
         name: name.to_string(),
     })
 }
 
-pub(super) fn limit(what: &str, count: usize, limit: usize) -> Result<(), Stop> {
+pub(super) fn check_limit(what: &str, count: usize, limit: usize) -> Result<(), ApplyError> {
     if count < limit {
         return Ok(());
     }
-    Err(Stop::Refused(MetaRefusal::LimitReached {
+    Err(ApplyError::Rejected(MetaRefusal::LimitReached {
         what: what.into(),
         limit: limit as u64,
     }))
 }
 
-/// Applies a command. Changes are appended to `changes` only when it is not refused.
+/// Applies a command. A rejected command appends nothing to `changes`.
 ///
 /// # Errors
 /// After an error the group must stop.
@@ -74,19 +72,19 @@ pub(super) fn apply(
     envelope: MetaEnvelope,
     changes: &mut Vec<Change>,
 ) -> Result<MetaResponse, String> {
-    let step = Step {
+    let applier = Applier {
         catalog,
         at: envelope.at,
         changes,
     };
-    match step.run(envelope.command) {
+    match applier.run(envelope.command) {
         Ok(reply) => Ok(reply),
-        Err(Stop::Refused(refusal)) => Ok(MetaResponse::Refused(refusal)),
-        Err(Stop::Fault(what)) => Err(what),
+        Err(ApplyError::Rejected(rejection)) => Ok(MetaResponse::Refused(rejection)),
+        Err(ApplyError::Fault(what)) => Err(what),
     }
 }
 
-pub(super) struct Step<'a> {
+pub(super) struct Applier<'a> {
     pub(super) catalog: &'a mut Catalog,
     pub(super) at: Timestamp,
     pub(super) changes: &'a mut Vec<Change>,
@@ -96,8 +94,8 @@ pub(super) fn put<T: Serialize>(
     changes: &mut Vec<Change>,
     key: Vec<u8>,
     value: &T,
-) -> Result<(), Stop> {
-    let value = Some(keys::encode(value).map_err(Stop::Fault)?);
+) -> Result<(), ApplyError> {
+    let value = Some(keys::encode(value).map_err(ApplyError::Fault)?);
     changes.push(Change { key, value });
     Ok(())
 }
@@ -106,42 +104,42 @@ pub(super) fn remove(changes: &mut Vec<Change>, key: Vec<u8>) {
     changes.push(Change { key, value: None });
 }
 
-pub(super) fn live<'a>(
-    space: &'a mut Space,
+pub(super) fn deployed_function<'a>(
+    contents: &'a mut NamespaceContents,
     name: &FunctionName,
-) -> Result<&'a mut Function, Stop> {
-    space
+) -> Result<&'a mut Function, ApplyError> {
+    contents
         .functions
         .get_mut(name)
         .filter(|f| !f.versions.is_empty())
         .ok_or_else(|| missing("function", name))
 }
 
-/// Removes the oldest versions beyond the limit, never the one that runs. Pinned versions stay, and do not count.
+/// Removes the oldest versions beyond the limit, except the running version. Pinned versions stay, and do not count.
 fn prune(function: &mut Function, pinned: &[u64], changes: &mut Vec<Change>) {
     let is_unpinned = |version: &&u64| !pinned.contains(version);
     while function.versions.keys().filter(is_unpinned).count() > limits::VERSIONS_KEPT {
         let running = function.latest_active().map(|v| v.version);
         let mut unpinned = function.versions.keys().filter(is_unpinned);
         let oldest = unpinned.find(|v| Some(**v) != running);
-        let Some(gone) = oldest.copied().and_then(|v| function.versions.remove(&v)) else {
+        let Some(removed) = oldest.copied().and_then(|v| function.versions.remove(&v)) else {
             return;
         };
-        remove_version(&gone, changes);
+        remove_version(&removed, changes);
     }
 }
 
-pub(super) fn remove_version(gone: &FunctionVersion, changes: &mut Vec<Change>) {
-    let (space, name) = (&gone.namespace, &gone.name);
-    remove(changes, keys::version(space, name, gone.version));
-    if !gone.spec.options.text().is_empty() {
-        remove(changes, keys::options(space, name, gone.version));
+pub(super) fn remove_version(removed: &FunctionVersion, changes: &mut Vec<Change>) {
+    let (namespace, name) = (&removed.namespace, &removed.name);
+    remove(changes, keys::version(namespace, name, removed.version));
+    if !removed.spec.options.text().is_empty() {
+        remove(changes, keys::options(namespace, name, removed.version));
     }
 }
 
 /// Adds a version whose number was taken from the function's counter.
 pub(super) fn add_version(
-    space: &mut Space,
+    contents: &mut NamespaceContents,
     version: FunctionVersion,
     record: NameRecord,
     changes: &mut Vec<Change>,
@@ -158,7 +156,7 @@ pub(super) fn add_version(
         let key = keys::options(namespace, name, version.version);
         put(changes, key, &options)?;
     }
-    let function = space
+    let function = contents
         .functions
         .entry(name.clone())
         .or_insert_with(|| Function {
@@ -169,13 +167,14 @@ pub(super) fn add_version(
     function
         .versions
         .insert(version.version, Arc::new(version.clone()));
-    let pinned = space.settings.keys().filter_map(pins::pinned);
-    let pinned = pinned.filter_map(|(of, number)| (of == *name).then_some(number));
+    let pinned = contents.settings.keys().filter_map(pins::pinned);
+    let pinned =
+        pinned.filter_map(|(function_name, number)| (function_name == *name).then_some(number));
     prune(function, &pinned.collect::<Vec<_>>(), changes);
     Ok(MetaResponse::Version(Box::new(version)))
 }
 
-fn taken(record: &NameRecord) -> (u64, NameRecord) {
+fn take_version_number(record: &NameRecord) -> (u64, NameRecord) {
     let next = NameRecord {
         function_id: record.function_id.clone(),
         next_version: record.next_version.saturating_add(1),
@@ -183,10 +182,13 @@ fn taken(record: &NameRecord) -> (u64, NameRecord) {
     (record.next_version, next)
 }
 
-impl Step<'_> {
-    pub(super) fn space(&mut self, namespace: &Namespace) -> Result<&mut Space, Stop> {
+impl Applier<'_> {
+    pub(super) fn namespace_mut(
+        &mut self,
+        namespace: &Namespace,
+    ) -> Result<&mut NamespaceContents, ApplyError> {
         self.catalog
-            .spaces
+            .namespaces
             .get_mut(namespace)
             .ok_or_else(|| missing("namespace", namespace))
     }
@@ -218,16 +220,16 @@ impl Step<'_> {
                 namespace,
                 data_key,
             } => {
-                if self.catalog.spaces.contains_key(&namespace) {
+                if self.catalog.namespaces.contains_key(&namespace) {
                     return Err(exists("namespace", &namespace));
                 }
-                limit(
+                check_limit(
                     "namespaces",
-                    self.catalog.spaces.len(),
+                    self.catalog.namespaces.len(),
                     limits::NAMESPACES_MAX,
                 )?;
-                let birth = self.birth();
-                self.put_space(namespace.clone(), data_key, birth)?;
+                let creation_time = self.creation_time();
+                self.put_namespace(namespace.clone(), data_key, creation_time)?;
                 self.assign_group(&namespace).map(|()| MetaResponse::Done)
             }
             MetaCommand::RewrapDataKey {
@@ -235,20 +237,20 @@ impl Step<'_> {
                 replaces,
                 data_key,
             } => {
-                let entry = Arc::clone(&self.space(&namespace)?.entry);
+                let entry = Arc::clone(&self.namespace_mut(&namespace)?.entry);
                 if entry.data_key == data_key {
                     return Ok(MetaResponse::Unchanged);
                 }
                 if entry.data_key != replaces {
                     return Err(conflict("data key"));
                 }
-                self.put_space(namespace, data_key, entry.created_at)
+                self.put_namespace(namespace, data_key, entry.created_at)
             }
-            MetaCommand::DeleteNamespace { namespace } => self.delete_space(&namespace),
+            MetaCommand::DeleteNamespace { namespace } => self.delete_namespace(&namespace),
             MetaCommand::CreateApiKey { key } => self.create_key(key),
             MetaCommand::RevokeApiKey { namespace, key_id } => {
-                let space = self.space(&namespace)?;
-                let key = space.keys.remove(&key_id);
+                let contents = self.namespace_mut(&namespace)?;
+                let key = contents.keys.remove(&key_id);
                 let key = key.ok_or_else(|| missing("API key", &key_id))?;
                 self.catalog.keys_by_hash.remove(&key.hash);
                 remove(self.changes, keys::api_key(&namespace, &key_id));
@@ -259,10 +261,10 @@ impl Step<'_> {
                 name,
                 value,
             } => {
-                let space = self.space(&namespace)?;
-                if !space.secrets.contains_key(&name) {
-                    let count = space.secrets.len();
-                    limit(
+                let contents = self.namespace_mut(&namespace)?;
+                if !contents.secrets.contains_key(&name) {
+                    let count = contents.secrets.len();
+                    check_limit(
                         "secrets of a namespace",
                         count,
                         limits::SECRETS_PER_NAMESPACE,
@@ -270,13 +272,13 @@ impl Step<'_> {
                 }
                 let key = keys::secret(&namespace, &name);
                 let stored = Arc::new(value.clone());
-                space.secrets.insert(name, stored);
+                contents.secrets.insert(name, stored);
                 put(self.changes, key, &value)?;
                 Ok(MetaResponse::Done)
             }
             MetaCommand::DeleteSecret { namespace, name } => {
-                let space = self.space(&namespace)?;
-                if space.secrets.remove(&name).is_none() {
+                let contents = self.namespace_mut(&namespace)?;
+                if contents.secrets.remove(&name).is_none() {
                     return Err(missing("secret", &name));
                 }
                 remove(self.changes, keys::secret(&namespace, &name));
@@ -308,38 +310,38 @@ impl Step<'_> {
                 namespace,
                 expected,
                 versions,
-            } => self.together(&namespace, &expected, versions),
+            } => self.publish_together(&namespace, &expected, versions),
             MetaCommand::AddTrigger { trigger } => {
-                let space = self.catalog.spaces.get_mut(&trigger.namespace);
-                let space = space.ok_or_else(|| missing("namespace", &trigger.namespace))?;
-                triggers::add(space, trigger, self.changes)
+                let contents = self.catalog.namespaces.get_mut(&trigger.namespace);
+                let contents = contents.ok_or_else(|| missing("namespace", &trigger.namespace))?;
+                triggers::add(contents, trigger, self.changes)
             }
             MetaCommand::DeleteTrigger {
                 namespace,
                 function,
                 id,
             } => {
-                let space = self.catalog.spaces.get_mut(&namespace);
-                let space = space.ok_or_else(|| missing("namespace", &namespace))?;
-                triggers::delete(space, &namespace, &function, &id, self.changes)
+                let contents = self.catalog.namespaces.get_mut(&namespace);
+                let contents = contents.ok_or_else(|| missing("namespace", &namespace))?;
+                triggers::delete(contents, &namespace, &function, &id, self.changes)
             }
             MetaCommand::PutSetting {
                 namespace,
                 name,
                 value,
             } => {
-                let space = self.space(&namespace)?;
-                if !space.settings.contains_key(&name) {
-                    let pinned = space.settings.keys().filter_map(pins::pinned).count();
+                let contents = self.namespace_mut(&namespace)?;
+                if !contents.settings.contains_key(&name) {
+                    let pinned = contents.settings.keys().filter_map(pins::pinned).count();
                     if pins::pinned(&name).is_some() {
-                        limit(
+                        check_limit(
                             "versions that workflow runs use",
                             pinned,
                             limits::PINS_PER_NAMESPACE,
                         )?;
                     } else {
-                        let count = space.settings.len() - pinned;
-                        limit(
+                        let count = contents.settings.len() - pinned;
+                        check_limit(
                             "settings of a namespace",
                             count,
                             limits::SETTINGS_PER_NAMESPACE,
@@ -347,7 +349,9 @@ impl Step<'_> {
                     }
                 }
                 let key = keys::setting(&namespace, &name);
-                space.settings.insert(name.clone(), Arc::new(value.clone()));
+                contents
+                    .settings
+                    .insert(name.clone(), Arc::new(value.clone()));
                 self.catalog.setting_changed(&name);
                 put(self.changes, key, &value)?;
                 Ok(MetaResponse::Done)
@@ -358,7 +362,12 @@ impl Step<'_> {
                 Ok(MetaResponse::Done)
             }
             MetaCommand::DeleteSetting { namespace, name } => {
-                if self.space(&namespace)?.settings.remove(&name).is_none() {
+                if self
+                    .namespace_mut(&namespace)?
+                    .settings
+                    .remove(&name)
+                    .is_none()
+                {
                     return Ok(MetaResponse::Unchanged);
                 }
                 self.catalog.setting_changed(&name);
@@ -371,9 +380,9 @@ impl Step<'_> {
                 next_version,
             } => {
                 version.spec.options = FunctionOptions::read(options);
-                let space = self.catalog.spaces.get_mut(&version.namespace);
-                let space = space.ok_or_else(|| missing("namespace", &version.namespace))?;
-                restore::version(space, *version, next_version, self.changes)
+                let contents = self.catalog.namespaces.get_mut(&version.namespace);
+                let contents = contents.ok_or_else(|| missing("namespace", &version.namespace))?;
+                restore::version(contents, *version, next_version, self.changes)
             }
             command @ (MetaCommand::InitCluster { .. }
             | MetaCommand::PutMember { .. }
@@ -402,58 +411,58 @@ impl Step<'_> {
             namespace, name, ..
         }) = &deploy
         else {
-            let what = format!("{} deploys nothing", super::name_of(&deploy));
-            return Err(Stop::Fault(what));
+            let what = format!("{} deploys nothing", super::command_name(&deploy));
+            return Err(ApplyError::Fault(what));
         };
         let (namespace, name) = (namespace.clone(), name.clone());
         if let Some(wanted) = &triggers {
-            triggers::fit(self.space(&namespace)?, &name, wanted)?;
+            triggers::check_replacement(self.namespace_mut(&namespace)?, &name, wanted)?;
         }
         let reply = self.run_function(deploy, Some(FunctionOptions::read(options)))?;
         if let Some(wanted) = triggers
-            && let Some(space) = self.catalog.spaces.get_mut(&namespace)
+            && let Some(contents) = self.catalog.namespaces.get_mut(&namespace)
         {
-            triggers::replace(space, &namespace, &name, wanted, self.at, self.changes)?;
+            triggers::replace(contents, &namespace, &name, wanted, self.at, self.changes)?;
         }
         Ok(reply)
     }
 
-    /// Carries out all of these commands or, when one is refused, none.
-    fn together(
+    /// Applies these commands atomically. If one is rejected, none takes effect.
+    fn publish_together(
         &mut self,
         namespace: &Namespace,
         expected: &[(FunctionName, u64)],
         commands: Vec<MetaCommand>,
     ) -> Outcome {
-        let space = self.space(namespace)?;
+        let contents = self.namespace_mut(namespace)?;
         for (name, version) in expected {
-            let newest = space.functions.get(name).and_then(Function::latest);
+            let newest = contents.functions.get(name).and_then(Function::latest);
             if newest.map_or(0, |newest| newest.version) != *version {
                 return Err(conflict(&format!("function {name}")));
             }
         }
-        let (before, unchanged) = (space.clone(), self.changes.len());
+        let (before, unchanged) = (contents.clone(), self.changes.len());
         let mut versions = Vec::with_capacity(commands.len());
         for command in commands {
-            let step = Step {
+            let applier = Applier {
                 catalog: self.catalog,
                 at: self.at,
                 changes: self.changes,
             };
-            match step.run(command) {
+            match applier.run(command) {
                 Ok(MetaResponse::Version(version)) => versions.push(*version),
                 Ok(_) => {}
-                Err(stop) => {
-                    self.catalog.spaces.insert(namespace.clone(), before);
+                Err(error) => {
+                    self.catalog.namespaces.insert(namespace.clone(), before);
                     self.changes.truncate(unchanged);
-                    return Err(stop);
+                    return Err(error);
                 }
             }
         }
         Ok(MetaResponse::Versions(versions))
     }
 
-    /// `options` are those of the new version, if the command creates one.
+    /// Deploys, rolls back or deletes a function. `options` apply to the new version, if the command creates one.
     fn run_function(&mut self, command: MetaCommand, options: Option<FunctionOptions>) -> Outcome {
         let at = self.at;
         match command {
@@ -467,24 +476,27 @@ impl Step<'_> {
                 created_by,
             } => {
                 spec.options = options.unwrap_or_default();
-                let space = self.space(&namespace)?;
-                let known = space.functions.get(&name);
+                let contents = self.namespace_mut(&namespace)?;
+                let known = contents.functions.get(&name);
                 if known.is_none_or(|f| f.versions.is_empty()) {
-                    let (count, most) = (space.live().count(), limits::FUNCTIONS_PER_NAMESPACE);
-                    limit("functions of a namespace", count, most)?;
+                    let (count, max) = (
+                        contents.deployed_functions().count(),
+                        limits::FUNCTIONS_PER_NAMESPACE,
+                    );
+                    check_limit("functions of a namespace", count, max)?;
                 }
                 let record = match known {
                     Some(function) => function.record.clone(),
                     None => {
                         let what = "function names a namespace ever used";
-                        limit(what, space.functions.len(), NAMES_PER_NAMESPACE)?;
+                        check_limit(what, contents.functions.len(), NAMES_PER_NAMESPACE)?;
                         NameRecord {
                             function_id: new_function_id,
                             next_version: 1,
                         }
                     }
                 };
-                let (number, record) = taken(&record);
+                let (number, record) = take_version_number(&record);
                 let version = FunctionVersion {
                     function_id: record.function_id.clone(),
                     namespace,
@@ -507,10 +519,10 @@ impl Step<'_> {
                 to,
                 created_by,
             } => {
-                let function = live(self.space(&namespace)?, &name)?;
+                let function = deployed_function(self.namespace_mut(&namespace)?, &name)?;
                 let source = function.versions.get(&to);
                 let source = source.ok_or_else(|| missing("version", format!("{name}@{to}")))?;
-                let (number, record) = taken(&function.record);
+                let (number, record) = take_version_number(&function.record);
                 let mut version = FunctionVersion {
                     version: number,
                     status: FunctionStatus::Active,
@@ -530,42 +542,42 @@ impl Step<'_> {
                 name,
                 version,
             } => {
-                let function = live(self.space(&namespace)?, &name)?;
-                let gone: Vec<u64> = match version {
+                let function = deployed_function(self.namespace_mut(&namespace)?, &name)?;
+                let removed: Vec<u64> = match version {
                     None => function.versions.keys().copied().collect(),
                     Some(v) if function.versions.contains_key(&v) => vec![v],
                     Some(v) => return Err(missing("version", format!("{name}@{v}"))),
                 };
-                let gone: Vec<_> = gone
+                let removed: Vec<_> = removed
                     .iter()
                     .filter_map(|v| function.versions.remove(v))
                     .collect();
-                let ended = function.versions.is_empty();
-                for version in gone {
+                let is_deleted = function.versions.is_empty();
+                for version in removed {
                     remove_version(&version, self.changes);
                 }
-                if ended && let Some(space) = self.catalog.spaces.get_mut(&namespace) {
-                    triggers::forget(space, &namespace, &name, self.changes, |_| true);
+                if is_deleted && let Some(contents) = self.catalog.namespaces.get_mut(&namespace) {
+                    triggers::remove_matching(contents, &namespace, &name, self.changes, |_| true);
                 }
                 Ok(MetaResponse::Done)
             }
-            other => Err(Stop::Fault(format!(
+            other => Err(ApplyError::Fault(format!(
                 "{} is no function command",
-                super::name_of(&other)
+                super::command_name(&other)
             ))),
         }
     }
 
     fn add(&mut self, version: FunctionVersion, record: NameRecord) -> Outcome {
-        let space = self
+        let contents = self
             .catalog
-            .spaces
+            .namespaces
             .get_mut(&version.namespace)
             .ok_or_else(|| missing("namespace", &version.namespace))?;
-        add_version(space, version, record, self.changes)
+        add_version(contents, version, record, self.changes)
     }
 }
 
-pub(super) fn conflict(what: &str) -> Stop {
-    Stop::Refused(MetaRefusal::Conflict { what: what.into() })
+pub(super) fn conflict(what: &str) -> ApplyError {
+    ApplyError::Rejected(MetaRefusal::Conflict { what: what.into() })
 }

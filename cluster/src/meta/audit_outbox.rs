@@ -9,7 +9,7 @@ use orama_proto::audit::AuditRecord;
 use orama_proto::command::{MetaCommand, MetaResponse};
 
 use super::MetaStore;
-use super::apply::{Outcome, Step, put, remove};
+use super::apply::{Applier, Outcome, put, remove};
 use super::catalog::Catalog;
 use super::keys;
 
@@ -29,23 +29,23 @@ impl Outbox {
 
 impl Catalog {
     /// When the namespace of a record was created, if it exists.
-    pub(super) fn birth_of(&self, record: &AuditRecord) -> Option<Timestamp> {
-        let space = self.spaces.get(record.namespace.as_ref()?)?;
-        Some(space.entry.created_at)
+    pub(super) fn namespace_created_at(&self, record: &AuditRecord) -> Option<Timestamp> {
+        let contents = self.namespaces.get(record.namespace.as_ref()?)?;
+        Some(contents.entry.created_at)
     }
 }
 
-impl Step<'_> {
+impl Applier<'_> {
     pub(super) fn run_audited(self, command: MetaCommand, mut record: AuditRecord) -> Outcome {
-        let before = self.catalog.birth_of(&record);
-        let step = Step {
+        let before = self.catalog.namespace_created_at(&record);
+        let applier = Applier {
             catalog: &mut *self.catalog,
             at: self.at,
             changes: &mut *self.changes,
         };
-        let response = step.run(command)?;
-        let born = before.or_else(|| self.catalog.birth_of(&record));
-        record.born = born.unwrap_or_default();
+        let response = applier.run(command)?;
+        let created_at = before.or_else(|| self.catalog.namespace_created_at(&record));
+        record.born = created_at.unwrap_or_default();
         let outbox = &mut self.catalog.outbox;
         for record in record.for_response(&response) {
             let position = outbox.last().saturating_add(1);
@@ -93,21 +93,22 @@ mod model {
     use super::super::model::{Kind, Model};
     use super::*;
 
-    /// The same in the model that random commands are compared with.
+    /// The outbox in the reference model.
     impl Model {
         pub(in super::super) fn audited(
             &mut self,
             inner: &MetaEnvelope,
             record: &AuditRecord,
         ) -> Kind {
-            let born = |model: &Self| {
-                let mut spaces = model.spaces.iter();
-                let space = spaces.find(|space| Some(&space.0) == record.namespace.as_ref());
-                space.map(|space| space.2)
+            let created_at = |model: &Self| {
+                let mut namespaces = model.namespaces.iter();
+                let contents =
+                    namespaces.find(|contents| Some(&contents.0) == record.namespace.as_ref());
+                contents.map(|contents| contents.2)
             };
-            let before = born(self);
+            let before = created_at(self);
             let kind = self.apply(inner);
-            let born = before.or(born(self)).unwrap_or_default();
+            let created_at = before.or(created_at(self)).unwrap_or_default();
             let numbered = |count| (0..count).map(|n| format!("{}-{n}", record.id)).collect();
             let ids: Vec<String> = match kind {
                 Kind::Done => vec![record.id.clone()],
@@ -117,7 +118,7 @@ mod model {
             };
             for id in ids {
                 self.audited += 1;
-                self.outbox.push((self.audited, id, born));
+                self.outbox.push((self.audited, id, created_at));
             }
             kind
         }

@@ -9,7 +9,7 @@ use orama_proto::topology::Release;
 use orama_proto::{RequestId, Timestamp};
 use parking_lot::Mutex;
 
-use super::audit_subject::{of_membership, of_request};
+use super::audit_subject::{membership_record, request_record};
 use super::{MetaStore, ProposeError};
 
 /// Tenants' changes are rejected while the outbox has this many records of their namespace, or of all namespaces. The
@@ -27,7 +27,7 @@ tokio::task_local! {
 #[derive(Clone)]
 pub struct AuditScope(Arc<Mutex<RequestAudit>>);
 
-/// What a request has done so far.
+/// The audit data that a request has collected so far.
 #[derive(Debug, Default)]
 pub struct RequestAudit {
     /// The actor and the action, from which each record starts.
@@ -56,7 +56,7 @@ impl AuditScope {
         CURRENT.scope(self, handler)
     }
 
-    /// Adds what only the handler knows to the draft of the current request. Does nothing outside a scope.
+    /// Lets the handler add details to the draft of the current request. Does nothing outside a scope.
     pub fn describe(edit: impl FnOnce(&mut AuditRecord)) {
         let _ = CURRENT.try_with(|scope| edit(&mut scope.0.lock().draft));
     }
@@ -74,8 +74,8 @@ impl AuditScope {
 }
 
 impl MetaStore {
-    /// Makes a change; when this returns it is past fdatasync on a quorum and visible here, with its audit record.
-    /// Never returns `MetaResponse::Refused`: that is an error.
+    /// Proposes a change. When this returns, the change and its audit record are durable on a quorum and visible on
+    /// this node. A rejection is returned as an error, never as a response.
     pub async fn propose(
         &self,
         request_id: &RequestId,
@@ -85,8 +85,8 @@ impl MetaStore {
         let scope = CURRENT.try_with(AuditScope::clone).ok();
         let draft = scope.as_ref().map(AuditScope::draft);
         let record = self.read(|catalog| match draft {
-            Some(draft) => of_request(catalog, &command, draft?),
-            None => of_membership(&catalog.topology, &command),
+            Some(draft) => request_record(catalog, &command, draft?),
+            None => membership_record(&catalog.topology, &command),
         });
         let Some(mut record) = record.map(AuditRecord::stamped) else {
             return self.propose_at(request_id, now, command).await;
@@ -102,10 +102,11 @@ impl MetaStore {
             },
             false => command,
         };
-        let before = self.read(|catalog| catalog.birth_of(&record));
+        let before = self.read(|catalog| catalog.namespace_created_at(&record));
         let response = self.propose_at(request_id, now, command).await?;
-        let born = before.or_else(|| self.read(|catalog| catalog.birth_of(&record)));
-        record.born = born.unwrap_or_default();
+        let created_at =
+            before.or_else(|| self.read(|catalog| catalog.namespace_created_at(&record)));
+        record.born = created_at.unwrap_or_default();
         if let Some(scope) = scope {
             let records = record.for_response(&response);
             let mut request = scope.0.lock();

@@ -1,4 +1,4 @@
-//! What the audit record of each command says: its namespace, its resource and its details.
+//! Derives the namespace, resource and details of each command's audit record.
 
 use orama_proto::audit::{AuditRecord, KEY_ISSUE, NODE_REGISTER, NODE_REMOVE, SYSTEM};
 use orama_proto::command::MetaCommand;
@@ -12,7 +12,7 @@ use super::catalog::Catalog;
 const BOOKKEEPING: [&str; 2] = ["events", "files"];
 
 /// Completes the draft of a request. `None` for a command that is not worth a record.
-pub(super) fn of_request(
+pub(super) fn request_record(
     catalog: &Catalog,
     command: &MetaCommand,
     mut record: AuditRecord,
@@ -29,13 +29,13 @@ pub(super) fn of_request(
             (&key.namespace, key.id.clone())
         }
         C::RevokeApiKey { namespace, key_id } => {
-            let space = catalog.spaces.get(namespace);
-            if let Some(key) = space.and_then(|space| space.keys.get(key_id)) {
+            let contents = catalog.namespaces.get(namespace);
+            if let Some(key) = contents.and_then(|contents| contents.keys.get(key_id)) {
                 record.detail("label", &key.label);
             }
             (namespace, key_id.clone())
         }
-        C::DeployFunctionWith { deploy, .. } => return of_request(catalog, deploy, record),
+        C::DeployFunctionWith { deploy, .. } => return request_record(catalog, deploy, record),
         // The response names the functions.
         C::PublishTogether { namespace, .. } => (namespace, String::new()),
         C::RestoreVersion { version, .. } => (&version.namespace, version.name.to_string()),
@@ -139,7 +139,7 @@ fn of_setting(namespace: &Namespace, name: &SecretName, draft: &AuditRecord) -> 
 }
 
 /// The record of a command outside any request: a member that joins a formed cluster, or that is removed.
-pub(super) fn of_membership(topology: &Topology, command: &MetaCommand) -> Option<AuditRecord> {
+pub(super) fn membership_record(topology: &Topology, command: &MetaCommand) -> Option<AuditRecord> {
     let (action, member) = match command {
         MetaCommand::PutMember { member, .. } if !topology.knows(member.id) => {
             (NODE_REGISTER, member)

@@ -62,11 +62,11 @@ impl From<TriggerRecord> for Trigger {
 
 /// One namespace with everything in it.
 #[derive(Debug, Clone)]
-pub(super) struct Space {
+pub(super) struct NamespaceContents {
     pub(super) entry: Arc<NamespaceEntry>,
     /// `None` if the hash of its name decides.
     pub(super) group: Option<GroupId>,
-    /// Deleted ones included, with no versions.
+    /// Includes deleted functions, which have no versions.
     pub(super) functions: BTreeMap<FunctionName, Function>,
     pub(super) secrets: BTreeMap<SecretName, Arc<SealedValue>>,
     pub(super) keys: BTreeMap<String, Arc<ApiKeyRecord>>,
@@ -74,7 +74,7 @@ pub(super) struct Space {
     pub(super) settings: BTreeMap<SecretName, Arc<SealedValue>>,
 }
 
-impl Space {
+impl NamespaceContents {
     pub(super) fn new(entry: NamespaceEntry) -> Self {
         Self {
             entry: Arc::new(entry),
@@ -87,7 +87,7 @@ impl Space {
         }
     }
     /// Functions that have a version.
-    pub(super) fn live(&self) -> impl Iterator<Item = &Function> {
+    pub(super) fn deployed_functions(&self) -> impl Iterator<Item = &Function> {
         self.functions.values().filter(|f| !f.versions.is_empty())
     }
 }
@@ -95,10 +95,10 @@ impl Space {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Catalog {
     pub(super) platform: Option<Arc<WrappedKey>>,
-    pub(super) spaces: BTreeMap<Namespace, Space>,
-    /// The newest birth of the namespaces that were deleted. Only grows, or a namespace could get an
-    /// older birth than one of its name that was deleted, and be taken for that one.
-    pub(super) newest_gone: Timestamp,
+    pub(super) namespaces: BTreeMap<Namespace, NamespaceContents>,
+    /// The latest creation time of any deleted namespace. It only grows, so that a new namespace is never mistaken for
+    /// a deleted namespace of the same name.
+    pub(super) newest_deleted: Timestamp,
     pub(super) default_limits: Option<String>,
     pub(super) keys_by_hash: HashMap<[u8; 32], Arc<ApiKeyRecord>>,
     /// The namespace of each domain. It follows from the settings.
@@ -118,14 +118,16 @@ impl Catalog {
             match keys::decode(key, value)? {
                 Item::Platform(key) => catalog.platform = Some(Arc::new(key)),
                 Item::DefaultLimits(text) => catalog.default_limits = Some(text),
-                Item::Gone(newest) => catalog.newest_gone = newest,
-                Item::Space(name, record) => {
+                Item::NewestDeleted(newest) => catalog.newest_deleted = newest,
+                Item::Namespace(name, record) => {
                     let entry = NamespaceEntry {
                         name: name.clone(),
                         data_key: record.data_key,
                         created_at: record.created_at,
                     };
-                    catalog.spaces.insert(name, Space::new(entry));
+                    catalog
+                        .namespaces
+                        .insert(name, NamespaceContents::new(entry));
                 }
                 Item::Topology(record) => {
                     topology.cluster = record.cluster;
@@ -147,19 +149,20 @@ impl Catalog {
             }
         }
         catalog.topology = Arc::new(topology);
-        // Names come before versions in key order, and those before their options; all after their namespace here.
+        // All namespaces are loaded by now. In key order, names precede their versions, and versions precede their
+        // options.
         for item in later {
-            catalog.place(item)?;
+            catalog.insert_into_namespace(item)?;
         }
         catalog.index_domains();
         Ok(catalog)
     }
 
-    fn place(&mut self, item: Item) -> Result<(), String> {
-        let space = match &item {
+    fn insert_into_namespace(&mut self, item: Item) -> Result<(), String> {
+        let namespace = match &item {
             Item::Platform(_)
-            | Item::Space(..)
-            | Item::Gone(_)
+            | Item::Namespace(..)
+            | Item::NewestDeleted(_)
             | Item::DefaultLimits(_)
             | Item::Topology(_)
             | Item::AddedGroups(_)
@@ -168,21 +171,21 @@ impl Catalog {
             | Item::AuditRecord(..)
             | Item::AuditDrained(_)
             | Item::Placement(..) => return Ok(()),
-            Item::Name(space, ..)
-            | Item::Group(space, _)
-            | Item::Secret(space, ..)
-            | Item::Options(space, ..)
-            | Item::Setting(space, ..) => space,
+            Item::Name(namespace, ..)
+            | Item::Group(namespace, _)
+            | Item::Secret(namespace, ..)
+            | Item::Options(namespace, ..)
+            | Item::Setting(namespace, ..) => namespace,
             Item::Trigger(trigger) => &trigger.namespace,
             Item::Version(version) => &version.namespace,
             Item::Key(key) => &key.namespace,
         };
-        let orphan = || format!("namespace {space} is missing and has contents");
-        let space = self.spaces.get_mut(space).ok_or_else(orphan)?;
+        let orphan = || format!("namespace {namespace} is missing and has contents");
+        let contents = self.namespaces.get_mut(namespace).ok_or_else(orphan)?;
         match item {
             Item::Platform(_)
-            | Item::Space(..)
-            | Item::Gone(_)
+            | Item::Namespace(..)
+            | Item::NewestDeleted(_)
             | Item::DefaultLimits(_)
             | Item::Topology(_)
             | Item::AddedGroups(_)
@@ -191,14 +194,16 @@ impl Catalog {
             | Item::AuditRecord(..)
             | Item::AuditDrained(_)
             | Item::Placement(..) => {}
-            Item::Group(_, group) => space.group = Some(group),
+            Item::Group(_, group) => contents.group = Some(group),
             Item::Name(_, name, record) => {
                 let versions = BTreeMap::new();
-                space.functions.insert(name, Function { record, versions });
+                contents
+                    .functions
+                    .insert(name, Function { record, versions });
             }
             Item::Version(version) => {
                 let name = &version.name;
-                let function = space
+                let function = contents
                     .functions
                     .get_mut(name)
                     .ok_or_else(|| format!("function {name} has versions and no counter"))?;
@@ -209,13 +214,13 @@ impl Catalog {
             Item::Key(key) => {
                 let key = Arc::new(key);
                 self.keys_by_hash.insert(key.hash, Arc::clone(&key));
-                space.keys.insert(key.id.clone(), key);
+                contents.keys.insert(key.id.clone(), key);
             }
             Item::Secret(_, name, value) => {
-                space.secrets.insert(name, Arc::new(value));
+                contents.secrets.insert(name, Arc::new(value));
             }
             Item::Options(_, name, version, options) => {
-                let function = space.functions.get_mut(&name);
+                let function = contents.functions.get_mut(&name);
                 let version = function.and_then(|f| f.versions.get_mut(&version));
                 let version =
                     version.ok_or_else(|| format!("function {name} has options of no version"))?;
@@ -223,10 +228,10 @@ impl Catalog {
             }
             Item::Trigger(record) => {
                 let id = record.id.clone();
-                space.triggers.insert(id, Arc::new(record.into()));
+                contents.triggers.insert(id, Arc::new(record.into()));
             }
             Item::Setting(_, name, value) => {
-                space.settings.insert(name, Arc::new(value));
+                contents.settings.insert(name, Arc::new(value));
             }
         }
         Ok(())

@@ -8,8 +8,8 @@ use orama_proto::{GroupId, Namespace};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::MetaStore;
-use super::apply::{Step, Stop, put};
-use super::catalog::{Catalog, Space};
+use super::apply::{Applier, ApplyError, put};
+use super::catalog::{Catalog, NamespaceContents};
 use super::keys;
 
 impl Catalog {
@@ -19,36 +19,36 @@ impl Catalog {
         GroupId(1 + u32::try_from(at).unwrap_or(0))
     }
 
-    pub(super) fn group_of(&self, space: &Space) -> GroupId {
-        let hashed = || self.hashed_group(&space.entry.name);
-        space.group.unwrap_or_else(hashed)
+    pub(super) fn group_of(&self, contents: &NamespaceContents) -> GroupId {
+        let hashed = || self.hashed_group(&contents.entry.name);
+        contents.group.unwrap_or_else(hashed)
     }
 
     pub(super) fn group_of_database(&self, database: &DatabaseId) -> Option<GroupId> {
         if self.topology.added_groups.is_none() || database.is_platform() {
             return Some(self.hashed_group(&database.namespace));
         }
-        let space = self.spaces.get(&database.namespace)?;
-        (space.entry.created_at == database.born).then(|| self.group_of(space))
+        let contents = self.namespaces.get(&database.namespace)?;
+        (contents.entry.created_at == database.born).then(|| self.group_of(contents))
     }
 }
 
-impl Step<'_> {
+impl Applier<'_> {
     /// Records the group of a namespace that was just created.
-    pub(super) fn assign_group(&mut self, namespace: &Namespace) -> Result<(), Stop> {
+    pub(super) fn assign_group(&mut self, namespace: &Namespace) -> Result<(), ApplyError> {
         let Some(added) = self.catalog.topology.added_groups else {
             return Ok(());
         };
         let mut counts = vec![0_usize; added.open as usize + 1];
-        for (name, space) in &self.catalog.spaces {
-            if let Some(count) = counts.get_mut(self.catalog.group_of(space).0 as usize) {
+        for (name, contents) in &self.catalog.namespaces {
+            if let Some(count) = counts.get_mut(self.catalog.group_of(contents).0 as usize) {
                 *count += usize::from(name != namespace);
             }
         }
-        // Of equal groups the newest, since the original ones also hold the caches.
+        // A tie goes to the newest group, because the original groups also hold the caches.
         let emptiest = (1..=added.open).rev().min_by_key(|id| counts[*id as usize]);
         let group = GroupId(emptiest.unwrap_or(1));
-        self.space(namespace)?.group = Some(group);
+        self.namespace_mut(namespace)?.group = Some(group);
         put(self.changes, keys::group(namespace), &group)
     }
 }
@@ -147,9 +147,9 @@ mod tests {
         }
 
         fn groups(catalog: &Catalog) -> BTreeMap<DatabaseId, GroupId> {
-            let databases = catalog.spaces.values().map(|space| DatabaseId {
-                namespace: space.entry.name.clone(),
-                born: space.entry.created_at,
+            let databases = catalog.namespaces.values().map(|contents| DatabaseId {
+                namespace: contents.entry.name.clone(),
+                born: contents.entry.created_at,
             });
             let databases = databases.chain([DatabaseId::platform()]);
             databases
@@ -160,7 +160,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_database_moves_and_a_new_one_gets_an_emptiest_open_group(
+        fn databases_never_move_and_new_databases_get_the_emptiest_group(
             steps in prop::collection::vec((0..10, 0_u32..12), 0..80),
         ) {
             let mut state = State::new();
@@ -185,8 +185,8 @@ mod tests {
                         }
                     }
                 }
-                for gone in before.keys().filter(|id| !after.contains_key(id)) {
-                    prop_assert_eq!(state.0.group_of_database(gone).is_none(), added.is_some());
+                for deleted in before.keys().filter(|id| !after.contains_key(id)) {
+                    prop_assert_eq!(state.0.group_of_database(deleted).is_none(), added.is_some());
                 }
                 let loaded = Catalog::load(&mut state.1.iter().map(|(k, v)| (&k[..], &v[..]))).unwrap();
                 prop_assert_eq!(&loaded.topology, &state.0.topology);

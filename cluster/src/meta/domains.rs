@@ -13,12 +13,11 @@ impl Catalog {
         }
     }
 
-    /// Makes the index anew. When two namespaces were given one domain at the same moment, every node takes the
-    /// first by name.
+    /// Rebuilds the index. If two namespaces claimed a domain concurrently, every node picks the first by name.
     pub(super) fn index_domains(&mut self) {
         self.domains.clear();
-        for (namespace, space) in &self.spaces {
-            for domain in space.settings.keys().filter_map(Domain::of_setting) {
+        for (namespace, contents) in &self.namespaces {
+            for domain in contents.settings.keys().filter_map(Domain::of_setting) {
                 let entry = self.domains.entry(domain.to_string());
                 entry.or_insert_with(|| namespace.clone());
             }
@@ -27,7 +26,7 @@ impl Catalog {
 }
 
 impl MetaStore {
-    /// The namespace that a domain leads to. The name has no port, and its letter case makes no difference.
+    /// The namespace that a domain points at. The name must have no port, and is case-insensitive.
     pub fn domain(&self, name: &str) -> Option<Namespace> {
         self.read(|catalog| match catalog.domains.is_empty() {
             true => None,

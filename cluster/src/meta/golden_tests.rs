@@ -1,4 +1,4 @@
-//! How the metadata lies in the state stays what it is.
+//! Golden tests of the metadata's stored format.
 
 use orama_proto::audit::AuditRecord;
 use orama_proto::command::ApiKeyRecord;
@@ -8,7 +8,7 @@ use orama_proto::topology::{ClusterId, Member, NodeState, Placement};
 use orama_proto::trigger::{TriggerRecord, TriggerSource};
 use orama_proto::{ContentId, FunctionName, GroupId, Namespace, NodeId, SecretName, Timestamp};
 
-use super::keys::{self, Item, NameRecord, SpaceRecord, TopologyRecord};
+use super::keys::{self, Item, NameRecord, NamespaceValue, TopologyRecord};
 use crate::golden::Golden;
 
 fn wrapped() -> WrappedKey {
@@ -22,7 +22,7 @@ fn wrapped() -> WrappedKey {
 fn items() -> Vec<(&'static str, Item)> {
     let namespace = Namespace::parse("acme").unwrap();
     let name = FunctionName::parse("hello").unwrap();
-    let space = SpaceRecord {
+    let contents = NamespaceValue {
         data_key: wrapped(),
         created_at: Timestamp(4),
     };
@@ -99,8 +99,11 @@ fn items() -> Vec<(&'static str, Item)> {
         ("audit-record", Item::AuditRecord(8, Box::new(audited))),
         ("audit-drained", Item::AuditDrained(7)),
         ("platform", Item::Platform(wrapped())),
-        ("namespace", Item::Space(namespace.clone(), space)),
-        ("gone", Item::Gone(Timestamp(1_700_000_000_000_000))),
+        ("namespace", Item::Namespace(namespace.clone(), contents)),
+        (
+            "gone",
+            Item::NewestDeleted(Timestamp(1_700_000_000_000_000)),
+        ),
         ("name", Item::Name(namespace.clone(), name, named)),
         ("version", Item::Version(Box::new(version))),
         ("api-key", Item::Key(key)),
@@ -154,14 +157,14 @@ fn items() -> Vec<(&'static str, Item)> {
 fn pair(item: &Item) -> Vec<u8> {
     let (key, value) = match item {
         Item::Platform(value) => (keys::PLATFORM.to_vec(), keys::encode(value)),
-        Item::Space(namespace, value) => (keys::space(namespace), keys::encode(value)),
+        Item::Namespace(namespace, value) => (keys::namespace(namespace), keys::encode(value)),
         Item::AuditRecord(position, value) => (keys::audit_record(*position), keys::encode(value)),
         Item::AuditDrained(value) => (keys::AUDIT_DRAINED.to_vec(), keys::encode(value)),
         Item::DefaultLimits(value) => (keys::DEFAULT_LIMITS.to_vec(), keys::encode(value)),
         Item::AddedGroups(value) => (keys::ADDED_GROUPS.to_vec(), keys::encode(value)),
         Item::Group(namespace, value) => (keys::group(namespace), keys::encode(value)),
-        Item::Gone(value) => (keys::GONE.to_vec(), keys::encode(value)),
-        Item::Name(space, name, value) => (keys::name(space, name), keys::encode(value)),
+        Item::NewestDeleted(value) => (keys::NEWEST_DELETED.to_vec(), keys::encode(value)),
+        Item::Name(namespace, name, value) => (keys::name(namespace, name), keys::encode(value)),
         Item::Version(value) => (
             keys::version(&value.namespace, &value.name, value.version),
             keys::encode(value.as_ref()),
@@ -170,16 +173,20 @@ fn pair(item: &Item) -> Vec<u8> {
             keys::api_key(&value.namespace, &value.id),
             keys::encode(value),
         ),
-        Item::Secret(space, name, value) => (keys::secret(space, name), keys::encode(value)),
-        Item::Options(space, name, version, value) => (
-            keys::options(space, name, *version),
+        Item::Secret(namespace, name, value) => {
+            (keys::secret(namespace, name), keys::encode(value))
+        }
+        Item::Options(namespace, name, version, value) => (
+            keys::options(namespace, name, *version),
             keys::encode(&value.text()),
         ),
         Item::Trigger(value) => (
             keys::trigger(&value.namespace, &value.id),
             keys::encode(value),
         ),
-        Item::Setting(space, name, value) => (keys::setting(space, name), keys::encode(value)),
+        Item::Setting(namespace, name, value) => {
+            (keys::setting(namespace, name), keys::encode(value))
+        }
         Item::Topology(value) => (keys::TOPOLOGY.to_vec(), keys::encode(value)),
         Item::Member(value) => (keys::member(value.id), keys::encode(value)),
         Item::Worker(value) => (keys::worker(value.id), keys::encode(value)),
@@ -190,7 +197,7 @@ fn pair(item: &Item) -> Vec<u8> {
 }
 
 #[test]
-fn golden_pairs_of_the_metadata() {
+fn golden_metadata_records() {
     let mut golden = Golden::open("metadata");
     for (sample, item) in items() {
         golden.holds(sample, &pair(&item), |bytes| {

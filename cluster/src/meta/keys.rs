@@ -1,10 +1,10 @@
-//! How the metadata lies in the state, and nothing else.
+//! The keys and values in which the metadata is stored.
 //!
 //! | key | value |
 //! |---|---|
 //! | `p` | [`WrappedKey`]: the platform's keys |
-//! | `n` namespace | [`SpaceRecord`] |
-//! | `b` | [`Timestamp`]: the newest birth of the namespaces that were deleted |
+//! | `n` namespace | [`NamespaceValue`] |
+//! | `b` | [`Timestamp`]: the latest creation time of a deleted namespace |
 //! | `c` namespace 0 function | [`NameRecord`]: id and next version, kept when the function is deleted |
 //! | `f` namespace 0 function 0 version (u64, big endian) | [`FunctionVersion`] |
 //! | `k` namespace 0 key id | [`ApiKeyRecord`] |
@@ -40,12 +40,12 @@ const VERSION: u8 = 1;
 
 /// A namespace as it is stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct SpaceRecord {
+pub(super) struct NamespaceValue {
     pub(super) data_key: WrappedKey,
     pub(super) created_at: Timestamp,
 }
 
-/// What is known of a function's name, deleted or not.
+/// The id and version counter of a function name. The record outlives the function's deletion.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct NameRecord {
     pub(super) function_id: String,
@@ -65,8 +65,8 @@ pub(super) struct TopologyRecord {
 #[derive(Debug)]
 pub(super) enum Item {
     Platform(WrappedKey),
-    Space(Namespace, SpaceRecord),
-    Gone(Timestamp),
+    Namespace(Namespace, NamespaceValue),
+    NewestDeleted(Timestamp),
     DefaultLimits(String),
     Name(Namespace, FunctionName, NameRecord),
     Version(Box<FunctionVersion>),
@@ -89,7 +89,7 @@ pub(super) const PLATFORM: &[u8] = b"p";
 pub(super) const TOPOLOGY: &[u8] = b"t";
 pub(super) const DEFAULT_LIMITS: &[u8] = b"l";
 pub(super) const ADDED_GROUPS: &[u8] = b"h";
-pub(super) const GONE: &[u8] = b"b";
+pub(super) const NEWEST_DELETED: &[u8] = b"b";
 pub(super) const AUDIT_DRAINED: &[u8] = b"d";
 
 fn join(tag: u8, namespace: &Namespace, name: &str) -> Vec<u8> {
@@ -101,7 +101,7 @@ fn join(tag: u8, namespace: &Namespace, name: &str) -> Vec<u8> {
     key
 }
 
-pub(super) fn space(namespace: &Namespace) -> Vec<u8> {
+pub(super) fn namespace(namespace: &Namespace) -> Vec<u8> {
     let mut key = vec![b'n'];
     key.extend_from_slice(namespace.as_str().as_bytes());
     key
@@ -147,14 +147,14 @@ pub(super) fn secret(namespace: &Namespace, name: &SecretName) -> Vec<u8> {
 }
 
 pub(super) fn member(node: NodeId) -> Vec<u8> {
-    of_node(b'm', node)
+    node_key(b'm', node)
 }
 
 pub(super) fn worker(node: NodeId) -> Vec<u8> {
-    of_node(b'w', node)
+    node_key(b'w', node)
 }
 
-fn of_node(tag: u8, node: NodeId) -> Vec<u8> {
+fn node_key(tag: u8, node: NodeId) -> Vec<u8> {
     let mut key = vec![tag];
     key.extend_from_slice(&node.0.to_be_bytes());
     key
@@ -172,7 +172,7 @@ pub(super) fn audit_record(position: u64) -> Vec<u8> {
     key
 }
 
-/// A value as it is stored.
+/// Encodes a value for storage.
 pub(super) fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, String> {
     record::encode(VERSION, value).map_err(|e| e.to_string())
 }
@@ -181,7 +181,7 @@ fn value<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     record::decode(VERSION, bytes).map_err(|e| e.to_string())
 }
 
-/// `namespace 0 name`, both valid.
+/// Parses and validates `namespace 0 name`.
 fn split<T>(rest: &[u8], parse: impl Fn(&str) -> Option<T>) -> Option<(Namespace, T)> {
     let at = rest.iter().position(|b| *b == 0)?;
     let (namespace, name) = (rest.get(..at)?, rest.get(at + 1..)?);
@@ -204,17 +204,17 @@ pub(super) fn decode(key: &[u8], bytes: &[u8]) -> Result<Item, String> {
             let name = std::str::from_utf8(rest).map_err(|_| wrong())?;
             let name = Namespace::parse(name).map_err(|_| wrong())?;
             Ok(match tag {
-                b'n' => Item::Space(name, value(bytes).map_err(bad)?),
+                b'n' => Item::Namespace(name, value(bytes).map_err(bad)?),
                 _ => Item::Group(name, value(bytes).map_err(bad)?),
             })
         }
         b'h' if rest.is_empty() => value(bytes).map(Item::AddedGroups).map_err(bad),
-        b'b' if rest.is_empty() => value(bytes).map(Item::Gone).map_err(bad),
+        b'b' if rest.is_empty() => value(bytes).map(Item::NewestDeleted).map_err(bad),
         b'l' if rest.is_empty() => value(bytes).map(Item::DefaultLimits).map_err(bad),
         b'c' => {
-            let (space, name) =
+            let (namespace, name) =
                 split(rest, |text| FunctionName::parse(text).ok()).ok_or_else(wrong)?;
-            Ok(Item::Name(space, name, value(bytes).map_err(bad)?))
+            Ok(Item::Name(namespace, name, value(bytes).map_err(bad)?))
         }
         b'f' => {
             let item: FunctionVersion = value(bytes).map_err(bad)?;
@@ -231,18 +231,18 @@ pub(super) fn decode(key: &[u8], bytes: &[u8]) -> Result<Item, String> {
             Ok(Item::Key(item))
         }
         b's' => {
-            let (space, name) =
+            let (namespace, name) =
                 split(rest, |text| SecretName::parse(text).ok()).ok_or_else(wrong)?;
-            Ok(Item::Secret(space, name, value(bytes).map_err(bad)?))
+            Ok(Item::Secret(namespace, name, value(bytes).map_err(bad)?))
         }
         b'o' => {
             let (name, number) = rest.split_last_chunk::<8>().ok_or_else(wrong)?;
             let name = name.strip_suffix(&[0]).ok_or_else(wrong)?;
-            let (space, name) =
+            let (namespace, name) =
                 split(name, |text| FunctionName::parse(text).ok()).ok_or_else(wrong)?;
             let options = FunctionOptions::read(value(bytes).map_err(bad)?);
             let number = u64::from_be_bytes(*number);
-            Ok(Item::Options(space, name, number, options))
+            Ok(Item::Options(namespace, name, number, options))
         }
         b'r' => {
             let item: TriggerRecord = value(bytes).map_err(bad)?;
@@ -252,9 +252,9 @@ pub(super) fn decode(key: &[u8], bytes: &[u8]) -> Result<Item, String> {
             Ok(Item::Trigger(item))
         }
         b'x' => {
-            let (space, name) =
+            let (namespace, name) =
                 split(rest, |text| SecretName::parse(text).ok()).ok_or_else(wrong)?;
-            Ok(Item::Setting(space, name, value(bytes).map_err(bad)?))
+            Ok(Item::Setting(namespace, name, value(bytes).map_err(bad)?))
         }
         b't' if rest.is_empty() => value(bytes).map(Item::Topology).map_err(bad),
         b'm' => {

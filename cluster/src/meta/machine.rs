@@ -1,5 +1,4 @@
-//! The metadata as a group's machine: decodes commands, applies them to the
-//! catalog, encodes replies.
+//! The metadata's Raft state machine. It decodes commands, applies them to the catalog, and encodes the responses.
 
 use orama_proto::command::{COMMAND_VERSION, MetaEnvelope, MetaResponse};
 use orama_proto::record;
@@ -10,9 +9,9 @@ use super::catalog::Catalog;
 use orama_raft::{Applied, Machine};
 
 /// Version of a reply between machine and proposer; never stored.
-const REPLY_VERSION: u8 = 1;
+const RESPONSE_VERSION: u8 = 1;
 
-/// The catalog behind its lock. Readers hold it for a lookup, applying for one command.
+/// The catalog behind its lock, which is held for one lookup or one command.
 #[derive(Debug, Default)]
 pub(crate) struct MetaMachine {
     pub(super) catalog: RwLock<Catalog>,
@@ -30,12 +29,12 @@ impl Machine for MetaMachine {
             record::decode(COMMAND_VERSION, command).map_err(|e| e.to_string())?;
         let mut changes = Vec::new();
         let reply = apply::apply(&mut self.catalog.write(), envelope, &mut changes)?;
-        let reply = record::encode(REPLY_VERSION, &reply).map_err(|e| e.to_string())?;
+        let reply = record::encode(RESPONSE_VERSION, &reply).map_err(|e| e.to_string())?;
         Ok(Applied { reply, changes })
     }
 }
 
-/// Reads what [`MetaMachine::apply`] answered.
-pub(super) fn read_reply(bytes: &[u8]) -> Result<MetaResponse, String> {
-    record::decode(REPLY_VERSION, bytes).map_err(|e| e.to_string())
+/// Decodes a response of [`MetaMachine::apply`].
+pub(super) fn decode_response(bytes: &[u8]) -> Result<MetaResponse, String> {
+    record::decode(RESPONSE_VERSION, bytes).map_err(|e| e.to_string())
 }

@@ -1,8 +1,8 @@
 //! The replicated metadata: proposing changes, reading from local memory.
 //!
-//! A change goes through the Raft group `meta` and is applied to the catalog,
-//! the decoded state in memory that every read looks at. What is stored and how
-//! is `keys`, what a command does is `apply`, durability is the consensus layer's.
+//! A change goes through the Raft group `meta`, and is applied to the catalog: the decoded state in memory that serves
+//! all reads. `keys` defines the stored format, and `apply` the effects of commands. The consensus layer provides
+//! durability.
 
 mod apply;
 mod audit_outbox;
@@ -51,7 +51,7 @@ pub use store::MetaStore;
 /// Settings of the metadata group.
 #[derive(Debug, Clone)]
 pub struct MetaOptions {
-    /// A snapshot is made after so many entries, or 64 MiB of them.
+    /// A snapshot is taken after this many entries, or after 64 MiB of entries.
     pub snapshot_every: u64,
     /// Opening fails when the group has no leader after this long.
     pub ready_within: Duration,
@@ -69,7 +69,7 @@ impl Default for MetaOptions {
 /// The metadata group cannot be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// The log or the state is damaged beyond what snapshot and log can rebuild, or the disk refused.
+    /// The disk failed, or the state is damaged and cannot be rebuilt from a snapshot and the log.
     #[error("{0}")]
     Storage(String),
     /// No leader in time.
@@ -77,11 +77,12 @@ pub enum OpenError {
     NotReady(Duration),
 }
 
-/// A change was not made, or its fate is unknown.
+/// A change failed, or its outcome is unknown.
 #[derive(Debug, thiserror::Error)]
 pub enum ProposeError {
-    /// Applying refused it; nothing changed.
+    /// The state machine rejected the command, and nothing changed.
     #[error(transparent)]
+    // RENAME Refused Rejected
     Refused(#[from] MetaRefusal),
     /// There is no leader now; nothing was proposed.
     #[error("the metadata group has no leader")]
@@ -92,16 +93,17 @@ pub enum ProposeError {
     /// The group has stopped after a storage fault and must be restarted.
     #[error("the metadata group has stopped: {0}")]
     Stopped(String),
-    /// It was sent to the leader and no answer came: it may or may not have been made.
+    /// The leader did not respond, so the change may or may not have been applied.
     #[error("the outcome of the change is unknown: {0}")]
     Unknown(String),
-    /// Members of an older release could not read it.
+    /// Members with an older release could not decode the command.
     #[error("the cluster has members of an older release than {}.{}.{}", .0.0, .0.1, .0.2)]
+    // RENAME TooEarly UpgradeRequired
     TooEarly(Release),
     /// Too many audit records wait for the platform's database; nothing was proposed.
     #[error("the audit outbox is full")]
     AuditBacklog,
-    /// Larger than an entry may be.
+    /// The command exceeds the size limit of a log entry.
     #[error("the change has {bytes} bytes, the limit is {limit}")]
     TooLarge { bytes: usize, limit: usize },
 }
@@ -109,7 +111,7 @@ pub enum ProposeError {
 /// The local metadata could not be confirmed to be up to date; reads may be stale.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfirmError {
-    /// No leader answered in time.
+    /// No leader responded in time.
     #[error("no leader of the metadata group could be reached in time")]
     NoLeader,
     /// The group has stopped on this node.
@@ -122,13 +124,13 @@ pub enum ConfirmError {
 pub struct NamespaceEntry {
     pub name: Namespace,
     pub data_key: WrappedKey,
-    /// When it was made, by the clock of who proposed it, and later than every namespace that was
-    /// deleted before: with its name it tells it from those.
+    /// The creation time by the proposer's clock, but later than that of every deleted namespace. It distinguishes
+    /// namespaces that reuse a name.
     pub created_at: Timestamp,
 }
 
 /// A command's name, for logs.
-fn name_of(command: &MetaCommand) -> &'static str {
+fn command_name(command: &MetaCommand) -> &'static str {
     match command {
         MetaCommand::InitPlatformKeys { .. } => "InitPlatformKeys",
         MetaCommand::CreateNamespace { .. } => "CreateNamespace",
@@ -160,7 +162,7 @@ fn name_of(command: &MetaCommand) -> &'static str {
         MetaCommand::RemoveWorker { .. } => "RemoveWorker",
         MetaCommand::SetDefaultLimits { .. } => "SetDefaultLimits",
         MetaCommand::GrowDataGroups { .. } => "GrowDataGroups",
-        MetaCommand::Audited { command, .. } => name_of(command),
+        MetaCommand::Audited { command, .. } => command_name(command),
         MetaCommand::DrainAuditOutbox { .. } => "DrainAuditOutbox",
     }
 }

@@ -14,9 +14,9 @@ use super::topology_model::TopologyModel;
 pub(super) struct Model {
     platform: Option<WrappedKey>,
     default_limits: Option<String>,
-    pub(super) spaces: Vec<(Namespace, WrappedKey, Timestamp)>,
-    /// Births of the namespaces that were deleted.
-    gone: Vec<u64>,
+    pub(super) namespaces: Vec<(Namespace, WrappedKey, Timestamp)>,
+    /// The creation times of the deleted namespaces.
+    deleted: Vec<u64>,
     pub(super) versions: Vec<FunctionVersion>,
     /// Highest version ever used, and the id, of each name.
     used: Vec<(Namespace, FunctionName, u64, String)>,
@@ -25,13 +25,13 @@ pub(super) struct Model {
     settings: Vec<(Namespace, SecretName, SealedValue)>,
     triggers: Vec<TriggerRecord>,
     pub(super) topology: TopologyModel,
-    /// The position and id of each audit record in the outbox, and the birth of its namespace.
+    /// The position and id of each audit record in the outbox, and the creation time of its namespace.
     pub(super) outbox: Vec<(u64, String, Timestamp)>,
     /// How many audit records there have ever been.
     pub(super) audited: u64,
 }
 
-/// What a reply boils down to.
+/// A response without its details.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     Done,
@@ -62,12 +62,13 @@ impl From<&MetaResponse> for Kind {
 
 impl Model {
     fn has(&self, ns: &Namespace) -> bool {
-        self.spaces.iter().any(|s| s.0 == *ns)
+        self.namespaces.iter().any(|s| s.0 == *ns)
     }
 
-    pub(super) fn of(&self, ns: &Namespace, name: &FunctionName) -> Vec<&FunctionVersion> {
-        let mine = self.versions.iter();
-        mine.filter(|v| v.namespace == *ns && v.name == *name)
+    pub(super) fn versions_of(&self, ns: &Namespace, name: &FunctionName) -> Vec<&FunctionVersion> {
+        let matching = self.versions.iter();
+        matching
+            .filter(|v| v.namespace == *ns && v.name == *name)
             .collect()
     }
 
@@ -88,11 +89,13 @@ impl Model {
         version.version = number;
         version.function_id = id;
         self.versions.push(version);
-        while self.of(&ns, &name).len() > limits::VERSIONS_KEPT {
-            let mine = self.of(&ns, &name);
-            let active = mine.iter().filter(|v| v.status == FunctionStatus::Active);
+        while self.versions_of(&ns, &name).len() > limits::VERSIONS_KEPT {
+            let matching = self.versions_of(&ns, &name);
+            let active = matching
+                .iter()
+                .filter(|v| v.status == FunctionStatus::Active);
             let running = active.map(|v| v.version).max();
-            let numbers = mine.iter().map(|v| v.version);
+            let numbers = matching.iter().map(|v| v.version);
             let oldest = numbers.filter(|v| Some(*v) != running).min().unwrap();
             self.versions
                 .retain(|v| !(v.namespace == ns && v.name == name && v.version == oldest));
@@ -102,7 +105,7 @@ impl Model {
 
     fn restore(&mut self, mut version: FunctionVersion, options: String, next: u64) -> Kind {
         let (ns, name) = (version.namespace.clone(), version.name.clone());
-        let mut known = self.of(&ns, &name).into_iter();
+        let mut known = self.versions_of(&ns, &name).into_iter();
         if !self.has(&ns) {
             return Kind::Missing;
         } else if known.any(|v| v.version == version.version) {
@@ -124,7 +127,7 @@ impl Model {
         Kind::Version(number)
     }
 
-    /// Of a function that exists.
+    /// Adds a trigger to an existing function.
     fn add_trigger(&mut self, trigger: TriggerRecord) -> Kind {
         let all = self.triggers.iter();
         let mut own = all.filter(|t| t.namespace == trigger.namespace);
@@ -176,9 +179,9 @@ impl Model {
                 namespace,
                 data_key,
             } => {
-                let after = self.gone.iter().max().map_or(1, |newest| newest + 1);
-                let born = Timestamp(at.0.max(after));
-                self.spaces.push((namespace, data_key, born));
+                let after = self.deleted.iter().max().map_or(1, |newest| newest + 1);
+                let created_at = Timestamp(at.0.max(after));
+                self.namespaces.push((namespace, data_key, created_at));
                 Kind::Done
             }
             MetaCommand::CreateApiKey { key } => {
@@ -253,7 +256,12 @@ impl Model {
                 if !self.has(&namespace) {
                     return Kind::Missing;
                 }
-                let newest = |name| self.of(&namespace, name).iter().map(|v| v.version).max();
+                let newest = |name| {
+                    self.versions_of(&namespace, name)
+                        .iter()
+                        .map(|v| v.version)
+                        .max()
+                };
                 if expected
                     .iter()
                     .any(|(name, version)| newest(name).unwrap_or(0) != *version)
@@ -281,7 +289,10 @@ impl Model {
                 next_version,
             } => self.restore(*version, options, next_version),
             MetaCommand::AddTrigger { trigger } => {
-                match self.of(&trigger.namespace, &trigger.function).is_empty() {
+                match self
+                    .versions_of(&trigger.namespace, &trigger.function)
+                    .is_empty()
+                {
                     true => Kind::Missing,
                     false => self.add_trigger(trigger),
                 }
@@ -324,9 +335,9 @@ impl Model {
                 }
             }
             MetaCommand::DeleteNamespace { namespace } => {
-                let mut ended = self.spaces.iter().filter(|s| s.0 == namespace);
-                self.gone.extend(ended.next().map(|s| s.2.0));
-                self.spaces.retain(|s| s.0 != namespace);
+                let mut ended = self.namespaces.iter().filter(|s| s.0 == namespace);
+                self.deleted.extend(ended.next().map(|s| s.2.0));
+                self.namespaces.retain(|s| s.0 != namespace);
                 self.versions.retain(|v| v.namespace != namespace);
                 self.used.retain(|u| u.0 != namespace);
                 self.keys.retain(|k| k.namespace != namespace);
@@ -340,13 +351,17 @@ impl Model {
                 replaces,
                 data_key,
             } => {
-                let space = self.spaces.iter_mut().find(|s| s.0 == namespace).unwrap();
-                if space.1 == data_key {
+                let contents = self
+                    .namespaces
+                    .iter_mut()
+                    .find(|s| s.0 == namespace)
+                    .unwrap();
+                if contents.1 == data_key {
                     Kind::Unchanged
-                } else if space.1 != replaces {
+                } else if contents.1 != replaces {
                     Kind::Conflict
                 } else {
-                    space.1 = data_key;
+                    contents.1 = data_key;
                     Kind::Done
                 }
             }
@@ -409,7 +424,7 @@ impl Model {
                 to,
                 created_by,
             } => {
-                let source = self.of(&namespace, &name);
+                let source = self.versions_of(&namespace, &name);
                 let Some(source) = source.into_iter().find(|v| v.version == to) else {
                     return Kind::Missing;
                 };
@@ -449,7 +464,7 @@ impl Model {
                         && v.name == name
                         && version.is_none_or(|n| n == v.version))
                 });
-                if self.of(&namespace, &name).is_empty() {
+                if self.versions_of(&namespace, &name).is_empty() {
                     self.triggers
                         .retain(|t| !(t.namespace == namespace && t.function == name));
                 }
@@ -471,7 +486,7 @@ impl Model {
     }
 
     fn sorted(mut self) -> Self {
-        self.spaces.sort_by(|a, b| a.0.cmp(&b.0));
+        self.namespaces.sort_by(|a, b| a.0.cmp(&b.0));
         let key = |v: &FunctionVersion| (v.namespace.clone(), v.name.clone(), v.version);
         self.versions.sort_by_key(key);
         self.used.sort_by(|a, b| (&a.0, &a.1).cmp(&(&b.0, &b.1)));
@@ -487,52 +502,60 @@ impl Model {
     }
 
     pub(super) fn assert_equals(&self, catalog: &Catalog) {
-        let mut seen = Model {
+        let mut actual = Model {
             platform: catalog.platform.as_deref().cloned(),
             default_limits: catalog.default_limits.clone(),
             topology: TopologyModel::from(&*catalog.topology),
             ..Model::default()
         };
         for (position, record) in &catalog.outbox.records {
-            seen.outbox
+            actual
+                .outbox
                 .push((*position, record.id.clone(), record.born));
         }
-        seen.audited = catalog.outbox.drained + seen.outbox.len() as u64;
-        for (ns, space) in &catalog.spaces {
-            let entry = &space.entry;
-            seen.spaces
+        actual.audited = catalog.outbox.drained + actual.outbox.len() as u64;
+        for (ns, contents) in &catalog.namespaces {
+            let entry = &contents.entry;
+            actual
+                .namespaces
                 .push((ns.clone(), entry.data_key.clone(), entry.created_at));
-            for (name, f) in &space.functions {
+            for (name, f) in &contents.functions {
                 let record = &f.record;
                 let id = record.function_id.clone();
-                seen.used
+                actual
+                    .used
                     .push((ns.clone(), name.clone(), record.next_version - 1, id));
-                seen.versions
+                actual
+                    .versions
                     .extend(f.versions.values().map(|v| FunctionVersion::clone(v)));
             }
-            seen.keys
-                .extend(space.keys.values().map(|k| ApiKeyRecord::clone(k)));
-            for (name, value) in &space.secrets {
-                seen.secrets
+            actual
+                .keys
+                .extend(contents.keys.values().map(|k| ApiKeyRecord::clone(k)));
+            for (name, value) in &contents.secrets {
+                actual
+                    .secrets
                     .push((ns.clone(), name.clone(), SealedValue::clone(value)));
             }
-            for (name, value) in &space.settings {
-                seen.settings
+            for (name, value) in &contents.settings {
+                actual
+                    .settings
                     .push((ns.clone(), name.clone(), SealedValue::clone(value)));
             }
-            seen.triggers
-                .extend(space.triggers.values().map(|t| t.record.clone()));
+            actual
+                .triggers
+                .extend(contents.triggers.values().map(|t| t.record.clone()));
         }
-        for key in &seen.keys {
+        for key in &actual.keys {
             assert_eq!(
                 catalog.keys_by_hash.get(&key.hash).map(|k| &k.id),
                 Some(&key.id)
             );
         }
-        assert_eq!(catalog.keys_by_hash.len(), seen.keys.len());
-        let newest = self.gone.iter().max().copied().unwrap_or(0);
-        assert_eq!(catalog.newest_gone, Timestamp(newest));
-        seen.gone.clone_from(&self.gone);
-        assert_eq!(seen.sorted(), self.clone().sorted());
+        assert_eq!(catalog.keys_by_hash.len(), actual.keys.len());
+        let newest = self.deleted.iter().max().copied().unwrap_or(0);
+        assert_eq!(catalog.newest_deleted, Timestamp(newest));
+        actual.deleted.clone_from(&self.deleted);
+        assert_eq!(actual.sorted(), self.clone().sorted());
     }
 }

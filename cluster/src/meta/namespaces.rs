@@ -1,4 +1,4 @@
-//! What commands do to namespaces and their API keys.
+//! Applies the commands for namespaces and their API keys.
 
 use std::sync::Arc;
 
@@ -6,71 +6,75 @@ use orama_proto::command::{ApiKeyRecord, MetaResponse};
 use orama_proto::{Namespace, Timestamp, limits};
 
 use super::NamespaceEntry;
-use super::apply::{Outcome, Step, exists, limit, missing, put, remove, remove_version};
-use super::catalog::Space;
-use super::keys::{self, SpaceRecord};
+use super::apply::{Applier, Outcome, check_limit, exists, missing, put, remove, remove_version};
+use super::catalog::NamespaceContents;
+use super::keys::{self, NamespaceValue};
 
-impl Step<'_> {
-    /// The birth of the next namespace: the proposer's time, but later than that of every one that was
-    /// deleted, because clocks of nodes differ and a birth tells a namespace from an older one of its name.
-    /// (Not later than those that live: one clock that is far ahead shall not move all others.)
-    pub(super) fn birth(&self) -> Timestamp {
-        let next = Timestamp(self.catalog.newest_gone.0.saturating_add(1));
+impl Applier<'_> {
+    /// The creation time for a new namespace: the proposer's time, but later than that of every deleted namespace. This
+    /// distinguishes namespaces that reuse a name, even when clocks differ. Existing namespaces are ignored, so that
+    /// one fast clock does not shift all later times.
+    pub(super) fn creation_time(&self) -> Timestamp {
+        let next = Timestamp(self.catalog.newest_deleted.0.saturating_add(1));
         self.at.max(next)
     }
 
-    pub(super) fn put_space(
+    pub(super) fn put_namespace(
         &mut self,
         namespace: Namespace,
         data_key: orama_proto::sealed::WrappedKey,
         created_at: Timestamp,
     ) -> Outcome {
-        let record = SpaceRecord {
+        let record = NamespaceValue {
             data_key: data_key.clone(),
             created_at,
         };
-        put(self.changes, keys::space(&namespace), &record)?;
+        put(self.changes, keys::namespace(&namespace), &record)?;
         let entry = NamespaceEntry {
             name: namespace.clone(),
             data_key,
             created_at,
         };
-        match self.catalog.spaces.get_mut(&namespace) {
-            Some(space) => space.entry = Arc::new(entry),
-            None => drop(self.catalog.spaces.insert(namespace, Space::new(entry))),
+        match self.catalog.namespaces.get_mut(&namespace) {
+            Some(contents) => contents.entry = Arc::new(entry),
+            None => drop(
+                self.catalog
+                    .namespaces
+                    .insert(namespace, NamespaceContents::new(entry)),
+            ),
         }
         Ok(MetaResponse::Done)
     }
 
-    pub(super) fn delete_space(&mut self, namespace: &Namespace) -> Outcome {
-        let space = self.catalog.spaces.remove(namespace);
-        let space = space.ok_or_else(|| missing("namespace", namespace))?;
-        remove(self.changes, keys::space(namespace));
-        if space.group.is_some() {
+    pub(super) fn delete_namespace(&mut self, namespace: &Namespace) -> Outcome {
+        let contents = self.catalog.namespaces.remove(namespace);
+        let contents = contents.ok_or_else(|| missing("namespace", namespace))?;
+        remove(self.changes, keys::namespace(namespace));
+        if contents.group.is_some() {
             remove(self.changes, keys::group(namespace));
         }
-        if space.entry.created_at > self.catalog.newest_gone {
-            let gone = space.entry.created_at;
-            put(self.changes, keys::GONE.to_vec(), &gone)?;
-            self.catalog.newest_gone = gone;
+        if contents.entry.created_at > self.catalog.newest_deleted {
+            let deleted = contents.entry.created_at;
+            put(self.changes, keys::NEWEST_DELETED.to_vec(), &deleted)?;
+            self.catalog.newest_deleted = deleted;
         }
-        for (name, function) in &space.functions {
+        for (name, function) in &contents.functions {
             remove(self.changes, keys::name(namespace, name));
             for version in function.versions.values() {
                 remove_version(version, self.changes);
             }
         }
-        for name in space.secrets.keys() {
+        for name in contents.secrets.keys() {
             remove(self.changes, keys::secret(namespace, name));
         }
-        for id in space.triggers.keys() {
+        for id in contents.triggers.keys() {
             remove(self.changes, keys::trigger(namespace, id));
         }
-        for name in space.settings.keys() {
+        for name in contents.settings.keys() {
             remove(self.changes, keys::setting(namespace, name));
             self.catalog.setting_changed(name);
         }
-        for (id, key) in &space.keys {
+        for (id, key) in &contents.keys {
             self.catalog.keys_by_hash.remove(&key.hash);
             remove(self.changes, keys::api_key(namespace, id));
         }
@@ -79,14 +83,14 @@ impl Step<'_> {
 
     pub(super) fn create_key(&mut self, key: ApiKeyRecord) -> Outcome {
         let taken = self.catalog.keys_by_hash.contains_key(&key.hash);
-        let space = self.space(&key.namespace)?;
-        if taken || space.keys.contains_key(&key.id) {
+        let contents = self.namespace_mut(&key.namespace)?;
+        if taken || contents.keys.contains_key(&key.id) {
             return Err(exists("API key", &key.id));
         }
-        let count = space.keys.len();
-        limit("API keys of a namespace", count, limits::KEYS_PER_NAMESPACE)?;
+        let count = contents.keys.len();
+        check_limit("API keys of a namespace", count, limits::KEYS_PER_NAMESPACE)?;
         let stored = Arc::new(key.clone());
-        space.keys.insert(key.id.clone(), Arc::clone(&stored));
+        contents.keys.insert(key.id.clone(), Arc::clone(&stored));
         self.catalog.keys_by_hash.insert(key.hash, stored);
         put(self.changes, keys::api_key(&key.namespace, &key.id), &key)?;
         Ok(MetaResponse::Done)

@@ -1,5 +1,5 @@
-//! Pinned versions: those that workflow runs use, which a deploy must not prune. The metadata cannot see the runs, so
-//! each pin is a setting of the namespace.
+//! Pins keep a deploy from pruning versions that workflow runs use. The metadata cannot see the runs, so each pin is a
+//! setting of the namespace.
 
 use orama_proto::command::PIN_PREFIX;
 use orama_proto::{FunctionName, Namespace, SecretName};
@@ -19,8 +19,8 @@ pub(super) fn pinned(setting: &SecretName) -> Option<(FunctionName, u64)> {
 impl MetaStore {
     pub fn pinned_versions(&self, namespace: &Namespace) -> Vec<(FunctionName, u64)> {
         self.read(|catalog| {
-            let space = catalog.spaces.get(namespace).into_iter();
-            let settings = space.flat_map(|space| space.settings.keys());
+            let contents = catalog.namespaces.get(namespace).into_iter();
+            let settings = contents.flat_map(|contents| contents.settings.keys());
             settings.filter_map(pinned).collect()
         })
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use orama_proto::Namespace;
 use orama_proto::quotas::{LIMITS_SETTING, Limit, NamespaceLimits, SUSPENDED_SETTING};
 
-use super::catalog::{Catalog, Space};
+use super::catalog::{Catalog, NamespaceContents};
 use super::{MetaStore, NamespaceEntry, RESTORING};
 
 /// A namespace that has a limit or is suspended.
@@ -16,7 +16,7 @@ pub struct LimitedNamespace {
     pub suspended: bool,
 }
 
-impl Space {
+impl NamespaceContents {
     fn limits(&self) -> NamespaceLimits {
         let stored = self.settings.get(LIMITS_SETTING);
         stored.map_or_else(NamespaceLimits::default, |value| {
@@ -46,26 +46,32 @@ impl MetaStore {
 
     /// The limits that are set for this namespace, without the defaults.
     pub fn own_limits(&self, namespace: &Namespace) -> NamespaceLimits {
-        self.read(|catalog| catalog.spaces.get(namespace).map(Space::limits))
-            .unwrap_or_default()
+        self.read(|catalog| {
+            catalog
+                .namespaces
+                .get(namespace)
+                .map(NamespaceContents::limits)
+        })
+        .unwrap_or_default()
     }
 
     pub fn is_suspended(&self, namespace: &Namespace) -> bool {
         self.read(|catalog| {
             catalog
-                .spaces
+                .namespaces
                 .get(namespace)
-                .is_some_and(Space::is_suspended)
+                .is_some_and(NamespaceContents::is_suspended)
         })
     }
 
-    /// A namespace's size limit in bytes, if it is below the node's `ceiling`, else that. It does not apply during a
-    /// restore, because the data may be larger than a limit that was set later.
+    /// A namespace's size limit in bytes, capped at the node's `ceiling`. During a restore only the ceiling applies,
+    /// because the data may exceed a limit that was set later.
     pub fn size_limit(&self, namespace: &Namespace, limit: Limit, ceiling: u64) -> u64 {
         let quota = self.read(|catalog| {
-            let space = catalog.spaces.get(namespace);
-            let space = space.filter(|space| !space.settings.contains_key(RESTORING))?;
-            space.limits().or(catalog.default_limits()).quota(limit)
+            let contents = catalog.namespaces.get(namespace);
+            let contents =
+                contents.filter(|contents| !contents.settings.contains_key(RESTORING))?;
+            contents.limits().or(catalog.default_limits()).quota(limit)
         });
         quota.map_or(ceiling, |quota| quota.amount.min(ceiling))
     }
@@ -73,10 +79,10 @@ impl MetaStore {
     pub fn limited_namespaces(&self) -> Vec<LimitedNamespace> {
         self.read(|catalog| {
             let defaults = catalog.default_limits();
-            let limited = catalog.spaces.values().filter_map(|space| {
-                let (limits, suspended) = (space.limits().or(defaults), space.is_suspended());
+            let limited = catalog.namespaces.values().filter_map(|contents| {
+                let (limits, suspended) = (contents.limits().or(defaults), contents.is_suspended());
                 (suspended || !limits.is_empty()).then(|| LimitedNamespace {
-                    entry: Arc::clone(&space.entry),
+                    entry: Arc::clone(&contents.entry),
                     limits,
                     suspended,
                 })

@@ -1,4 +1,4 @@
-//! Random commands for the metadata, with few names, so that they meet.
+//! Generates random metadata commands for tests.
 
 use orama_proto::audit::AuditRecord;
 use orama_proto::command::{ApiKeyRecord, MetaCommand, MetaEnvelope};
@@ -47,7 +47,7 @@ pub(super) fn deploy(ns: &Namespace, name: &FunctionName, n: u8) -> MetaCommand 
     }
 }
 
-/// Few names, so that commands meet.
+/// The commands use few names, so that they often affect the same objects.
 pub(super) fn commands() -> impl Strategy<Value = MetaCommand> {
     let drain = (0u64..12).prop_map(|through| MetaCommand::DrainAuditOutbox { through });
     prop_oneof![9 => metadata(), 10 => topology_model::commands(), 6 => audited(), 1 => drain]

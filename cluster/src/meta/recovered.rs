@@ -14,9 +14,9 @@ use super::catalog::Catalog;
 use super::keys::{self, TopologyRecord};
 use super::restore::PAUSED;
 
-/// Gives the cluster another id, so that the members that are lost do not belong to it any more, and
-/// this node as the only member, with all groups. Those that are not `here` are begun anew. All namespaces are paused,
-/// since nobody knows whether other nodes of the old cluster still run their schedules and events.
+/// Gives the cluster a new id, which excludes the lost members, and makes this node the only member, with all groups.
+/// Groups that are not in `here` restart empty. All namespaces are paused, because nodes of the old cluster may still
+/// run their schedules and events.
 pub(crate) fn single_node_metadata(
     pairs: Manifest,
     node: NodeId,
@@ -48,18 +48,18 @@ pub(crate) fn single_node_metadata(
         pairs.insert(keys::placement(group), keys::encode(&placement)?);
     }
     let paused = SecretName::parse(PAUSED).map_err(|error| error.to_string())?;
-    for namespace in catalog.spaces.keys() {
+    for namespace in catalog.namespaces.keys() {
         let flag = keys::encode(&SealedValue::flag())?;
         pairs.insert(keys::setting(namespace, &paused), flag);
     }
     Ok(pairs.into_iter().collect())
 }
 
-/// The members that a machine knows, and the namespaces with their data groups.
+/// The topology in a state machine, and its namespaces with their data groups.
 pub(crate) fn contents(machine: &MetaMachine) -> (Arc<Topology>, Vec<(Namespace, GroupId)>) {
     let catalog = machine.catalog.read();
-    let spaces = catalog.spaces.iter();
-    let namespaces = spaces.map(|(name, space)| (name.clone(), catalog.group_of(space)));
+    let namespaces = catalog.namespaces.iter();
+    let namespaces = namespaces.map(|(name, contents)| (name.clone(), catalog.group_of(contents)));
     (Arc::clone(&catalog.topology), namespaces.collect())
 }
 

@@ -1,5 +1,4 @@
-//! Metadata of a namespace for a backup, versions that a restore puts back under their old numbers, and whether a
-//! namespace is paused.
+//! Backup and restore of a namespace's metadata, and the settings that pause a namespace.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,19 +10,19 @@ use orama_proto::sealed::SealedValue;
 use orama_proto::{Namespace, SecretName, limits};
 
 use super::MetaStore;
-use super::apply::{NAMES_PER_NAMESPACE, Outcome, add_version, exists, limit};
-use super::catalog::{Function, Space};
+use super::apply::{NAMES_PER_NAMESPACE, Outcome, add_version, check_limit, exists};
+use super::catalog::{Function, NamespaceContents};
 use super::keys::NameRecord;
 use orama_raft::Change;
 
-/// The setting whose presence says that a namespace is paused.
+/// The setting that marks a paused namespace.
 pub const PAUSED: &str = "paused";
-/// The setting whose presence says that a namespace is being restored, and paused until that is done.
+/// The setting that marks a namespace during its restore, which also pauses it.
 pub const RESTORING: &str = "restoring";
 /// The setting that marks a namespace which was restored under another name and has not been resumed yet.
 pub const OFFLINE: &str = "offline";
 
-impl Space {
+impl NamespaceContents {
     pub(super) fn state(&self) -> NamespaceState {
         if self.settings.contains_key(RESTORING) {
             NamespaceState::Restoring
@@ -39,7 +38,10 @@ impl MetaStore {
     /// Whether a namespace accepts only its own API keys, and no anonymous callers or end users.
     pub fn is_offline(&self, namespace: &str) -> bool {
         self.read(|catalog| {
-            let settings = catalog.spaces.get(namespace).map(|space| &space.settings);
+            let settings = catalog
+                .namespaces
+                .get(namespace)
+                .map(|contents| &contents.settings);
             settings.is_some_and(|all| all.contains_key(OFFLINE) || all.contains_key(RESTORING))
         })
     }
@@ -47,26 +49,30 @@ impl MetaStore {
     /// Whether schedules, triggers and queued events start the functions of a namespace.
     pub fn namespace_state(&self, namespace: &Namespace) -> NamespaceState {
         self.read(|catalog| {
-            let space = catalog.spaces.get(namespace);
-            space.map_or(NamespaceState::Active, Space::state)
+            let contents = catalog.namespaces.get(namespace);
+            contents.map_or(NamespaceState::Active, NamespaceContents::state)
         })
     }
 
-    /// All that there is of a namespace, as of one moment. Its data key is wrapped as it is here, and nothing is
-    /// said of the issuer of its API keys.
+    /// A consistent snapshot of a namespace's metadata. The data key stays wrapped as it is stored, and `key_issuer` is
+    /// left zero.
     pub fn namespace_record(&self, namespace: &Namespace) -> Option<NamespaceRecord> {
         self.read(|catalog| {
-            let space = catalog.spaces.get(namespace)?;
+            let contents = catalog.namespaces.get(namespace)?;
             Some(NamespaceRecord {
                 name: namespace.clone(),
-                created_at: space.entry.created_at,
-                data_key: space.entry.data_key.clone(),
+                created_at: contents.entry.created_at,
+                data_key: contents.entry.data_key.clone(),
                 key_issuer: [0; 32],
-                functions: space.live().map(function).collect(),
-                secrets: values(&space.secrets),
-                settings: values(&space.settings),
-                triggers: space.triggers.values().map(|t| t.record.clone()).collect(),
-                api_keys: space.keys.values().map(|key| (**key).clone()).collect(),
+                functions: contents.deployed_functions().map(function).collect(),
+                secrets: values(&contents.secrets),
+                settings: values(&contents.settings),
+                triggers: contents
+                    .triggers
+                    .values()
+                    .map(|t| t.record.clone())
+                    .collect(),
+                api_keys: contents.keys.values().map(|key| (**key).clone()).collect(),
             })
         })
     }
@@ -90,14 +96,14 @@ fn function(function: &Function) -> FunctionRecord {
     }
 }
 
-/// Puts a version back under the number that it had.
+/// Restores a version under its original number.
 pub(super) fn version(
-    space: &mut Space,
+    contents: &mut NamespaceContents,
     mut version: FunctionVersion,
     next_version: u64,
     changes: &mut Vec<Change>,
 ) -> Outcome {
-    let known = space.functions.get(&version.name);
+    let known = contents.functions.get(&version.name);
     let record = match known {
         Some(function) if function.versions.contains_key(&version.version) => {
             let name = format!("{}@{}", version.name, version.version);
@@ -106,7 +112,7 @@ pub(super) fn version(
         Some(function) => function.record.clone(),
         None => {
             let what = "function names a namespace ever used";
-            limit(what, space.functions.len(), NAMES_PER_NAMESPACE)?;
+            check_limit(what, contents.functions.len(), NAMES_PER_NAMESPACE)?;
             NameRecord {
                 function_id: version.function_id.clone(),
                 next_version: 1,
@@ -114,8 +120,11 @@ pub(super) fn version(
         }
     };
     if known.is_none_or(|function| function.versions.is_empty()) {
-        let (count, most) = (space.live().count(), limits::FUNCTIONS_PER_NAMESPACE);
-        limit("functions of a namespace", count, most)?;
+        let (count, max) = (
+            contents.deployed_functions().count(),
+            limits::FUNCTIONS_PER_NAMESPACE,
+        );
+        check_limit("functions of a namespace", count, max)?;
     }
     let after_this = version.version.saturating_add(1);
     let record = NameRecord {
@@ -123,5 +132,5 @@ pub(super) fn version(
         ..record
     };
     version.function_id = record.function_id.clone();
-    add_version(space, version, record, changes)
+    add_version(contents, version, record, changes)
 }

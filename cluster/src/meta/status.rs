@@ -1,4 +1,4 @@
-//! Whether a function may run: what enabling and disabling do to its versions.
+//! Applies the commands that enable, disable or pause a function.
 
 use std::sync::Arc;
 
@@ -6,10 +6,10 @@ use orama_proto::command::MetaResponse;
 use orama_proto::function::{FunctionStatus, FunctionVersion};
 use orama_proto::{FunctionName, Namespace};
 
-use super::apply::{Outcome, Step, live, put};
+use super::apply::{Applier, Outcome, deployed_function, put};
 use super::keys;
 
-impl Step<'_> {
+impl Applier<'_> {
     /// Gives every version of a function this status.
     pub(super) fn set_status(
         &mut self,
@@ -19,7 +19,7 @@ impl Step<'_> {
     ) -> Outcome {
         let at = self.at;
         let mut changed = Vec::new();
-        let function = live(self.space(namespace)?, name)?;
+        let function = deployed_function(self.namespace_mut(namespace)?, name)?;
         for version in function.versions.values_mut() {
             if version.status != wanted {
                 let next = FunctionVersion {
@@ -49,7 +49,7 @@ mod model {
     use super::*;
 
     impl Model {
-        /// The same in the simple model that random commands are compared with.
+        /// The same operation in the reference model.
         pub(in super::super) fn set_status(
             &mut self,
             namespace: &Namespace,
@@ -57,7 +57,7 @@ mod model {
             wanted: FunctionStatus,
             at: Timestamp,
         ) -> Kind {
-            if self.of(namespace, name).is_empty() {
+            if self.versions_of(namespace, name).is_empty() {
                 return Kind::Missing;
             }
             let mut kind = Kind::Unchanged;

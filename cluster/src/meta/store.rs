@@ -18,8 +18,8 @@ use orama_proto::{
 };
 
 use super::catalog::{Catalog, Function, Trigger};
-use super::machine::{MetaMachine, read_reply};
-use super::{ConfirmError, MetaOptions, NamespaceEntry, OpenError, ProposeError, name_of};
+use super::machine::{MetaMachine, decode_response};
+use super::{ConfirmError, MetaOptions, NamespaceEntry, OpenError, ProposeError, command_name};
 use crate::DataDir;
 use orama_raft::{
     Backend, Begin, ENTRY_MAX_BYTES, Group, GroupOptions, Groups, Machine, Metrics, OpenFault,
@@ -32,13 +32,13 @@ use orama_raft::{
 pub struct MetaStore {
     group: Group,
     machine: Arc<MetaMachine>,
-    /// The groups of a store that opened them for itself.
+    /// Set if this store opened the groups itself, and so must shut them down.
     own: Option<Groups>,
 }
 
 impl MetaStore {
-    /// Opens log, state and snapshots, starts the group, and answers when it
-    /// leads and everything acknowledged earlier is applied.
+    /// Opens the storage and starts a single-node group. Returns when it leads and has applied all acknowledged
+    /// changes.
     pub async fn open(
         dir: &DataDir,
         options: MetaOptions,
@@ -91,8 +91,8 @@ impl MetaStore {
         })
     }
 
-    /// The store of a metadata group that runs, over the machine it was started with.
-    pub(crate) fn over(group: Group, machine: Arc<MetaMachine>) -> Self {
+    /// Wraps a running metadata group and its state machine.
+    pub(crate) fn new(group: Group, machine: Arc<MetaMachine>) -> Self {
         Self {
             group,
             machine,
@@ -107,7 +107,7 @@ impl MetaStore {
         at: Timestamp,
         command: MetaCommand,
     ) -> Result<MetaResponse, ProposeError> {
-        let name = name_of(&command);
+        let name = command_name(&command);
         let since = command.since();
         let has_older_worker = || {
             let topology = self.topology();
@@ -142,18 +142,18 @@ impl MetaStore {
                 },
             }
         })?;
-        let reply = read_reply(&committed.reply).map_err(ProposeError::Stopped)?;
+        let reply = decode_response(&committed.reply).map_err(ProposeError::Stopped)?;
         let refused = matches!(reply, MetaResponse::Refused(_));
         tracing::debug!(request_id = %request_id, command = name, index = committed.index, refused, "applied");
         match reply {
-            MetaResponse::Refused(refusal) => Err(refusal.into()),
+            MetaResponse::Refused(rejection) => Err(rejection.into()),
             reply => Ok(reply),
         }
     }
 
-    /// Waits until everything that was acknowledged anywhere before this call is
-    /// visible here: asks the leader for its read index (one call for all who
-    /// wait) and waits until it is applied. A group of one asks nobody.
+    /// Waits until every change that any node acknowledged before this call is visible here. It gets the leader's read
+    /// index, in one call for all concurrent waiters, and waits until that index is applied. A single node makes no
+    /// call.
     pub async fn confirm(&self, deadline: Instant) -> Result<(), ConfirmError> {
         self.group
             .confirm(deadline)
@@ -169,32 +169,31 @@ impl MetaStore {
         self.group.is_cut_off()
     }
 
-    /// Members and placement of groups: local memory.
+    /// The members and placements, read from local memory.
     pub fn topology(&self) -> Arc<Topology> {
         self.read(|c| Arc::clone(&c.topology))
     }
 
-    pub(super) fn read<T>(&self, look: impl FnOnce(&Catalog) -> T) -> T {
-        look(&self.machine.catalog.read())
+    pub(super) fn read<T>(&self, read: impl FnOnce(&Catalog) -> T) -> T {
+        read(&self.machine.catalog.read())
     }
 
     fn read_function<T>(
         &self,
         namespace: &Namespace,
         name: &FunctionName,
-        look: impl FnOnce(&Function) -> Option<T>,
+        read: impl FnOnce(&Function) -> Option<T>,
     ) -> Option<T> {
         self.read(|c| {
-            c.spaces
+            c.namespaces
                 .get(namespace)
                 .and_then(|s| s.functions.get(name))
-                .and_then(look)
+                .and_then(read)
         })
     }
 
-    /// The version to run: the given one when it is active, else the highest active one.
-    /// With no version given the highest active one; a given one that is not
-    /// active is not replaced by another.
+    /// The version to run: the given version, or by default the highest active version. Returns `None` if the given
+    /// version is not active.
     pub fn resolve(
         &self,
         namespace: &Namespace,
@@ -211,7 +210,7 @@ impl MetaStore {
         })
     }
 
-    /// One version that is not deleted, active or not; the highest when none is named.
+    /// The given version, or by default the highest version, whether it is active or not.
     pub fn function(
         &self,
         namespace: &Namespace,
@@ -236,20 +235,19 @@ impl MetaStore {
         })
     }
 
-    /// The highest version that is not deleted of each function, by name.
+    /// The highest version of each function, by name.
     pub fn functions(&self, namespace: &Namespace) -> Vec<Arc<FunctionVersion>> {
         self.read(|c| {
-            let space = c.spaces.get(namespace);
-            let functions = space.into_iter().flat_map(|s| s.functions.values());
+            let contents = c.namespaces.get(namespace);
+            let functions = contents.into_iter().flat_map(|s| s.functions.values());
             functions.filter_map(|f| f.latest().cloned()).collect()
         })
     }
 
-    /// The function that answers the requests to a namespace's own host. If there are several, the one whose version
-    /// came last.
+    /// The function that serves a namespace's own host. If there are several, the most recently deployed function wins.
     pub fn site(&self, namespace: &Namespace) -> Option<FunctionName> {
         self.read(|c| {
-            let functions = c.spaces.get(namespace)?.functions.values();
+            let functions = c.namespaces.get(namespace)?.functions.values();
             let active = functions.filter_map(|function| function.latest_active());
             let sites = active.filter(|version| version.spec.options.site);
             let last = sites.max_by_key(|version| version.created_at)?;
@@ -260,8 +258,8 @@ impl MetaStore {
     /// The disabled functions of a namespace whose events wait.
     pub fn paused_functions(&self, namespace: &Namespace) -> Vec<FunctionName> {
         self.read(|c| {
-            let space = c.spaces.get(namespace);
-            let functions = space.into_iter().flat_map(|s| &s.functions);
+            let contents = c.namespaces.get(namespace);
+            let functions = contents.into_iter().flat_map(|s| &s.functions);
             let paused = functions.filter(|(_, function)| function.is_paused());
             paused.map(|(name, _)| name.clone()).collect()
         })
@@ -270,7 +268,7 @@ impl MetaStore {
     /// Every active version of every namespace, for warming up.
     pub fn active_functions(&self) -> Vec<Arc<FunctionVersion>> {
         self.read(|c| {
-            c.spaces
+            c.namespaces
                 .values()
                 .flat_map(|s| s.functions.values())
                 .flat_map(|f| f.versions.values())
@@ -281,23 +279,23 @@ impl MetaStore {
     }
 
     pub fn namespace(&self, namespace: &Namespace) -> Option<Arc<NamespaceEntry>> {
-        self.read(|c| c.spaces.get(namespace).map(|s| Arc::clone(&s.entry)))
+        self.read(|c| c.namespaces.get(namespace).map(|s| Arc::clone(&s.entry)))
     }
 
     /// All namespaces with counts, by name.
     pub fn namespaces(&self) -> Vec<NamespaceInfo> {
         self.read(|c| {
-            c.spaces
+            c.namespaces
                 .values()
-                .map(|space| NamespaceInfo {
-                    name: space.entry.name.to_string(),
-                    created_at: space.entry.created_at,
-                    functions: space.live().count() as u64,
-                    secrets: space.secrets.len() as u64,
-                    api_keys: space.keys.len() as u64,
-                    state: space.state(),
-                    suspended: space.is_suspended(),
-                    data_group: Some(c.group_of(space).0),
+                .map(|contents| NamespaceInfo {
+                    name: contents.entry.name.to_string(),
+                    created_at: contents.entry.created_at,
+                    functions: contents.deployed_functions().count() as u64,
+                    secrets: contents.secrets.len() as u64,
+                    api_keys: contents.keys.len() as u64,
+                    state: contents.state(),
+                    suspended: contents.is_suspended(),
+                    data_group: Some(c.group_of(contents).0),
                 })
                 .collect()
         })
@@ -305,16 +303,21 @@ impl MetaStore {
 
     /// All namespaces' entries, by name.
     pub fn namespace_entries(&self) -> Vec<Arc<NamespaceEntry>> {
-        self.read(|c| c.spaces.values().map(|s| Arc::clone(&s.entry)).collect())
+        self.read(|c| {
+            c.namespaces
+                .values()
+                .map(|s| Arc::clone(&s.entry))
+                .collect()
+        })
     }
 
     /// The latest creation time of a deleted namespace, and how many namespaces are not newer than that. New
     /// namespaces are always newer, so the pair changes with every deletion and with nothing else.
     pub(crate) fn deleted_up_to(&self) -> (Timestamp, usize) {
         self.read(|c| {
-            let born = c.spaces.values().map(|s| s.entry.created_at);
-            let older = born.filter(|at| *at <= c.newest_gone);
-            (c.newest_gone, older.count())
+            let created_at = c.namespaces.values().map(|s| s.entry.created_at);
+            let older = created_at.filter(|at| *at <= c.newest_deleted);
+            (c.newest_deleted, older.count())
         })
     }
 
@@ -326,7 +329,7 @@ impl MetaStore {
     /// Whether a namespace has an API key with this id.
     pub fn has_api_key(&self, namespace: &Namespace, id: &str) -> bool {
         self.read(|c| {
-            c.spaces
+            c.namespaces
                 .get(namespace)
                 .is_some_and(|s| s.keys.contains_key(id))
         })
@@ -334,14 +337,14 @@ impl MetaStore {
 
     /// The label of an API key.
     pub fn api_key_label(&self, namespace: &Namespace, id: &str) -> Option<String> {
-        self.read(|c| Some(c.spaces.get(namespace)?.keys.get(id)?.label.clone()))
+        self.read(|c| Some(c.namespaces.get(namespace)?.keys.get(id)?.label.clone()))
     }
 
     /// A namespace's API keys, oldest first.
     pub fn api_keys(&self, namespace: &Namespace) -> Vec<Arc<ApiKeyRecord>> {
         let mut keys: Vec<_> = self.read(|c| {
-            let space = c.spaces.get(namespace);
-            space
+            let contents = c.namespaces.get(namespace);
+            contents
                 .into_iter()
                 .flat_map(|s| s.keys.values().cloned())
                 .collect()
@@ -351,12 +354,12 @@ impl MetaStore {
     }
 
     pub fn secret(&self, namespace: &Namespace, name: &SecretName) -> Option<Arc<SealedValue>> {
-        self.read(|c| c.spaces.get(namespace)?.secrets.get(name).cloned())
+        self.read(|c| c.namespaces.get(namespace)?.secrets.get(name).cloned())
     }
 
     /// A setting that the platform keeps for a namespace.
     pub fn setting(&self, namespace: &Namespace, name: &SecretName) -> Option<Arc<SealedValue>> {
-        self.read(|c| c.spaces.get(namespace)?.settings.get(name).cloned())
+        self.read(|c| c.namespaces.get(namespace)?.settings.get(name).cloned())
     }
 
     /// The settings of a namespace whose names begin with a prefix.
@@ -366,22 +369,22 @@ impl MetaStore {
         prefix: &str,
     ) -> Vec<Arc<SealedValue>> {
         self.read(|c| {
-            let space = c.spaces.get(namespace);
-            let all = space.into_iter().flat_map(|s| &s.settings);
+            let contents = c.namespaces.get(namespace);
+            let all = contents.into_iter().flat_map(|s| &s.settings);
             let wanted = all.filter(|(name, _)| name.as_str().starts_with(prefix));
             wanted.map(|(_, value)| Arc::clone(value)).collect()
         })
     }
 
-    /// The triggers of a namespace, oldest first; of one function when it is named.
+    /// The triggers of a namespace, or of one of its functions, oldest first.
     pub fn triggers(
         &self,
         namespace: &Namespace,
         function: Option<&FunctionName>,
     ) -> Vec<Arc<Trigger>> {
         let mut found = self.read(|c| {
-            let space = c.spaces.get(namespace);
-            let all = space.into_iter().flat_map(|s| s.triggers.values());
+            let contents = c.namespaces.get(namespace);
+            let all = contents.into_iter().flat_map(|s| s.triggers.values());
             let wanted = all.filter(|t| function.is_none_or(|f| t.record.function == *f));
             wanted.cloned().collect::<Vec<_>>()
         });
@@ -392,33 +395,34 @@ impl MetaStore {
         found
     }
 
-    /// The triggers that hear a topic.
+    /// The triggers whose pattern matches a topic.
     pub fn triggers_on(&self, namespace: &Namespace, topic: &Topic) -> Vec<Arc<Trigger>> {
         self.read(|c| {
-            let space = c.spaces.get(namespace);
-            let all = space.into_iter().flat_map(|s| s.triggers.values());
-            let hears = |t: &&Arc<Trigger>| {
+            let contents = c.namespaces.get(namespace);
+            let all = contents.into_iter().flat_map(|s| s.triggers.values());
+            let matches = |t: &&Arc<Trigger>| {
                 let topics = t.topics.as_ref();
                 topics.is_some_and(|pattern| pattern.matches(topic.as_str()))
             };
-            all.filter(hears).cloned().collect()
+            all.filter(matches).cloned().collect()
         })
     }
 
-    /// All triggers that wait for a time, of all namespaces.
+    /// The cron triggers of all namespaces.
     pub fn schedules(&self) -> Vec<Arc<Trigger>> {
         self.read(|c| {
-            let all = c.spaces.values().flat_map(|s| s.triggers.values());
-            let timed = |t: &&Arc<Trigger>| matches!(t.record.source, TriggerSource::Schedule(_));
-            all.filter(timed).cloned().collect()
+            let all = c.namespaces.values().flat_map(|s| s.triggers.values());
+            let is_schedule =
+                |t: &&Arc<Trigger>| matches!(t.record.source, TriggerSource::Schedule(_));
+            all.filter(is_schedule).cloned().collect()
         })
     }
 
     /// Names of a namespace's secrets, sorted.
     pub fn secrets(&self, namespace: &Namespace) -> Vec<SecretName> {
         self.read(|c| {
-            let space = c.spaces.get(namespace);
-            space
+            let contents = c.namespaces.get(namespace);
+            contents
                 .into_iter()
                 .flat_map(|s| s.secrets.keys().cloned())
                 .collect()
@@ -428,8 +432,8 @@ impl MetaStore {
     /// A number that changes when a secret of the namespace is set or deleted: each value has a random version.
     pub fn secrets_version(&self, namespace: &Namespace) -> u64 {
         self.read(|c| {
-            let space = c.spaces.get(namespace);
-            let secrets = space.into_iter().flat_map(|s| s.secrets.values());
+            let contents = c.namespaces.get(namespace);
+            let secrets = contents.into_iter().flat_map(|s| s.secrets.values());
             secrets.fold(0, |all, secret| all ^ secret.version)
         })
     }
@@ -439,11 +443,11 @@ impl MetaStore {
         self.read(|c| c.platform.clone())
     }
 
-    /// Whether a function of a namespace has a version with this module, or with this archive of pages.
+    /// Whether any function version of a namespace uses this module or archive of static assets.
     pub fn has_module(&self, namespace: &Namespace, module: ContentId) -> bool {
         self.read(|c| {
-            let space = c.spaces.get(namespace);
-            let mut functions = space.into_iter().flat_map(|s| s.functions.values());
+            let contents = c.namespaces.get(namespace);
+            let mut functions = contents.into_iter().flat_map(|s| s.functions.values());
             let has = |v: &Arc<FunctionVersion>| v.blobs().any(|(cid, _)| cid == module);
             functions.any(|f| f.versions.values().any(has))
         })
@@ -452,7 +456,7 @@ impl MetaStore {
     /// Every blob a version refers to.
     pub fn referenced_blobs(&self) -> HashSet<ContentId> {
         self.read(|c| {
-            c.spaces
+            c.namespaces
                 .values()
                 .flat_map(|s| s.functions.values())
                 .flat_map(|f| f.versions.values())

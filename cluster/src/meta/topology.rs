@@ -1,7 +1,7 @@
-//! What the commands about members and placement do.
+//! Applies the commands for members and placements.
 //!
-//! Each works on a copy of the topology and replaces the shared value at the
-//! end, so that a refused one leaves no trace and readers never see half of it.
+//! Each command works on a copy of the topology, and replaces the shared value at the end. A rejected command therefore
+//! leaves no trace, and readers never see a partial change.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,12 +13,12 @@ use orama_proto::topology::{
 };
 use orama_proto::{GroupId, NodeId};
 
-use super::apply::{Outcome, Stop, conflict, exists, limit, missing, put, remove};
+use super::apply::{ApplyError, Outcome, check_limit, conflict, exists, missing, put, remove};
 use super::keys::{self, TopologyRecord};
 use orama_raft::Change;
 
-/// Applies a command about the topology. The epoch rises exactly when something changes that matters to
-/// placements: not when workers come and go.
+/// Applies a topology command. Every change raises the epoch, except adding or removing workers, which does not affect
+/// placements.
 pub(super) fn apply(
     shared: &mut Arc<Topology>,
     command: MetaCommand,
@@ -50,8 +50,8 @@ pub(super) fn apply(
         MetaCommand::PutWorker { worker } => draft.put_worker(worker)?,
         MetaCommand::RemoveWorker { node } => draft.remove_worker(node),
         other => {
-            let name = super::name_of(&other);
-            return Err(Stop::Fault(format!("{name} is no topology command")));
+            let name = super::command_name(&other);
+            return Err(ApplyError::Fault(format!("{name} is no topology command")));
         }
     };
     if !changed {
@@ -78,21 +78,21 @@ pub(super) fn apply(
     Ok(MetaResponse::Done)
 }
 
-/// Whether a removed member would be missed by this placement. Who founded a
-/// group that is formed is history.
-fn names(placement: &Placement, node: NodeId) -> bool {
+/// Whether this placement depends on a member. The founder only matters until the group is formed.
+fn depends_on(placement: &Placement, node: NodeId) -> bool {
     placement.replicas.contains(&node) || (!placement.formed && placement.founder == node)
 }
 
-fn check_sizes(member: &Member) -> Result<(), Stop> {
-    let bytes = |what: &str, text: &str| limit(what, text.len(), limits::ADDRESS_MAX_BYTES + 1);
+fn check_sizes(member: &Member) -> Result<(), ApplyError> {
+    let bytes =
+        |what: &str, text: &str| check_limit(what, text.len(), limits::ADDRESS_MAX_BYTES + 1);
     bytes("bytes of a member's name", &member.name)?;
     bytes("bytes of a member's version", &member.version)?;
     for address in &member.addresses {
         bytes("bytes of an address", address)?;
     }
     let count = member.addresses.len();
-    limit(
+    check_limit(
         "addresses of a member",
         count,
         limits::ADDRESSES_PER_MEMBER + 1,
@@ -110,11 +110,11 @@ impl Draft {
         cluster: ClusterId,
         data_groups: u32,
         first_voters: u32,
-    ) -> Result<bool, Stop> {
+    ) -> Result<bool, ApplyError> {
         if self.topology.cluster.is_some() {
             return Ok(false);
         }
-        limit(
+        check_limit(
             "data groups",
             data_groups as usize,
             limits::DATA_GROUPS_MAX + 1,
@@ -125,9 +125,9 @@ impl Draft {
         Ok(true)
     }
 
-    fn grow(&mut self, total: u32, open: u32) -> Result<bool, Stop> {
-        self.formed()?;
-        limit("data groups", total as usize, limits::DATA_GROUPS_MAX + 1)?;
+    fn grow(&mut self, total: u32, open: u32) -> Result<bool, ApplyError> {
+        self.require_cluster()?;
+        check_limit("data groups", total as usize, limits::DATA_GROUPS_MAX + 1)?;
         let topology = &mut self.topology;
         if total <= topology.data_groups && open <= topology.open_groups() {
             return Ok(false);
@@ -146,55 +146,59 @@ impl Draft {
         Ok(true)
     }
 
-    fn formed(&self) -> Result<(), Stop> {
+    fn require_cluster(&self) -> Result<(), ApplyError> {
         match self.topology.cluster {
             Some(_) => Ok(()),
             None => Err(missing("cluster", "")),
         }
     }
 
-    fn member(&mut self, node: NodeId) -> Result<&mut Member, Stop> {
+    fn member(&mut self, node: NodeId) -> Result<&mut Member, ApplyError> {
         let member = self.topology.nodes.get_mut(&node);
         member.ok_or_else(|| missing("member", node))
     }
 
-    fn put_member(&mut self, mut member: Member, replaces: Option<NodeId>) -> Result<bool, Stop> {
-        self.formed()?;
+    fn put_member(
+        &mut self,
+        mut member: Member,
+        replaces: Option<NodeId>,
+    ) -> Result<bool, ApplyError> {
+        self.require_cluster()?;
         check_sizes(&member)?;
         let known = self.topology.nodes.get(&member.id);
         if replaces == Some(member.id) && known.is_none() {
             return Err(missing("member", member.id));
         }
-        // One that is gone already was replaced by an earlier try of the same join.
-        let gone = replaces
+        // If the old member is missing, an earlier attempt of this join has replaced it.
+        let replaced = replaces
             .filter(|old| *old != member.id)
             .and_then(|old| self.topology.nodes.get(&old));
-        if gone.is_some_and(|old| old.name != member.name) {
+        if replaced.is_some_and(|old| old.name != member.name) {
             return Err(conflict("member"));
         }
-        let gone = gone.map(|old| old.id);
+        let replaced = replaced.map(|old| old.id);
         let mut others = self.topology.nodes.values();
-        let namesake = others
-            .find(|m| m.name == member.name && m.id != member.id && Some(m.id) != gone)
+        let name_is_taken = others
+            .find(|m| m.name == member.name && m.id != member.id && Some(m.id) != replaced)
             .is_some();
-        if namesake {
+        if name_is_taken {
             return Err(exists("member", &member.name));
         }
         match known {
             Some(known) => {
-                // Whoever writes its own record may not have seen a drain yet.
+                // A node that updates its own record may not have seen that it is draining.
                 member.state = known.state;
                 member.joined_at = known.joined_at;
-                if gone.is_none() && *known == member {
+                if replaced.is_none() && *known == member {
                     return Ok(false);
                 }
             }
             None => {
-                let count = self.topology.nodes.len() - usize::from(gone.is_some());
-                limit("members", count, limits::MEMBERS_MAX)?;
+                let count = self.topology.nodes.len() - usize::from(replaced.is_some());
+                check_limit("members", count, limits::MEMBERS_MAX)?;
             }
         }
-        if let Some(old) = gone {
+        if let Some(old) = replaced {
             self.topology.nodes.remove(&old);
             remove(&mut self.changes, keys::member(old));
             self.substitute(old, member.id)?;
@@ -204,10 +208,10 @@ impl Draft {
         Ok(true)
     }
 
-    /// Puts `new` where placements name `old`.
-    fn substitute(&mut self, old: NodeId, new: NodeId) -> Result<(), Stop> {
+    /// Replaces `old` with `new` in all placements.
+    fn substitute(&mut self, old: NodeId, new: NodeId) -> Result<(), ApplyError> {
         for (group, placement) in &mut self.topology.groups {
-            if !names(placement, old) {
+            if !depends_on(placement, old) {
                 continue;
             }
             placement.replicas.retain(|n| *n != new);
@@ -224,8 +228,8 @@ impl Draft {
         Ok(())
     }
 
-    fn set_state(&mut self, node: NodeId, state: NodeState) -> Result<bool, Stop> {
-        let stay = self
+    fn set_state(&mut self, node: NodeId, state: NodeState) -> Result<bool, ApplyError> {
+        let others_remain = self
             .topology
             .nodes
             .values()
@@ -234,9 +238,9 @@ impl Draft {
         if member.state == state {
             return Ok(false);
         }
-        // Two that leave at once must not leave nobody; and a group's founder
-        // that leaves may be replaced, so it cannot come back.
-        if member.state == NodeState::Leaving || (state == NodeState::Leaving && !stay) {
+        // Concurrent departures must not empty the cluster. Leaving is final, because a leaving founder may have been
+        // replaced.
+        if member.state == NodeState::Leaving || (state == NodeState::Leaving && !others_remain) {
             return Err(conflict("member"));
         }
         member.state = state;
@@ -245,9 +249,9 @@ impl Draft {
         Ok(true)
     }
 
-    fn remove_member(&mut self, node: NodeId) -> Result<bool, Stop> {
+    fn remove_member(&mut self, node: NodeId) -> Result<bool, ApplyError> {
         self.member(node)?;
-        if self.topology.groups.values().any(|p| names(p, node)) {
+        if self.topology.groups.values().any(|p| depends_on(p, node)) {
             return Err(conflict("placement"));
         }
         if self.topology.nodes.len() == 1 {
@@ -258,8 +262,8 @@ impl Draft {
         Ok(true)
     }
 
-    fn put_worker(&mut self, worker: Member) -> Result<bool, Stop> {
-        self.formed()?;
+    fn put_worker(&mut self, worker: Member) -> Result<bool, ApplyError> {
+        self.require_cluster()?;
         check_sizes(&worker)?;
         if self.topology.nodes.contains_key(&worker.id) {
             return Err(exists("member", worker.id));
@@ -268,7 +272,7 @@ impl Draft {
         match workers.get(&worker.id) {
             Some(known) if *known == worker => return Ok(false),
             Some(_) => {}
-            None => limit("workers", workers.len(), limits::WORKERS_MAX)?,
+            None => check_limit("workers", workers.len(), limits::WORKERS_MAX)?,
         }
         put(&mut self.changes, keys::worker(worker.id), &worker)?;
         workers.insert(worker.id, worker);
@@ -283,7 +287,12 @@ impl Draft {
         known
     }
 
-    fn place(&mut self, group: GroupId, placement: Placement, epoch: u64) -> Result<bool, Stop> {
+    fn place(
+        &mut self,
+        group: GroupId,
+        placement: Placement,
+        epoch: u64,
+    ) -> Result<bool, ApplyError> {
         let topology = &self.topology;
         if group == GroupId::META || group.0 > topology.data_groups {
             return Err(missing("data group", group.0));
@@ -295,7 +304,7 @@ impl Draft {
         if epoch != topology.epoch {
             return Err(conflict("topology"));
         }
-        limit(
+        check_limit(
             "replicas of a group",
             placement.replicas.len(),
             limits::REPLICAS_MAX + 1,
@@ -304,15 +313,15 @@ impl Draft {
         if distinct.is_empty() || distinct.len() != placement.replicas.len() {
             return Err(conflict("placement"));
         }
-        if let Some(stranger) = distinct.iter().find(|n| !topology.nodes.contains_key(n)) {
-            return Err(missing("member", stranger));
+        if let Some(unknown) = distinct.iter().find(|n| !topology.nodes.contains_key(n)) {
+            return Err(missing("member", unknown));
         }
         let founder = placement.founder;
         if !(placement.formed || placement.replicas.contains(&founder)) {
             return Err(conflict("founder"));
         }
         if let Some(before) = before {
-            // A founder that may still come back could begin the group's log a second time.
+            // A founder that can still return could initialize the group's log a second time.
             let old = topology.nodes.get(&before.founder);
             let final_founder = before.formed || old.is_some_and(|m| m.state != NodeState::Leaving);
             if (before.formed && !placement.formed) || (final_founder && founder != before.founder)

@@ -228,8 +228,8 @@ impl TopologyModel {
     }
 }
 
-/// Few nodes, names and groups, so that commands meet. Epochs are small: the
-/// driver of a test replaces [`NOW`] by the present one.
+/// Random commands with few nodes, names and groups, so that they often conflict. Their epochs are small or [`NOW`],
+/// which the test replaces.
 pub(super) fn commands() -> impl Strategy<Value = MetaCommand> {
     let node = || (1u64..5).prop_map(NodeId);
     let state = prop::sample::select(vec![
@@ -267,7 +267,7 @@ pub(super) fn commands() -> impl Strategy<Value = MetaCommand> {
     ]
 }
 
-/// Stands for "the present epoch" in a random command.
+/// A placeholder for the current epoch in a random command.
 pub(super) const NOW: u64 = u64::MAX;
 
 /// Replaces [`NOW`].

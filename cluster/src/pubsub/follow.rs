@@ -1,7 +1,7 @@
 //! The task that receives other nodes' messages and hands them to this node's subscribers.
 //!
-//! Gossip brings most frames. Gaps in their numbers show which ones were lost; these are fetched
-//! from the node that published them.
+//! Gossip delivers most frames. Gaps in the sequence numbers reveal lost frames, which are then fetched from their
+//! origin.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -21,14 +21,13 @@ use orama_mesh::gossip::Heard;
 
 /// How often the task checks for missing frames when nothing arrives.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// How long a missing frame may be late, because frames overtake each other. Then it is fetched.
+/// The wait before a missing frame is fetched, because frames may arrive out of order.
 const GAP_FETCH_DELAY: Duration = Duration::from_millis(10);
 /// Pause before a failed fetch is tried again.
 const FETCH_RETRY_DELAY: Duration = Duration::from_millis(250);
 /// How long one fetch may take.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long missing messages are asked for while their publisher cannot be reached. Then they are
-/// lost.
+/// How long missing messages are awaited from an unreachable origin before they count as lost.
 const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a new subscription waits for the positions of all nodes.
 const FOLLOW_TIMEOUT: Duration = Duration::from_secs(3);
@@ -38,7 +37,7 @@ const UNFOLLOW_DELAY: Duration = Duration::from_secs(30);
 pub(crate) const REMOVED_PUBLISHER_KEPT: Duration = Duration::from_secs(3600);
 
 pub(super) enum Command {
-    /// Follow a bucket, and answer once every node's position in it is known.
+    /// Follow a bucket, and signal once every node's position in it is known.
     Follow(u32, oneshot::Sender<()>),
     /// Another node reports the numbers of its latest messages.
     Ends {
@@ -49,44 +48,44 @@ pub(super) enum Command {
 }
 
 /// A bucket that this node follows.
-struct Followed {
+struct FollowedBucket {
     since: Instant,
     /// When its last subscriber left.
     idle: Option<Instant>,
     waiting: Vec<oneshot::Sender<()>>,
-    asked: Instant,
+    requested: Instant,
 }
 
-/// What is known of another node that publishes messages.
+/// The receive state for another node that publishes messages.
 #[derive(Default)]
 struct Publisher {
     epoch: u64,
-    buckets: HashMap<u32, Line>,
-    /// Whether it is being asked for its positions.
-    asking: bool,
-    /// Whether a frame of another run came, so that the node may have restarted.
-    doubted: bool,
+    buckets: HashMap<u32, BucketStream>,
+    /// Whether a request for its positions is in flight.
+    request_in_flight: bool,
+    /// Whether a different epoch was seen, so that the node may have restarted.
+    may_have_restarted: bool,
     removed_at: Option<Instant>,
 }
 
-struct Line {
+struct BucketStream {
     sequence: Sequence,
-    /// Since when something is missing that is being waited for or fetched.
+    /// When the current gap was detected.
     gap: Option<Instant>,
 }
 
 /// The result of a call or a pause that the task waits for.
 enum Outcome {
     Positions(NodeId, Result<Response, String>),
-    Look(NodeId, u32),
+    CheckGap(NodeId, u32),
     Fetched(NodeId, u32, Range<u64>, Result<Response, String>),
 }
 
 pub(super) struct Follower {
     network: Arc<Network>,
-    heard: mpsc::Receiver<Heard>,
+    gossip: mpsc::Receiver<Heard>,
     commands: mpsc::Receiver<Command>,
-    buckets: HashMap<u32, Followed>,
+    buckets: HashMap<u32, FollowedBucket>,
     publishers: HashMap<NodeId, Publisher>,
     calls: JoinSet<Outcome>,
 }
@@ -94,12 +93,12 @@ pub(super) struct Follower {
 impl Follower {
     pub(super) fn new(
         network: Arc<Network>,
-        heard: mpsc::Receiver<Heard>,
+        gossip: mpsc::Receiver<Heard>,
         commands: mpsc::Receiver<Command>,
     ) -> Self {
         Self {
             network,
-            heard,
+            gossip,
             commands,
             buckets: HashMap::new(),
             publishers: HashMap::new(),
@@ -113,12 +112,12 @@ impl Follower {
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
-                Some(heard) = self.heard.recv() => self.on_gossip(heard),
+                Some(gossip) = self.gossip.recv() => self.on_gossip(gossip),
                 Some(command) = self.commands.recv() => self.on_command(command).await,
                 Some(Ok(outcome)) = self.calls.join_next() => self.on_outcome(outcome),
-                Ok(()) = links.changed() => self.look_around(),
+                Ok(()) = links.changed() => self.sync_positions(),
                 _ = tick.tick() => {
-                    self.look_around();
+                    self.sync_positions();
                     self.leave_idle().await;
                 }
             }
@@ -133,129 +132,136 @@ impl Follower {
                     self.network.mesh.join_gossip(topic).await;
                 }
                 let now = Instant::now();
-                let followed = self.buckets.entry(bucket).or_insert_with(|| Followed {
-                    since: now,
-                    idle: None,
-                    waiting: Vec::new(),
-                    asked: now,
-                });
+                let followed = self
+                    .buckets
+                    .entry(bucket)
+                    .or_insert_with(|| FollowedBucket {
+                        since: now,
+                        idle: None,
+                        waiting: Vec::new(),
+                        requested: now,
+                    });
                 if followed.waiting.is_empty() {
-                    followed.asked = now;
+                    followed.requested = now;
                 }
                 followed.waiting.push(done);
-                self.look_around();
+                self.sync_positions();
             }
             Command::Ends { from, epoch, ends } => {
                 let Some(publisher) = self.publishers.get_mut(&from) else {
                     return;
                 };
                 if publisher.epoch != epoch {
-                    publisher.doubted = true;
-                    return self.look_around();
+                    publisher.may_have_restarted = true;
+                    return self.sync_positions();
                 }
                 for (bucket, end) in ends {
-                    if let Some(line) = self.line(from, bucket) {
-                        line.sequence.told(end);
-                        self.watch(from, bucket, GAP_FETCH_DELAY);
+                    if let Some(stream) = self.stream(from, bucket) {
+                        stream.sequence.extend_to(end);
+                        self.watch_for_gap(from, bucket, GAP_FETCH_DELAY);
                     }
                 }
             }
         }
     }
 
-    fn on_gossip(&mut self, heard: Heard) {
-        let Some(frame) = Frame::decode(heard.frame) else {
+    fn on_gossip(&mut self, gossip: Heard) {
+        let Some(frame) = Frame::decode(gossip.frame) else {
             return;
         };
         let (origin, bucket) = (frame.origin, frame.bucket);
         let topology = self.network.meta.topology();
         let member = |node: &NodeId| topology.knows(*node);
         let wanted = origin != self.network.node && self.buckets.contains_key(&bucket);
-        if !wanted || !member(&origin) || !member(&heard.from) {
+        if !wanted || !member(&origin) || !member(&gossip.from) {
             return;
         }
         let publisher = self.publishers.entry(origin).or_default();
         if publisher.epoch != frame.epoch || !publisher.buckets.contains_key(&bucket) {
             if self.network.mesh.linked(origin) {
-                // It is asked where it is, and what is missed until then is fetched.
-                publisher.doubted |= publisher.epoch != frame.epoch;
-                return self.look_around();
+                // Request the origin's position. Frames that are missed until then are fetched.
+                publisher.may_have_restarted |= publisher.epoch != frame.epoch;
+                return self.sync_positions();
             }
-            // It is heard through others only: from here on.
+            // The origin is only reachable through gossip, so start at this frame.
             self.begin_epoch(origin, frame.epoch);
             if let Some(publisher) = self.publishers.get_mut(&origin) {
-                publisher.buckets.insert(bucket, Line::from(frame.first));
+                publisher
+                    .buckets
+                    .insert(bucket, BucketStream::starting_at(frame.first));
             }
         }
-        // Without messages it is a notice of what gossip does not carry.
-        let patience = match frame.count {
+        // An empty frame announces a frame that is too large for gossip.
+        let delay = match frame.count {
             0 => Duration::ZERO,
             _ => GAP_FETCH_DELAY,
         };
-        self.take(frame);
-        self.watch(origin, bucket, patience);
+        self.accept(frame);
+        self.watch_for_gap(origin, bucket, delay);
     }
 
-    /// Hands a frame to the subscribers, with the later ones that waited for it.
-    fn take(&mut self, frame: Frame) {
+    /// Delivers a frame, and any buffered frames that follow it.
+    fn accept(&mut self, frame: Frame) {
         let (origin, bucket) = (frame.origin, frame.bucket);
         let publisher = self.publishers.get_mut(&origin);
-        let line = publisher.and_then(|publisher| publisher.buckets.get_mut(&bucket));
-        if let Some(line) = line {
-            let due = line.sequence.take(frame);
-            self.hand_on(bucket, &due);
+        let stream = publisher.and_then(|publisher| publisher.buckets.get_mut(&bucket));
+        if let Some(stream) = stream {
+            let due = stream.sequence.accept(frame);
+            self.deliver(bucket, &due);
         }
     }
 
-    fn hand_on(&self, bucket: u32, frames: &[Frame]) {
+    fn deliver(&self, bucket: u32, frames: &[Frame]) {
         for message in frames.iter().flat_map(Frame::messages) {
-            self.network.subscribers.heard(bucket, &message);
+            self.network.subscribers.deliver_remote(bucket, &message);
         }
     }
 
     /// Checks for missing frames after a moment, if there are any.
-    fn watch(&mut self, node: NodeId, bucket: u32, patience: Duration) {
-        let Some(line) = self.line(node, bucket) else {
+    fn watch_for_gap(&mut self, node: NodeId, bucket: u32, delay: Duration) {
+        let Some(stream) = self.stream(node, bucket) else {
             return;
         };
-        if line.gap.is_none() && line.sequence.missing().is_some() {
-            line.gap = Some(Instant::now());
-            self.look_later(node, bucket, patience);
+        if stream.gap.is_none() && stream.sequence.missing().is_some() {
+            stream.gap = Some(Instant::now());
+            self.check_gap_later(node, bucket, delay);
         }
     }
 
-    fn look_later(&mut self, node: NodeId, bucket: u32, pause: Duration) {
+    fn check_gap_later(&mut self, node: NodeId, bucket: u32, pause: Duration) {
         self.calls.spawn(async move {
             if !pause.is_zero() {
                 sleep(pause).await;
             }
-            Outcome::Look(node, bucket)
+            Outcome::CheckGap(node, bucket)
         });
     }
 
-    fn line(&mut self, node: NodeId, bucket: u32) -> Option<&mut Line> {
+    fn stream(&mut self, node: NodeId, bucket: u32) -> Option<&mut BucketStream> {
         self.publishers.get_mut(&node)?.buckets.get_mut(&bucket)
     }
 
     fn on_outcome(&mut self, outcome: Outcome) {
         match outcome {
-            Outcome::Positions(node, answer) => self.on_positions(node, answer),
-            Outcome::Look(node, bucket) => self.fetch(node, bucket),
-            Outcome::Fetched(node, bucket, asked, Ok(Response::Frames { epoch, frames })) => {
+            Outcome::Positions(node, response) => self.on_positions(node, response),
+            Outcome::CheckGap(node, bucket) => self.fetch(node, bucket),
+            Outcome::Fetched(node, bucket, requested, Ok(Response::Frames { epoch, frames })) => {
                 let frames = frames.into_iter().map(|frame| frame.into_vec().into());
                 let frames = frames.filter_map(Frame::decode).collect();
-                self.on_fetched(node, bucket, asked, epoch, frames);
+                self.on_fetched(node, bucket, requested, epoch, frames);
             }
-            Outcome::Fetched(node, bucket, ..) => self.look_later(node, bucket, FETCH_RETRY_DELAY),
+            Outcome::Fetched(node, bucket, ..) => {
+                self.check_gap_later(node, bucket, FETCH_RETRY_DELAY)
+            }
         }
     }
 
-    /// Fetches missing frames, or gives them up.
+    /// Fetches missing frames, or counts them as lost.
     fn fetch(&mut self, node: NodeId, bucket: u32) {
         let linked = self.network.mesh.linked(node);
-        while let Some(line) = self.line(node, bucket) {
-            let Some(missing) = line.sequence.missing() else {
-                line.gap = None;
+        while let Some(stream) = self.stream(node, bucket) {
+            let Some(missing) = stream.sequence.missing() else {
+                stream.gap = None;
                 return;
             };
             if linked {
@@ -266,16 +272,16 @@ impl Follower {
                         from: missing.start,
                         until: missing.end,
                     };
-                    let answer = network.ask(node, request, FETCH_TIMEOUT).await;
-                    Outcome::Fetched(node, bucket, missing, answer)
+                    let response = network.call(node, request, FETCH_TIMEOUT).await;
+                    Outcome::Fetched(node, bucket, missing, response)
                 });
                 return;
             }
-            if line
+            if stream
                 .gap
                 .is_none_or(|since| since.elapsed() < UNREACHABLE_TIMEOUT)
             {
-                return self.look_later(node, bucket, FETCH_RETRY_DELAY);
+                return self.check_gap_later(node, bucket, FETCH_RETRY_DELAY);
             }
             self.skip_to(node, bucket, missing.end);
         }
@@ -285,84 +291,82 @@ impl Follower {
         &mut self,
         node: NodeId,
         bucket: u32,
-        asked: Range<u64>,
+        requested: Range<u64>,
         epoch: u64,
         frames: Vec<Frame>,
     ) {
         let publisher = self.publishers.get(&node);
         if publisher.is_none_or(|publisher| publisher.epoch != epoch) {
-            // It has started anew: it is asked where it is.
-            return self.look_later(node, bucket, FETCH_RETRY_DELAY);
+            // The origin has restarted, and its new positions will be requested.
+            return self.check_gap_later(node, bucket, FETCH_RETRY_DELAY);
         }
-        // What is before the first is not kept any more.
-        let kept = frames.first().map_or(asked.end, |frame| frame.first);
-        let missing = self.line(node, bucket).and_then(|l| l.sequence.missing());
+        // The origin has evicted everything before the first returned frame.
+        let first_available = frames.first().map_or(requested.end, |frame| frame.first);
+        let missing = self.stream(node, bucket).and_then(|l| l.sequence.missing());
         if let Some(missing) = missing
-            && missing.start < kept
+            && missing.start < first_available
         {
-            self.skip_to(node, bucket, kept.min(missing.end));
+            self.skip_to(node, bucket, first_available.min(missing.end));
         }
         for frame in frames {
             self.network.metrics.refilled.inc_by(u64::from(frame.count));
-            self.take(frame);
+            self.accept(frame);
         }
         self.fetch(node, bucket);
     }
 
-    /// Goes on without what is missing before this number.
+    /// Skips the missing messages before this number.
     fn skip_to(&mut self, node: NodeId, bucket: u32, next: u64) {
-        let Some(line) = self.line(node, bucket) else {
+        let Some(stream) = self.stream(node, bucket) else {
             return;
         };
-        let (lost, due) = line.sequence.skip_to(next);
+        let (lost, due) = stream.sequence.skip_to(next);
         if lost > 0 {
             self.network.subscribers.lost(bucket, lost);
         }
-        self.hand_on(bucket, &due);
+        self.deliver(bucket, &due);
     }
 
-    fn on_positions(&mut self, node: NodeId, answer: Result<Response, String>) {
-        self.publishers.entry(node).or_default().asking = false;
-        let Ok(Response::Positions { epoch, positions }) = answer else {
-            // Asked again with the next tick.
+    fn on_positions(&mut self, node: NodeId, response: Result<Response, String>) {
+        self.publishers.entry(node).or_default().request_in_flight = false;
+        let Ok(Response::Positions { epoch, positions }) = response else {
+            // The next tick repeats the request.
             return;
         };
         self.begin_epoch(node, epoch);
         let publisher = self.publishers.entry(node).or_default();
-        publisher.doubted = false;
+        publisher.may_have_restarted = false;
         for position in positions {
-            let lines = &mut publisher.buckets;
-            let line = lines
+            let streams = &mut publisher.buckets;
+            let stream = streams
                 .entry(position.bucket)
-                .or_insert_with(|| Line::from(position.then));
-            line.sequence.told(position.now);
+                .or_insert_with(|| BucketStream::starting_at(position.then));
+            stream.sequence.extend_to(position.now);
         }
         let buckets: Vec<u32> = publisher.buckets.keys().copied().collect();
         for bucket in buckets {
-            self.watch(node, bucket, Duration::ZERO);
+            self.watch_for_gap(node, bucket, Duration::ZERO);
         }
-        self.look_around();
+        self.sync_positions();
     }
 
-    /// Notes which start of a node its messages come from. Those of an earlier one that are
-    /// missing still are lost.
+    /// Records a node's current epoch. Messages that are still missing from an earlier epoch count as lost.
     fn begin_epoch(&mut self, node: NodeId, epoch: u64) {
         let publisher = self.publishers.entry(node).or_default();
         if publisher.epoch == epoch {
             return;
         }
         publisher.epoch = epoch;
-        for (bucket, line) in std::mem::take(&mut publisher.buckets) {
-            if let Some(missing) = line.sequence.missing() {
+        for (bucket, stream) in std::mem::take(&mut publisher.buckets) {
+            if let Some(missing) = stream.sequence.missing() {
                 let lost = missing.end - missing.start;
                 self.network.subscribers.lost(bucket, lost);
             }
         }
     }
 
-    /// Asks nodes for unknown positions in buckets, and answers the subscriptions that waited for
-    /// them.
-    fn look_around(&mut self) {
+    /// Requests unknown positions from the nodes, and acknowledges the subscriptions that no longer need to wait.
+    fn sync_positions(&mut self) {
         let members = self.network.members();
         let topology = self.network.meta.topology();
         self.publishers.retain(|node, publisher| {
@@ -372,21 +376,22 @@ impl Follower {
         });
         for node in &members {
             let publisher = self.publishers.entry(*node).or_default();
-            let known = |bucket| !publisher.doubted && publisher.buckets.contains_key(bucket);
+            let known =
+                |bucket| !publisher.may_have_restarted && publisher.buckets.contains_key(bucket);
             let unknown = self.buckets.iter().filter(|(bucket, _)| !known(bucket));
             let wanted: Vec<(u32, u64)> = unknown
                 .map(|(bucket, followed)| (*bucket, followed.since.elapsed().as_millis() as u64))
                 .collect();
-            if publisher.asking || wanted.is_empty() {
+            if publisher.request_in_flight || wanted.is_empty() {
                 continue;
             }
-            publisher.asking = true;
+            publisher.request_in_flight = true;
             let (network, node) = (Arc::clone(&self.network), *node);
             self.calls.spawn(async move {
-                let answer = network
-                    .ask(node, Request::Positions(wanted), REQUEST_TIMEOUT)
+                let response = network
+                    .call(node, Request::Positions(wanted), REQUEST_TIMEOUT)
                     .await;
-                Outcome::Positions(node, answer)
+                Outcome::Positions(node, response)
             });
         }
         for (bucket, followed) in &mut self.buckets {
@@ -397,10 +402,10 @@ impl Follower {
                 let publisher = self.publishers.get(node);
                 publisher.is_some_and(|publisher| publisher.buckets.contains_key(bucket))
             };
-            if members.iter().all(known) || followed.asked.elapsed() >= FOLLOW_TIMEOUT {
+            if members.iter().all(known) || followed.requested.elapsed() >= FOLLOW_TIMEOUT {
                 self.network.subscribers.set_followed(*bucket);
                 for waiting in followed.waiting.drain(..) {
-                    // Who is gone does not wait.
+                    // The subscriber may have been cancelled.
                     let _ = waiting.send(());
                 }
             }
@@ -411,7 +416,8 @@ impl Follower {
     async fn leave_idle(&mut self) {
         let mut left = Vec::new();
         for (bucket, followed) in &mut self.buckets {
-            if !followed.waiting.is_empty() || !self.network.subscribers.abandon(*bucket) {
+            if !followed.waiting.is_empty() || !self.network.subscribers.unfollow_if_empty(*bucket)
+            {
                 followed.idle = None;
             } else if followed.idle.get_or_insert_with(Instant::now).elapsed() >= UNFOLLOW_DELAY {
                 left.push(*bucket);
@@ -428,10 +434,10 @@ impl Follower {
     }
 }
 
-impl Line {
-    fn from(next: u64) -> Self {
+impl BucketStream {
+    fn starting_at(next: u64) -> Self {
         Self {
-            sequence: Sequence::from(next),
+            sequence: Sequence::starting_at(next),
             gap: None,
         }
     }

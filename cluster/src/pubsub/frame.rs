@@ -5,11 +5,11 @@
 //! message: time 8 | lengths 1, 2, 4 | namespace | topic | data
 //! ```
 //!
-//! Behind the namespace of a message that no publisher of it made stands a sign that no namespace has.
-//! Nodes of releases that do not know the sign find nobody who listens there.
+//! Events and broadcasts have a suffix after the namespace, which no valid namespace contains. Older releases that do
+//! not know the suffix therefore find no subscribers for them.
 //!
-//! Numbers are little-endian. Everything before the messages tells a frame from all others.
-//! Messages are read where they lie: nothing is copied for topics that nobody subscribes to here.
+//! Numbers are little-endian. The header identifies a frame uniquely. Messages are read without copying, so topics
+//! without local subscribers cost no copy.
 
 use bytes::{Buf, Bytes};
 use orama_proto::{Namespace, NodeId, Timestamp, Topic};
@@ -18,11 +18,11 @@ use super::{Message, MessageKind};
 use orama_mesh::gossip::ID_BYTES;
 
 const VERSION: u8 = 1;
-/// Bytes before the parts of a message.
-const MESSAGE_HEAD: usize = 15;
+/// The size of a message's header.
+const MESSAGE_HEADER_BYTES: usize = 15;
 
-/// The sign behind the namespace of a message, by its kind.
-const fn sign(kind: MessageKind) -> &'static str {
+/// The namespace suffix that encodes a message's kind.
+const fn kind_suffix(kind: MessageKind) -> &'static str {
     match kind {
         MessageKind::Plain => "",
         MessageKind::Event => "!",
@@ -30,12 +30,12 @@ const fn sign(kind: MessageKind) -> &'static str {
     }
 }
 
-/// Messages of one bucket by their numbers. One without messages says that there are all up to `first`.
+/// Consecutive messages of one bucket. An empty frame announces that all messages before `first` exist.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Frame {
     /// The node on which they were published.
     pub(super) origin: NodeId,
-    /// A start of that node.
+    /// Identifies one run of that node.
     pub(super) epoch: u64,
     pub(super) bucket: u32,
     /// The number of the first message.
@@ -44,24 +44,24 @@ pub(super) struct Frame {
     messages: Bytes,
 }
 
-/// A message where it lies in its frame.
+/// A message that shares the memory of its frame.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Framed {
+pub(super) struct FrameMessage {
     pub(super) at: Timestamp,
     namespace: Bytes,
     topic: Bytes,
     pub(super) data: Bytes,
 }
 
-impl Framed {
+impl FrameMessage {
     pub(super) fn namespace(&self) -> (&str, MessageKind) {
         let text = std::str::from_utf8(&self.namespace).unwrap_or_default();
-        let signed = [MessageKind::Event, MessageKind::Broadcast];
-        let signed = signed.into_iter().find_map(|kind| {
-            let namespace = text.strip_suffix(sign(kind))?;
+        let suffixed = [MessageKind::Event, MessageKind::Broadcast];
+        let suffixed = suffixed.into_iter().find_map(|kind| {
+            let namespace = text.strip_suffix(kind_suffix(kind))?;
             Some((namespace, kind))
         });
-        signed.unwrap_or((text, MessageKind::Plain))
+        suffixed.unwrap_or((text, MessageKind::Plain))
     }
     pub(super) fn topic(&self) -> &str {
         std::str::from_utf8(&self.topic).unwrap_or_default()
@@ -78,7 +78,7 @@ impl Frame {
         ID_BYTES + self.messages.len()
     }
 
-    /// Reads one; `None` when it is malformed or of another version.
+    /// Decodes a frame. Returns `None` if it is malformed or has another version.
     pub(super) fn decode(mut bytes: Bytes) -> Option<Self> {
         if bytes.len() < ID_BYTES || bytes.get_u8() != VERSION {
             return None;
@@ -95,11 +95,11 @@ impl Frame {
         whole.then_some(frame)
     }
 
-    /// Its messages in their order.
-    pub(super) fn messages(&self) -> impl Iterator<Item = Framed> {
+    /// The frame's messages, in order.
+    pub(super) fn messages(&self) -> impl Iterator<Item = FrameMessage> {
         let mut rest = self.messages.clone();
         std::iter::from_fn(move || {
-            if rest.len() < MESSAGE_HEAD {
+            if rest.len() < MESSAGE_HEADER_BYTES {
                 return None;
             }
             let at = Timestamp(rest.get_u64_le());
@@ -110,7 +110,7 @@ impl Frame {
                 rest.clear();
                 return None;
             }
-            Some(Framed {
+            Some(FrameMessage {
                 at,
                 namespace: rest.split_to(namespace),
                 topic: rest.split_to(topic),
@@ -122,49 +122,49 @@ impl Frame {
 
 /// A frame that is being filled.
 #[derive(Default)]
-pub(super) struct Filling {
+pub(super) struct FrameBuilder {
     bytes: Vec<u8>,
     count: u32,
 }
 
-impl Filling {
+impl FrameBuilder {
     pub(super) fn is_empty(&self) -> bool {
         self.count == 0
     }
 
-    /// Its length with a message more.
+    /// The frame's length if this message were added.
     pub(super) fn len_with(&self, namespace: &Namespace, message: &Message) -> usize {
-        let namespace = namespace.as_str().len() + sign(message.kind).len();
+        let namespace = namespace.as_str().len() + kind_suffix(message.kind).len();
         let names = namespace + message.topic.as_str().len();
-        self.bytes.len().max(ID_BYTES) + MESSAGE_HEAD + names + message.data.len()
+        self.bytes.len().max(ID_BYTES) + MESSAGE_HEADER_BYTES + names + message.data.len()
     }
 
     pub(super) fn push(&mut self, namespace: &Namespace, message: &Message, at: Timestamp) {
         let (namespace, topic) = (namespace.as_str(), message.topic.as_str());
-        let sign = sign(message.kind);
+        let kind_suffix = kind_suffix(message.kind);
         if self.bytes.is_empty() {
-            // The head is written when it is closed.
+            // The header is filled in when the frame is closed.
             self.bytes.resize(ID_BYTES, 0);
         }
         self.bytes.extend_from_slice(&at.0.to_le_bytes());
-        // Names and messages are far shorter than these types hold.
-        self.bytes.push((namespace.len() + sign.len()) as u8);
+        // The limits on names and messages keep these casts from truncating.
+        self.bytes.push((namespace.len() + kind_suffix.len()) as u8);
         self.bytes
             .extend_from_slice(&(topic.len() as u16).to_le_bytes());
         self.bytes
             .extend_from_slice(&(message.data.len() as u32).to_le_bytes());
         self.bytes.extend_from_slice(namespace.as_bytes());
-        self.bytes.extend_from_slice(sign.as_bytes());
+        self.bytes.extend_from_slice(kind_suffix.as_bytes());
         self.bytes.extend_from_slice(topic.as_bytes());
         self.bytes.extend_from_slice(&message.data);
         self.count += 1;
     }
 
-    /// Closes the frame and begins the next one. Answers it with the number of its messages.
-    pub(super) fn close(&mut self, who: (NodeId, u64), bucket: u32, first: u64) -> (Bytes, u32) {
+    /// Closes the frame and resets the builder. Returns the frame and its message count.
+    pub(super) fn close(&mut self, source: (NodeId, u64), bucket: u32, first: u64) -> (Bytes, u32) {
         let Self { mut bytes, count } = std::mem::take(self);
         bytes.resize(bytes.len().max(ID_BYTES), 0);
-        let (origin, epoch) = who;
+        let (origin, epoch) = source;
         let head = [VERSION]
             .into_iter()
             .chain(origin.0.to_le_bytes())
@@ -172,20 +172,20 @@ impl Filling {
             .chain(first.to_le_bytes())
             .chain(bucket.to_le_bytes())
             .chain(count.to_le_bytes());
-        for (place, byte) in bytes.iter_mut().zip(head) {
-            *place = byte;
+        for (slot, byte) in bytes.iter_mut().zip(head) {
+            *slot = byte;
         }
         (bytes.into(), count)
     }
 }
 
-/// The bucket of a topic: the same on every node, for ever.
+/// The bucket of a topic. It must be the same on every node and in every release.
 pub(super) fn bucket_of(namespace: &str, topic: &Topic) -> u32 {
     let mut hash = xxhash_rust::xxh3::Xxh3Default::new();
     hash.update(namespace.as_bytes());
     hash.update(&[0]);
     hash.update(topic.as_str().as_bytes());
-    // Less than the number of buckets.
+    // The remainder fits in a `u32`.
     (hash.digest() % super::BUCKETS as u64) as u32
 }
 
@@ -200,11 +200,11 @@ mod tests {
     }
 
     #[test]
-    fn frames_stay_what_they_are() {
+    fn the_frame_encoding_is_stable() {
         let namespace = Namespace::parse("acme").unwrap();
-        let mut filling = Filling::default();
-        filling.push(&namespace, &message("t", vec![7, 8]), Timestamp(0x0102));
-        let (bytes, count) = filling.close((NodeId(1), 2), 3, 4);
+        let mut builder = FrameBuilder::default();
+        builder.push(&namespace, &message("t", vec![7, 8]), Timestamp(0x0102));
+        let (bytes, count) = builder.close((NodeId(1), 2), 3, 4);
         let expected = [
             &[1][..],
             &[1, 0, 0, 0, 0, 0, 0, 0],
@@ -222,49 +222,49 @@ mod tests {
     }
 
     #[test]
-    fn whose_word_it_is_comes_along() {
+    fn the_message_kind_round_trips() {
         let namespace = Namespace::parse("acme").unwrap();
         let kinds = [
             MessageKind::Plain,
             MessageKind::Event,
             MessageKind::Broadcast,
         ];
-        let mut filling = Filling::default();
+        let mut builder = FrameBuilder::default();
         let mut length = 0;
         for kind in kinds {
             let message = Message {
                 kind,
                 ..message("t!", vec![1])
             };
-            length = filling.len_with(&namespace, &message);
-            filling.push(&namespace, &message, Timestamp(1));
+            length = builder.len_with(&namespace, &message);
+            builder.push(&namespace, &message, Timestamp(1));
         }
-        let (bytes, _) = filling.close((NodeId(1), 2), 3, 4);
+        let (bytes, _) = builder.close((NodeId(1), 2), 3, 4);
         assert_eq!(bytes.len(), length);
         let frame = Frame::decode(bytes).unwrap();
-        let messages: Vec<Framed> = frame.messages().collect();
-        let found: Vec<_> = messages.iter().map(Framed::namespace).collect();
+        let messages: Vec<FrameMessage> = frame.messages().collect();
+        let found: Vec<_> = messages.iter().map(FrameMessage::namespace).collect();
         assert_eq!(found, kinds.map(|kind| ("acme", kind)));
     }
 
-    /// Changing it would part the nodes of a cluster that is being updated.
+    /// Changing the hash would break delivery between nodes during a rolling upgrade.
     const BUCKET: u32 = 10;
 
     proptest! {
         #[test]
-        fn messages_come_back(
+        fn messages_round_trip(
             messages in proptest::collection::vec(("[a-z]{1,9}", any::<Vec<u8>>()), 0..9),
             first: u64,
         ) {
             let namespace = Namespace::parse("acme").unwrap();
-            let mut filling = Filling::default();
+            let mut builder = FrameBuilder::default();
             let mut length = ID_BYTES;
             for (topic, data) in &messages {
                 let message = message(topic, data.clone());
-                length = filling.len_with(&namespace, &message);
-                filling.push(&namespace, &message, Timestamp(5));
+                length = builder.len_with(&namespace, &message);
+                builder.push(&namespace, &message, Timestamp(5));
             }
-            let (bytes, count) = filling.close((NodeId(1), 2), 3, first);
+            let (bytes, count) = builder.close((NodeId(1), 2), 3, first);
             prop_assert_eq!(bytes.len(), length);
             let frame = Frame::decode(bytes).unwrap();
             prop_assert_eq!((frame.origin, frame.epoch, frame.bucket), (NodeId(1), 2, 3));
@@ -277,7 +277,7 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_are_refused_or_decoded(bytes: Vec<u8>) {
+        fn decoding_arbitrary_bytes_never_panics(bytes: Vec<u8>) {
             for bytes in [bytes.clone(), [&[VERSION], &bytes[..]].concat()] {
                 if let Some(frame) = Frame::decode(bytes.into()) {
                     prop_assert_eq!(frame.messages().count(), frame.count as usize);

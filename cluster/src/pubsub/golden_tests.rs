@@ -1,4 +1,4 @@
-//! What nodes ask each other about messages stays what it is.
+//! Golden tests of the pub/sub RPCs between nodes.
 
 use orama_proto::{Namespace, Topic};
 use serde::Serialize;
@@ -9,14 +9,14 @@ use super::origin::Position;
 use super::wire::{Request, Response, decode, encode};
 use crate::golden::{Golden, has_every_variant};
 
-fn again<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Vec<u8> {
+fn reencode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Vec<u8> {
     encode(&decode::<T>(bytes).unwrap()).unwrap().to_vec()
 }
 
 #[test]
-fn golden_questions_about_messages() {
+fn golden_pubsub_messages() {
     let mut golden = Golden::open("messages");
-    let asks = [
+    let requests = [
         ("positions", Request::Positions(vec![(3, 250)])),
         (
             "frames",
@@ -35,16 +35,16 @@ fn golden_questions_about_messages() {
         ),
         ("topics", Request::Topics(Namespace::parse("shop").unwrap())),
     ];
-    has_every_variant(asks.iter().map(|(_, it)| it));
-    for (sample, request) in asks {
-        golden.holds(sample, &encode(&request).unwrap(), again::<Request>);
+    has_every_variant(requests.iter().map(|(_, it)| it));
+    for (sample, request) in requests {
+        golden.holds(sample, &encode(&request).unwrap(), reencode::<Request>);
     }
     let position = Position {
         bucket: 3,
         then: 7,
         now: 9,
     };
-    let answers = [
+    let responses = [
         (
             "answer-positions",
             Response::Positions {
@@ -65,8 +65,8 @@ fn golden_questions_about_messages() {
             Response::Topics(vec![Topic::parse("t").unwrap()]),
         ),
     ];
-    has_every_variant(answers.iter().map(|(_, it)| it));
-    for (sample, answer) in answers {
-        golden.holds(sample, &encode(&answer).unwrap(), again::<Response>);
+    has_every_variant(responses.iter().map(|(_, it)| it));
+    for (sample, response) in responses {
+        golden.holds(sample, &encode(&response).unwrap(), reencode::<Response>);
     }
 }

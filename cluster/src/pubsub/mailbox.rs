@@ -1,5 +1,5 @@
-//! The queue of one subscriber, limited in number and bytes. Messages that find no room are
-//! counted, and the subscriber gets their number in the place where they are missing.
+//! The queue of one subscriber, limited in count and bytes. Messages that do not fit are dropped, and the subscriber
+//! gets their count at that point in the stream.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -9,19 +9,19 @@ use tokio::sync::Notify;
 
 use super::{Delivery, Event};
 
-/// Messages that may wait for a subscriber.
+/// The maximum number of messages queued for a subscriber.
 pub const SUBSCRIBER_MESSAGES: usize = 1_024;
-/// Their bytes; one message is taken whatever its size.
+/// The size limit of a subscriber's queue. An empty queue accepts a message of any size.
 pub const SUBSCRIBER_BYTES: usize = 2 << 20;
 
 #[derive(Default)]
 pub(super) struct Mailbox {
-    waiting: Mutex<Waiting>,
+    queue: Mutex<Queue>,
     filled: Notify,
 }
 
 #[derive(Default)]
-struct Waiting {
+struct Queue {
     events: VecDeque<Event>,
     bytes: usize,
     /// Messages that were dropped after the last event.
@@ -29,37 +29,37 @@ struct Waiting {
 }
 
 impl Mailbox {
-    /// Takes messages in their order; `None` stands for one that is missing. Answers how many found room.
+    /// Queues messages in order, with `None` for a message that was already dropped. Returns how many were queued.
     pub(super) fn put(&self, messages: &[Option<Arc<Delivery>>]) -> usize {
-        self.fill(|waiting| {
-            let mut taken = 0;
+        self.fill(|queue| {
+            let mut queued = 0;
             for message in messages {
                 match message {
-                    Some(delivery) if waiting.has_room(delivery) => {
-                        waiting.push(Arc::clone(delivery));
-                        taken += 1;
+                    Some(delivery) if queue.has_capacity(delivery) => {
+                        queue.push(Arc::clone(delivery));
+                        queued += 1;
                     }
-                    _ => waiting.dropped += 1,
+                    _ => queue.dropped += 1,
                 }
             }
-            taken
+            queued
         })
     }
 
-    /// Notes that messages were lost at this point.
+    /// Records that messages were lost at this point.
     pub(super) fn lost(&self, count: u64) {
-        self.fill(|waiting| waiting.dropped = waiting.dropped.saturating_add(count));
+        self.fill(|queue| queue.dropped = queue.dropped.saturating_add(count));
     }
 
     /// The next event, if there is one.
     pub(super) fn take(&self) -> Option<Event> {
-        let mut waiting = self.waiting.lock();
-        if waiting.events.is_empty() {
-            waiting.close_gap();
+        let mut queue = self.queue.lock();
+        if queue.events.is_empty() {
+            queue.close_gap();
         }
-        let event = waiting.events.pop_front()?;
+        let event = queue.events.pop_front()?;
         if let Event::Message(message) = &event {
-            waiting.bytes -= message.data.len();
+            queue.bytes -= message.data.len();
         }
         Some(event)
     }
@@ -74,21 +74,21 @@ impl Mailbox {
         }
     }
 
-    /// Changes what waits, and wakes the reader, who sleeps only when nothing is left.
-    fn fill<T>(&self, change: impl FnOnce(&mut Waiting) -> T) -> T {
-        let mut waiting = self.waiting.lock();
-        let may_sleep = waiting.events.is_empty();
-        let answer = change(&mut waiting);
-        drop(waiting);
+    /// Modifies the queue and wakes the reader, which only sleeps on an empty queue.
+    fn fill<T>(&self, change: impl FnOnce(&mut Queue) -> T) -> T {
+        let mut queue = self.queue.lock();
+        let may_sleep = queue.events.is_empty();
+        let result = change(&mut queue);
+        drop(queue);
         if may_sleep {
             self.filled.notify_one();
         }
-        answer
+        result
     }
 }
 
-impl Waiting {
-    fn has_room(&self, delivery: &Delivery) -> bool {
+impl Queue {
+    fn has_capacity(&self, delivery: &Delivery) -> bool {
         let bytes = self.bytes + delivery.data.len();
         self.events.len() < SUBSCRIBER_MESSAGES && (self.bytes == 0 || bytes <= SUBSCRIBER_BYTES)
     }
@@ -99,7 +99,7 @@ impl Waiting {
         self.events.push_back(Event::Message(delivery));
     }
 
-    /// Puts the number of dropped messages where they are missing.
+    /// Queues the count of the messages dropped since the last event.
     fn close_gap(&mut self) {
         let dropped = std::mem::take(&mut self.dropped);
         if dropped > 0 {
@@ -120,7 +120,7 @@ mod tests {
         let topic = Topic::parse("t").unwrap();
         let metrics = Metrics::register(&prometheus::Registry::new()).unwrap();
         let message = Message::new(topic, vec![0; size]);
-        let delivery = Delivery::new(message, Timestamp(1), &metrics.waiting);
+        let delivery = Delivery::new(message, Timestamp(1), &metrics.budget);
         Some(Arc::new(delivery))
     }
 
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn what_finds_no_room_is_told_where_it_is_missing() {
+    fn dropped_messages_are_reported_at_their_position() {
         let mailbox = Mailbox::default();
         for n in 0..SUBSCRIBER_MESSAGES {
             assert!(put(&mailbox, n % 2));
@@ -153,14 +153,14 @@ mod tests {
         mailbox.lost(3);
         assert_eq!(size(mailbox.take()), Err(3));
         assert!(mailbox.take().is_none());
-        // Together, with one missing between them.
+        // A batch with a dropped message in the middle.
         assert_eq!(mailbox.put(&[delivery(1), None, delivery(2)]), 2);
         let events = [(); 3].map(|()| size(mailbox.take()));
         assert_eq!(events, [Ok(1), Err(1), Ok(2)]);
     }
 
     #[test]
-    fn bytes_are_bounded_and_a_large_message_is_taken_alone() {
+    fn an_oversized_message_fills_an_empty_mailbox() {
         let mailbox = Mailbox::default();
         assert!(put(&mailbox, 2 * SUBSCRIBER_BYTES));
         assert!(!put(&mailbox, 1));

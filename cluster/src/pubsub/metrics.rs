@@ -5,7 +5,7 @@ use std::sync::Arc;
 use orama_proto::metrics::Counters;
 use prometheus::{IntCounter, IntGauge, Registry};
 
-use super::waiting::Waiting;
+use super::budget::QueueBudget;
 
 #[derive(Clone)]
 pub(super) struct Metrics(Arc<Handles>);
@@ -17,8 +17,8 @@ pub(super) struct Handles {
     pub(super) lost: IntCounter,
     pub(super) refilled: IntCounter,
     pub(super) subscribers: IntGauge,
-    pub(super) waiting: Waiting,
-    kept_bytes: IntGauge,
+    pub(super) budget: QueueBudget,
+    ring_bytes: IntGauge,
 }
 
 impl std::ops::Deref for Metrics {
@@ -66,19 +66,19 @@ impl Metrics {
                 "orama_pubsub_subscribers",
                 "Active subscriptions on this node.",
             )?,
-            waiting: Waiting::new(gauge(
+            budget: QueueBudget::new(gauge(
                 "orama_pubsub_waiting_bytes",
                 "Messages queued for subscribers on this node.",
             )?),
-            kept_bytes: gauge(
+            ring_bytes: gauge(
                 "orama_pubsub_ring_bytes",
                 "Memory used by the retransmission buffer of recently published messages.",
             )?,
         })))
     }
 
-    pub(super) fn kept(&self, bytes: usize) {
-        self.kept_bytes
+    pub(super) fn set_ring_bytes(&self, bytes: usize) {
+        self.ring_bytes
             .set(i64::try_from(bytes).unwrap_or(i64::MAX));
     }
 }

@@ -1,6 +1,7 @@
 //! Pub/sub: a message reaches the current subscribers of its topic on every node, and is not stored. This module's
 //! `OVERVIEW.md` explains the design.
 
+mod budget;
 mod follow;
 mod frame;
 #[cfg(test)]
@@ -13,7 +14,6 @@ mod sequence;
 mod subscribers;
 #[cfg(test)]
 mod tests;
-mod waiting;
 mod wire;
 
 use std::collections::BTreeSet;
@@ -25,16 +25,16 @@ use orama_proto::{Namespace, NodeId, Timestamp, Topic};
 use parking_lot::Mutex;
 
 use crate::meta::MetaStore;
+use budget::{QueueBudget, Reservation};
 use mailbox::Mailbox;
 use metrics::Metrics;
 use network::Network;
 use orama_mesh::Mesh;
 use subscribers::Subscribers;
-use waiting::{Held, Waiting};
 
+pub use budget::NODE_BYTES;
 pub(crate) use follow::REMOVED_PUBLISHER_KEPT;
 pub use mailbox::{SUBSCRIBER_BYTES, SUBSCRIBER_MESSAGES};
-pub use waiting::NODE_BYTES;
 
 /// The number of buckets into which all topics are divided. A node follows the buckets of its
 /// subscribers' topics. The number cannot be changed in a running cluster.
@@ -61,7 +61,7 @@ pub enum MessageKind {
 }
 
 impl Message {
-    /// A message of a publisher.
+    /// An ordinary message from a function or a client.
     pub fn new(topic: Topic, data: impl Into<Bytes>) -> Self {
         Self {
             topic,
@@ -71,35 +71,36 @@ impl Message {
     }
 }
 
-/// A message as its subscribers get it; they share it.
+/// A delivered message, which all local subscribers share.
 #[derive(Debug)]
 pub struct Delivery {
     pub topic: Topic,
     pub data: Bytes,
     /// Who the message is from.
     pub kind: MessageKind,
-    /// When it was published, by the clock of the node that took it.
+    /// When the message was published, by its origin's clock.
     pub at: Timestamp,
-    shown: OnceLock<Bytes>,
-    _held: Held,
+    encoded: OnceLock<Bytes>,
+    _reservation: Reservation,
 }
 
 impl Delivery {
-    fn new(message: Message, at: Timestamp, waiting: &Waiting) -> Self {
+    fn new(message: Message, at: Timestamp, budget: &QueueBudget) -> Self {
         let Message { topic, data, kind } = message;
         Self {
-            _held: waiting.hold(data.len()),
+            _reservation: budget.reserve(data.len()),
             topic,
             data,
             kind,
             at,
-            shown: OnceLock::new(),
+            encoded: OnceLock::new(),
         }
     }
 
-    /// The message in the form that clients get, made once for all subscribers of this node.
-    pub fn shown(&self, show: impl FnOnce(&Self) -> Bytes) -> Bytes {
-        self.shown.get_or_init(|| show(self)).clone()
+    /// The message as encoded for clients. It is encoded once for all subscribers on this node.
+    // RENAME shown encoded
+    pub fn shown(&self, encode: impl FnOnce(&Self) -> Bytes) -> Bytes {
+        self.encoded.get_or_init(|| encode(self)).clone()
     }
 }
 
@@ -108,8 +109,8 @@ impl Delivery {
 pub enum Event {
     /// The next message.
     Message(Arc<Delivery>),
-    /// About so many messages are missing here: the subscriber was too slow, or they were lost
-    /// between nodes, some perhaps of other topics.
+    /// About this many messages are missing here, because the subscriber was slow or they were lost between nodes.
+    /// Losses between nodes may include other topics.
     Dropped(u64),
 }
 
@@ -124,11 +125,11 @@ pub enum PublishError {
 struct Inner {
     subscribers: Arc<Subscribers>,
     metrics: Metrics,
-    /// `None` on a node for itself.
+    /// `None` on a standalone node.
     network: Option<Arc<Network>>,
 }
 
-/// Live messages of the cluster. Cheap to clone.
+/// The handle for publishing and subscribing across the cluster. Cheap to clone.
 #[derive(Clone)]
 pub struct PubSub(Arc<Inner>);
 
@@ -159,8 +160,7 @@ impl PubSub {
         }
     }
 
-    /// Publishes messages to everybody who subscribes to their topics now. Those of one
-    /// caller arrive in their order.
+    /// Publishes messages to the current subscribers of their topics. One caller's messages arrive in order.
     ///
     /// # Errors
     /// On error, no message is published.
@@ -176,7 +176,7 @@ impl PubSub {
         }
         let at = Timestamp::now();
         for run in messages.chunk_by(|one, next| one.topic == next.topic) {
-            self.0.subscribers.published(namespace, run, at);
+            self.0.subscribers.deliver_local(namespace, run, at);
         }
         self.0.metrics.published.inc_by(messages.len() as u64);
         if let Some(network) = &self.0.network {
@@ -185,19 +185,19 @@ impl PubSub {
         Ok(())
     }
 
-    /// Subscribes to a topic. What is published on any node after the answer arrives.
+    /// Subscribes to a topic. Messages published on any node after this returns are delivered.
     pub async fn subscribe(&self, namespace: &Namespace, topic: &Topic) -> Subscription {
-        // Made before the wait, so that a caller who leaves is no subscriber any more.
+        // The subscription is created before the wait, so that cancelling this call unsubscribes.
         let subscription = Subscription {
             topics: self.topics_of(namespace),
             topic: topic.clone(),
         };
-        let (_, heard) = subscription.topics.begin(topic);
-        heard.await;
+        let (_, ready) = subscription.topics.begin(topic);
+        ready.await;
         subscription
     }
 
-    /// A stream for any number of topics of a namespace, which has none yet.
+    /// Creates a stream, initially empty, that can subscribe to any number of a namespace's topics.
     pub fn topics_of(&self, namespace: &Namespace) -> Topics {
         Topics {
             pubsub: self.clone(),
@@ -207,8 +207,7 @@ impl PubSub {
         }
     }
 
-    /// The topics of a namespace that somebody subscribes to on any node that can be
-    /// reached, in the order of their names.
+    /// The sorted topics of a namespace that have a subscriber on any reachable node.
     pub async fn topics(&self, namespace: &Namespace) -> Vec<Topic> {
         let mut topics = self.0.subscribers.topics(namespace, network::TOPICS_MAX);
         if let Some(network) = &self.0.network {
@@ -220,7 +219,7 @@ impl PubSub {
     }
 }
 
-/// Topics whose messages come in one stream. All end when it is dropped.
+/// One stream of messages from several topics. Dropping it unsubscribes from all of them.
 pub struct Topics {
     pubsub: PubSub,
     namespace: Namespace,
@@ -229,8 +228,9 @@ pub struct Topics {
 }
 
 impl Topics {
-    /// Subscribes to a topic. Answers whether it is new in this stream, and a future: whatever is
-    /// published on any node after it has completed arrives.
+    /// Subscribes to a topic. Returns whether the topic is new to this stream, and a future. Messages published on any
+    /// node after that future completes are delivered.
+    // RENAME begin subscribe
     pub fn begin(&self, topic: &Topic) -> (bool, impl Future<Output = ()> + use<>) {
         let subscribers = &self.pubsub.0.subscribers;
         let mut topics = self.topics.lock();
@@ -241,27 +241,26 @@ impl Topics {
         drop(topics);
         let (bucket, followed) = subscribers.bucket(&self.namespace, topic);
         let network = self.pubsub.0.network.clone().filter(|_| !followed);
-        let heard = async move {
+        let ready = async move {
             if let Some(network) = network {
                 network.follow(bucket).await;
             }
         };
-        (is_new, heard)
+        (is_new, ready)
     }
 
-    /// Unsubscribes from a topic. Answers whether it was subscribed to.
+    /// Unsubscribes from a topic. Returns whether the stream was subscribed to it.
     pub fn remove(&self, topic: &Topic) -> bool {
         let mut topics = self.topics.lock();
-        let heard = topics.remove(topic);
-        if heard {
+        let removed = topics.remove(topic);
+        if removed {
             let subscribers = &self.pubsub.0.subscribers;
             subscribers.remove(&self.namespace, topic, &self.mailbox);
         }
-        heard
+        removed
     }
 
-    /// Unsubscribes from all topics and drops the queued messages. Answers how many topics there
-    /// were.
+    /// Unsubscribes from all topics and drops the queued messages. Returns the number of topics.
     pub fn clear(&self) -> usize {
         let topics = std::mem::take(&mut *self.topics.lock());
         for topic in &topics {
@@ -298,7 +297,7 @@ impl Drop for Topics {
     }
 }
 
-/// A topic's messages from now on. Ends when it is dropped.
+/// A subscription to one topic. Dropping it unsubscribes.
 pub struct Subscription {
     topics: Topics,
     topic: Topic,
@@ -310,7 +309,7 @@ impl Subscription {
         self.topics.next().await
     }
 
-    /// The next event, if it is there already.
+    /// The next event, without budget.
     pub fn ready(&mut self) -> Option<Event> {
         self.topics.mailbox.take()
     }

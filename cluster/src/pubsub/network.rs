@@ -23,17 +23,16 @@ use orama_mesh::{BoxFuture, Declined, Handler, Incoming, Lane, Mesh, Service};
 
 /// How many topics one response may list.
 pub(super) const TOPICS_MAX: usize = 10_000;
-/// How often other nodes are told the numbers of this node's latest messages, while there are new
-/// ones.
+/// How often this node reports its latest sequence numbers to other nodes, if they have changed.
 const REPORT_INTERVAL: Duration = Duration::from_millis(250);
-/// Pause when the connections take no more frames. Publishers wait meanwhile, so that frames are
-/// not lost and fetched one by one.
+/// The delay when the connections accept no more frames. Publishers wait meanwhile, so that frames are not lost and
+/// fetched one by one.
 const BUSY_RETRY_DELAY: Duration = Duration::from_millis(10);
-/// How long another node may take to answer.
+/// How long another node may take to respond.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
-/// Bytes of frames in one answer.
+/// The size limit of the frames in one response.
 const RESPONSE_BYTES: usize = 4 << 20;
-/// Commands that may wait for the follower.
+/// The capacity of the follower's command queue.
 const COMMANDS: usize = 1_024;
 
 pub(super) struct Network {
@@ -56,7 +55,7 @@ impl Network {
         metrics: Metrics,
     ) -> Arc<Self> {
         let (follower, commands) = mpsc::channel(COMMANDS);
-        // Only told from the one before it, so any clock will do.
+        // The epoch only has to differ from the previous run's, so any clock will do.
         let epoch = Timestamp::now().0;
         Arc::new(Self {
             node,
@@ -73,20 +72,20 @@ impl Network {
     /// Runs as long as the node is a member.
     pub(super) async fn run(self: &Arc<Self>) {
         let commands = self.commands.lock().take();
-        let (Some(heard), Some(commands)) = (self.mesh.listen_to_gossip(), commands) else {
+        let (Some(gossip), Some(commands)) = (self.mesh.listen_to_gossip(), commands) else {
             return;
         };
         let handler = Arc::new(Server(Arc::clone(self)));
         self.mesh.serve(Service::PubSub, handler);
-        let follower = Follower::new(Arc::clone(self), heard, commands);
-        tokio::join!(self.gossip(), self.tell(), follower.run());
+        let follower = Follower::new(Arc::clone(self), gossip, commands);
+        tokio::join!(self.gossip(), self.report_positions(), follower.run());
     }
 
     pub(super) async fn publish(&self, namespace: &Namespace, messages: &[Message], at: Timestamp) {
         self.origin.publish(namespace, messages, at).await;
     }
 
-    /// Follows a bucket. Answers once the position of every reachable node in it is known.
+    /// Follows a bucket. Returns once the position of every reachable node in it is known.
     pub(super) async fn follow(&self, bucket: u32) {
         let (done, followed) = oneshot::channel();
         if self
@@ -95,7 +94,7 @@ impl Network {
             .await
             .is_ok()
         {
-            // Without an answer this node is stopping.
+            // This only fails while the node is stopping.
             let _ = followed.await;
         }
     }
@@ -103,12 +102,12 @@ impl Network {
     /// The topics with subscribers on the other nodes that can be reached.
     pub(super) async fn topics(&self, namespace: &Namespace) -> Vec<Topic> {
         let members = self.members();
-        let answers = members.into_iter().map(|node| {
+        let responses = members.into_iter().map(|node| {
             let request = Request::Topics(namespace.clone());
-            self.ask(node, request, REQUEST_TIMEOUT)
+            self.call(node, request, REQUEST_TIMEOUT)
         });
-        let answers = join_all(answers).await.into_iter();
-        let topics = answers.filter_map(|answer| match answer {
+        let responses = join_all(responses).await.into_iter();
+        let topics = responses.filter_map(|response| match response {
             Ok(Response::Topics(topics)) => Some(topics),
             _ => None,
         });
@@ -122,18 +121,18 @@ impl Network {
         format!("{cluster}/messages/{bucket}")
     }
 
-    /// The other members and workers that there is a link to and that know live messages.
+    /// The other linked members and workers that support pub/sub.
     pub(super) fn members(&self) -> Vec<NodeId> {
         let topology = self.meta.topology();
         let members = topology.everyone().filter(|member| {
-            // Those of earlier releases would refuse every question.
+            // Earlier releases would reject every request.
             let knows = Release::of(&member.version) >= Release::EVENTS;
             member.id != self.node && knows && self.mesh.linked(member.id)
         });
         members.map(|member| member.id).collect()
     }
 
-    pub(super) async fn ask(
+    pub(super) async fn call(
         &self,
         node: NodeId,
         request: Request,
@@ -141,11 +140,11 @@ impl Network {
     ) -> Result<Response, String> {
         let body = wire::encode(&request)?;
         let deadline = Instant::now() + within;
-        let answer = self
+        let response = self
             .mesh
             .call(node, Lane::Calls, Service::PubSub, body, deadline);
-        let answer = answer.await.map_err(|error| error.to_string())?;
-        wire::decode(&answer)
+        let response = response.await.map_err(|error| error.to_string())?;
+        wire::decode(&response)
     }
 
     /// Hands frames to gossip.
@@ -160,9 +159,8 @@ impl Network {
         }
     }
 
-    /// Tells the other nodes the numbers of the latest messages, so that they notice when the very
-    /// last frame is missing.
-    async fn tell(&self) {
+    /// Reports the latest sequence numbers to the other nodes, so that they detect the loss of the final frame.
+    async fn report_positions(&self) {
         let mut reported: HashMap<NodeId, u64> = HashMap::new();
         loop {
             tokio::time::sleep(REPORT_INTERVAL).await;
@@ -177,17 +175,17 @@ impl Network {
             let epoch = self.origin.epoch();
             let calls = members.iter().map(|node| {
                 let ends = ends.clone();
-                self.ask(*node, Request::Ends { epoch, ends }, REQUEST_TIMEOUT)
+                self.call(*node, Request::Ends { epoch, ends }, REQUEST_TIMEOUT)
             });
-            for (node, answer) in members.iter().zip(join_all(calls).await) {
-                if answer.is_ok() {
+            for (node, response) in members.iter().zip(join_all(calls).await) {
+                if response.is_ok() {
                     reported.insert(*node, frames);
                 }
             }
         }
     }
 
-    fn answer(&self, from: NodeId, request: Request) -> Result<Response, String> {
+    fn handle(&self, from: NodeId, request: Request) -> Result<Response, String> {
         match request {
             Request::Positions(buckets) => Ok(Response::Positions {
                 epoch: self.origin.epoch(),
@@ -203,7 +201,9 @@ impl Network {
                 from,
                 until,
             } => {
-                let frames = self.origin.kept(bucket, from, until, RESPONSE_BYTES);
+                let frames = self
+                    .origin
+                    .retained_frames(bucket, from, until, RESPONSE_BYTES);
                 Ok(Response::Frames {
                     epoch: self.origin.epoch(),
                     frames: frames
@@ -238,10 +238,10 @@ impl Handler for Server {
                     "the caller is not a member of this cluster".into(),
                 ));
             }
-            let answer = wire::decode(&incoming.body)
-                .and_then(|request| network.answer(incoming.from, request))
+            let response = wire::decode(&incoming.body)
+                .and_then(|request| network.handle(incoming.from, request))
                 .map_err(Declined)?;
-            wire::encode(&answer).map_err(Declined)
+            wire::encode(&response).map_err(Declined)
         })
     }
 }

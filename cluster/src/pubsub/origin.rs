@@ -1,8 +1,7 @@
 //! The messages that this node publishes to others. They are numbered by bucket and put into
 //! frames, and the newest frames are kept for nodes that miss one.
 //!
-//! Whatever is published while the last frame is on its way becomes the next one, so that
-//! frames grow with the load.
+//! Messages published while a frame is being sent form the next frame, so frames grow with the load.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -13,38 +12,38 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-use super::frame::{Filling, bucket_of};
+use super::frame::{FrameBuilder, bucket_of};
 use super::metrics::Metrics;
 use super::{BUCKETS, Message};
 use orama_mesh::gossip::GOSSIP_FRAME_MAX;
 
-/// Bytes of frames that are kept for nodes that miss one.
-const KEPT_BYTES: usize = 32 << 20;
-/// Frames that may wait to be gossiped; publishers wait beyond it.
+/// The size of the ring, which keeps frames for retransmission.
+const RING_BYTES: usize = 32 << 20;
+/// Publishers wait while this many frames are queued for gossip.
 const UNSENT_FRAMES: usize = 64;
-/// How long a publisher waits. A node that is no member gossips nothing: then the oldest frame
-/// makes room, and whoever misses it asks for it.
-const ROOM_TIMEOUT: Duration = Duration::from_secs(1);
+/// The longest that a publisher waits, because a node that is not a member gossips nothing. The oldest queued frame is
+/// then dropped, and receivers must fetch it.
+const CAPACITY_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) struct Origin {
-    /// This node and its start: numbers begin anew with each.
-    who: (NodeId, u64),
-    began: Instant,
+    /// This node and its epoch. Sequence numbers restart with each epoch.
+    source: (NodeId, u64),
+    started_at: Instant,
     state: Mutex<State>,
     /// Notified when there are frames to gossip.
     work: Notify,
-    /// Notified when publishers may go on.
-    room: Notify,
+    /// Notified when the gossip queue has capacity again.
+    capacity: Notify,
     metrics: Metrics,
 }
 
 struct State {
     buckets: Vec<Bucket>,
-    /// The buckets of the frames that are kept, the oldest first.
-    kept: VecDeque<u32>,
-    kept_bytes: usize,
-    /// Buckets whose frame being filled has messages.
-    begun: Vec<u32>,
+    /// The bucket of each frame in the ring, oldest first.
+    retained: VecDeque<u32>,
+    ring_bytes: usize,
+    /// The buckets whose open frame has messages.
+    open_buckets: Vec<u32>,
     /// Frames to be gossiped, with their bucket.
     unsent: VecDeque<(u32, Bytes)>,
     /// The number of frames made so far.
@@ -53,15 +52,15 @@ struct State {
 
 #[derive(Default)]
 struct Bucket {
-    filling: Filling,
-    /// The number of its first message.
+    builder: FrameBuilder,
+    /// The number of the open frame's first message.
     next: u64,
-    kept: VecDeque<Kept>,
-    /// The last frame that is not kept any more: its first number, and when it was made.
-    gone: Option<(u64, Instant)>,
+    retained: VecDeque<RetainedFrame>,
+    /// The first number and creation time of the last frame evicted from the ring.
+    last_evicted: Option<(u64, Instant)>,
 }
 
-struct Kept {
+struct RetainedFrame {
     first: u64,
     at: Instant,
     frame: Bytes,
@@ -71,7 +70,7 @@ struct Kept {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(super) struct Position {
     pub(super) bucket: u32,
-    /// The number of the next message at the time that was asked about.
+    /// The number of the next message at the requested time.
     pub(super) then: u64,
     /// The number of the next message now.
     pub(super) now: u64,
@@ -80,44 +79,44 @@ pub(super) struct Position {
 impl Origin {
     pub(super) fn new(node: NodeId, epoch: u64, metrics: Metrics) -> Self {
         Self {
-            who: (node, epoch),
-            began: Instant::now(),
+            source: (node, epoch),
+            started_at: Instant::now(),
             state: Mutex::new(State {
                 buckets: (0..BUCKETS).map(|_| Bucket::default()).collect(),
-                kept: VecDeque::new(),
-                kept_bytes: 0,
-                begun: Vec::new(),
+                retained: VecDeque::new(),
+                ring_bytes: 0,
+                open_buckets: Vec::new(),
                 unsent: VecDeque::new(),
                 frames: 0,
             }),
             work: Notify::new(),
-            room: Notify::new(),
+            capacity: Notify::new(),
             metrics,
         }
     }
 
     pub(super) fn epoch(&self) -> u64 {
-        self.who.1
+        self.source.1
     }
 
-    /// Numbers messages and hands them to gossip; waits while too much waits for it.
+    /// Numbers messages and queues them for gossip. Waits while the queue is full.
     pub(super) async fn publish(&self, namespace: &Namespace, messages: &[Message], at: Timestamp) {
         for message in messages {
-            self.room().await;
-            self.state.lock().push(self.who, namespace, message, at);
+            self.wait_for_capacity().await;
+            self.state.lock().push(self.source, namespace, message, at);
         }
         self.work.notify_one();
     }
 
-    async fn room(&self) {
+    async fn wait_for_capacity(&self) {
         loop {
-            // Before the look: what is freed after it is heard.
-            let freed = self.room.notified();
+            // Register before the check, so that no wakeup is missed.
+            let freed = self.capacity.notified();
             if self.state.lock().unsent.len() < UNSENT_FRAMES {
                 return;
             }
             self.work.notify_one();
-            if timeout(ROOM_TIMEOUT, freed).await.is_err() {
+            if timeout(CAPACITY_TIMEOUT, freed).await.is_err() {
                 self.state.lock().unsent.pop_front();
             }
         }
@@ -128,13 +127,13 @@ impl Origin {
         loop {
             let frames: Vec<_> = {
                 let mut state = self.state.lock();
-                for bucket in std::mem::take(&mut state.begun) {
-                    state.close(self.who, bucket);
+                for bucket in std::mem::take(&mut state.open_buckets) {
+                    state.close(self.source, bucket);
                 }
-                self.metrics.kept(state.kept_bytes);
+                self.metrics.set_ring_bytes(state.ring_bytes);
                 state.unsent.drain(..).collect()
             };
-            self.room.notify_waiters();
+            self.capacity.notify_waiters();
             if !frames.is_empty() {
                 return frames;
             }
@@ -163,12 +162,12 @@ impl Origin {
         let found = state.buckets.get(bucket as usize)?;
         let now = found.next;
         let then = match Instant::now().checked_sub(ago) {
-            Some(then) if then > self.began => match found.gone {
-                // Whoever asks for it learns that it is lost.
+            Some(then) if then > self.started_at => match found.last_evicted {
+                // The receiver will request the evicted frame, and so learn of the loss.
                 Some((first, at)) if at >= then => first,
                 _ => {
-                    let later = found.kept.iter().find(|kept| kept.at >= then);
-                    later.map_or(now, |kept| kept.first)
+                    let later = found.retained.iter().find(|retained| retained.at >= then);
+                    later.map_or(now, |retained| retained.first)
                 }
             },
             _ => 0,
@@ -176,23 +175,31 @@ impl Origin {
         Some(Position { bucket, then, now })
     }
 
-    /// Frames from this number on, as many as fit into `bytes` and at least one. When the
-    /// first are not kept any more, those after them.
-    pub(super) fn kept(&self, bucket: u32, from: u64, until: u64, bytes: usize) -> Vec<Bytes> {
+    /// The ring's frames in a range of numbers: as many as fit in `bytes`, but at least one. Evicted frames are
+    /// skipped.
+    pub(super) fn retained_frames(
+        &self,
+        bucket: u32,
+        from: u64,
+        until: u64,
+        bytes: usize,
+    ) -> Vec<Bytes> {
         let state = self.state.lock();
         let Some(bucket) = state.buckets.get(bucket as usize) else {
             return Vec::new();
         };
-        let begin = bucket.kept.partition_point(|kept| kept.first < from);
+        let begin = bucket
+            .retained
+            .partition_point(|retained| retained.first < from);
         let mut size = 0;
-        let wanted = bucket.kept.iter().skip(begin);
+        let wanted = bucket.retained.iter().skip(begin);
         wanted
-            .take_while(|kept| {
-                let fits = size == 0 || size + kept.frame.len() <= bytes;
-                size += kept.frame.len();
-                fits && kept.first < until
+            .take_while(|retained| {
+                let fits = size == 0 || size + retained.frame.len() <= bytes;
+                size += retained.frame.len();
+                fits && retained.first < until
             })
-            .map(|kept| kept.frame.clone())
+            .map(|retained| retained.frame.clone())
             .collect()
     }
 }
@@ -200,55 +207,55 @@ impl Origin {
 impl State {
     fn push(
         &mut self,
-        who: (NodeId, u64),
+        source: (NodeId, u64),
         namespace: &Namespace,
         message: &Message,
         at: Timestamp,
     ) {
         let number = bucket_of(namespace.as_str(), &message.topic);
-        let filling = &self.buckets[number as usize].filling;
-        if !filling.is_empty() && filling.len_with(namespace, message) > GOSSIP_FRAME_MAX {
-            self.close(who, number);
+        let builder = &self.buckets[number as usize].builder;
+        if !builder.is_empty() && builder.len_with(namespace, message) > GOSSIP_FRAME_MAX {
+            self.close(source, number);
         }
-        let filling = &mut self.buckets[number as usize].filling;
-        if filling.is_empty() && !self.begun.contains(&number) {
-            self.begun.push(number);
+        let builder = &mut self.buckets[number as usize].builder;
+        if builder.is_empty() && !self.open_buckets.contains(&number) {
+            self.open_buckets.push(number);
         }
-        filling.push(namespace, message, at);
+        builder.push(namespace, message, at);
     }
 
-    /// Closes the frame of a bucket that is being filled.
-    fn close(&mut self, who: (NodeId, u64), number: u32) {
+    /// Closes a bucket's open frame.
+    fn close(&mut self, source: (NodeId, u64), number: u32) {
         let bucket = &mut self.buckets[number as usize];
-        if bucket.filling.is_empty() {
+        if bucket.builder.is_empty() {
             return;
         }
         let first = bucket.next;
-        let (frame, count) = bucket.filling.close(who, number, first);
+        let (frame, count) = bucket.builder.close(source, number, first);
         bucket.next += u64::from(count);
         self.frames += 1;
         if frame.len() <= GOSSIP_FRAME_MAX {
             self.unsent.push_back((number, frame.clone()));
         } else {
-            // Too long for gossip: the others hear that it is there, and ask for it.
-            let (notice, _) = Filling::default().close(who, number, bucket.next);
+            // The frame is too large for gossip, so it is only announced, and receivers fetch it.
+            let (notice, _) = FrameBuilder::default().close(source, number, bucket.next);
             self.unsent.push_back((number, notice));
         }
-        self.kept_bytes += frame.len();
-        self.kept.push_back(number);
-        bucket.kept.push_back(Kept {
+        self.ring_bytes += frame.len();
+        self.retained.push_back(number);
+        bucket.retained.push_back(RetainedFrame {
             first,
             at: Instant::now(),
             frame,
         });
-        while self.kept_bytes > KEPT_BYTES {
-            let Some(oldest) = self.kept.pop_front() else {
+        while self.ring_bytes > RING_BYTES {
+            let Some(oldest) = self.retained.pop_front() else {
                 break;
             };
             let bucket = &mut self.buckets[oldest as usize];
-            if let Some(oldest) = bucket.kept.pop_front() {
-                self.kept_bytes -= oldest.frame.len();
-                bucket.gone = Some((oldest.first, oldest.at));
+            if let Some(oldest) = bucket.retained.pop_front() {
+                self.ring_bytes -= oldest.frame.len();
+                bucket.last_evicted = Some((oldest.first, oldest.at));
             }
         }
     }
@@ -262,7 +269,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn without_gossip_publishers_go_on_and_the_newest_frames_wait() {
+    async fn publishing_without_gossip_keeps_the_queue_bounded() {
         let origin = origin();
         let namespace = Namespace::parse("ns").unwrap();
         let long: Vec<Message> = (0..UNSENT_FRAMES + 2).map(|_| message(50_000)).collect();
@@ -294,7 +301,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn messages_share_frames_and_a_long_one_is_announced() {
+    async fn small_messages_share_frames_and_large_messages_are_announced() {
         let origin = origin();
         let frames = publish(&origin, &[10, 20_000, 20_000, 30_000]).await;
         let shape = |frames: &[Frame]| {
@@ -307,40 +314,40 @@ mod tests {
         let bucket = frames[0].bucket;
         let frames = publish(&origin, &[1, 900 << 10, 1]).await;
         assert_eq!(shape(&frames), [(4, 1), (6, 0), (6, 1)]);
-        let kept = |from, until, bytes| {
-            let kept = origin.kept(bucket, from, until, bytes);
+        let retained = |from, until, bytes| {
+            let retained = origin.retained_frames(bucket, from, until, bytes);
             shape(
-                &kept
+                &retained
                     .into_iter()
                     .map(|f| Frame::decode(f).unwrap())
                     .collect::<Vec<_>>(),
             )
         };
-        assert_eq!(kept(5, 6, 10), [(5, 1)]);
-        assert_eq!(kept(3, 9, 2 << 20), [(3, 1), (4, 1), (5, 1), (6, 1)]);
-        assert_eq!(kept(3, 9, 1), [(3, 1)]);
+        assert_eq!(retained(5, 6, 10), [(5, 1)]);
+        assert_eq!(retained(3, 9, 2 << 20), [(3, 1), (4, 1), (5, 1), (6, 1)]);
+        assert_eq!(retained(3, 9, 1), [(3, 1)]);
         assert_eq!(origin.ends(), [(bucket, 7)]);
     }
 
     #[tokio::test]
-    async fn a_position_is_that_of_its_time_and_old_frames_go() {
+    async fn past_positions_are_reported_and_old_frames_are_evicted() {
         let origin = origin();
         let bucket = publish(&origin, &[1]).await[0].bucket;
         let position = |ago| origin.position(bucket, ago).unwrap();
         let at = |then, now| Position { bucket, then, now };
         assert_eq!(position(Duration::ZERO), at(1, 1));
-        // Longer ago than this node lives.
+        // This is before the node started.
         assert_eq!(position(Duration::from_secs(1 << 40)), at(0, 1));
         let mut published = 1;
-        while !origin.kept(bucket, 0, 1, 1).is_empty() {
+        while !origin.retained_frames(bucket, 0, 1, 1).is_empty() {
             publish(&origin, &[900 << 10]).await;
             published += 1;
         }
-        assert!(origin.state.lock().kept_bytes <= KEPT_BYTES);
+        assert!(origin.state.lock().ring_bytes <= RING_BYTES);
         assert!(published > 30);
         assert_eq!(position(Duration::ZERO), at(published, published));
-        // It does not have the frames of its first moments any more: the last of them tells so.
-        let start = origin.began.elapsed() - Duration::from_nanos(1);
+        // The earliest frames were evicted, so the position is that of the last evicted frame.
+        let start = origin.started_at.elapsed() - Duration::from_nanos(1);
         assert_eq!(position(start), at(1, published));
     }
 }

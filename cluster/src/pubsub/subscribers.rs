@@ -7,13 +7,13 @@ use bytes::Bytes;
 use orama_proto::{Namespace, Timestamp, Topic};
 use parking_lot::Mutex;
 
-use super::frame::{Framed, bucket_of};
+use super::frame::{FrameMessage, bucket_of};
 use super::mailbox::Mailbox;
 use super::metrics::Metrics;
 use super::{BUCKETS, Delivery, Message, MessageKind};
 use orama_mesh::gossip::GOSSIP_FRAME_MAX;
 
-/// Messages up to this length may have come with others, and are copied out of what they came in.
+/// Messages up to this length may share a frame with others, and are copied out of it.
 const COPIED_BYTES: usize = GOSSIP_FRAME_MAX;
 
 pub(super) struct Subscribers {
@@ -68,13 +68,14 @@ impl Subscribers {
         self.metrics.subscribers.dec();
     }
 
-    /// New subscribers of the bucket need not wait.
+    /// Marks a bucket as followed, so that its new subscribers need not wait.
     pub(super) fn set_followed(&self, bucket: u32) {
         self.buckets[bucket as usize].lock().followed = true;
     }
 
-    /// Whether nobody subscribes to anything in the bucket; then new subscribers wait again.
-    pub(super) fn abandon(&self, bucket: u32) -> bool {
+    /// Returns whether the bucket has no subscribers. If so, it is marked as unfollowed, and new subscribers wait
+    /// again.
+    pub(super) fn unfollow_if_empty(&self, bucket: u32) -> bool {
         let mut bucket = self.buckets[bucket as usize].lock();
         let empty = bucket.topics.is_empty();
         if empty {
@@ -83,8 +84,8 @@ impl Subscribers {
         empty
     }
 
-    /// Hands on what was published on this node, all on one topic.
-    pub(super) fn published(&self, namespace: &Namespace, messages: &[Message], at: Timestamp) {
+    /// Delivers messages that were published on this node. They must all have the same topic.
+    pub(super) fn deliver_local(&self, namespace: &Namespace, messages: &[Message], at: Timestamp) {
         let Some(Message { topic, .. }) = messages.first() else {
             return;
         };
@@ -93,8 +94,8 @@ impl Subscribers {
         self.deliver(bucket, namespace.as_str(), topic.as_str(), messages);
     }
 
-    /// Hands on what was published on another node.
-    pub(super) fn heard(&self, bucket: u32, message: &Framed) {
+    /// Delivers a message that was published on another node.
+    pub(super) fn deliver_remote(&self, bucket: u32, message: &FrameMessage) {
         let (namespace, kind) = message.namespace();
         let messages = std::iter::once((kind, &message.data, message.at));
         self.deliver(bucket, namespace, message.topic(), messages);
@@ -115,12 +116,12 @@ impl Subscribers {
         let Some((topic, mailboxes)) = topics.and_then(|topics| topics.get_key_value(topic)) else {
             return;
         };
-        let waiting = &self.metrics.waiting;
+        let budget = &self.metrics.budget;
         let shared = messages.map(|(kind, data, at)| {
-            if !waiting.has_room(data.len()) {
+            if !budget.has_capacity(data.len()) {
                 return None;
             }
-            // A short message must not keep the long frame that it came in.
+            // A short message must not keep its whole frame in memory.
             let data = match data.len() {
                 ..=COPIED_BYTES => Bytes::copy_from_slice(data),
                 _ => data.clone(),
@@ -130,7 +131,7 @@ impl Subscribers {
                 data,
                 kind,
             };
-            Some(Arc::new(Delivery::new(message, at, waiting)))
+            Some(Arc::new(Delivery::new(message, at, budget)))
         });
         let shared: Vec<_> = shared.collect();
         let delivered: usize = mailboxes.iter().map(|mailbox| mailbox.put(&shared)).sum();
@@ -148,13 +149,13 @@ impl Subscribers {
         mailboxes.for_each(|mailbox| mailbox.lost(count));
     }
 
-    /// The topics of a namespace with subscribers on this node, `most` at most.
-    pub(super) fn topics(&self, namespace: &Namespace, most: usize) -> Vec<Topic> {
+    /// Up to `max` topics of a namespace that have subscribers on this node.
+    pub(super) fn topics(&self, namespace: &Namespace, max: usize) -> Vec<Topic> {
         let mut topics = Vec::new();
         for bucket in &self.buckets {
             let bucket = bucket.lock();
             let found = bucket.topics.get(namespace).into_iter();
-            let left = most - topics.len();
+            let left = max - topics.len();
             topics.extend(found.flat_map(HashMap::keys).take(left).cloned());
         }
         topics
@@ -167,18 +168,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_that_wait_have_a_limit_together() {
+    fn all_mailboxes_share_one_memory_limit() {
         let metrics = Metrics::register(&prometheus::Registry::new()).unwrap();
         let subscribers = Subscribers::new(metrics.clone());
         let namespace = Namespace::parse("ns").unwrap();
-        let asleep: Vec<Arc<Mailbox>> = (0..NODE_BYTES >> 20)
+        let stalled: Vec<Arc<Mailbox>> = (0..NODE_BYTES >> 20)
             .map(|_| Arc::<Mailbox>::default())
             .collect();
         let publish = |topic: &Topic| {
             let message = Message::new(topic.clone(), vec![0; 1 << 20]);
-            subscribers.published(&namespace, &[message], Timestamp(1));
+            subscribers.deliver_local(&namespace, &[message], Timestamp(1));
         };
-        for (n, mailbox) in asleep.iter().enumerate() {
+        for (n, mailbox) in stalled.iter().enumerate() {
             let topic = Topic::parse(&format!("t{n}")).unwrap();
             subscribers.add(&namespace, &topic, Arc::clone(mailbox));
             publish(&topic);
@@ -188,8 +189,8 @@ mod tests {
         subscribers.add(&namespace, &topic, Arc::clone(&late));
         publish(&topic);
         assert!(matches!(late.take(), Some(Event::Dropped(1))));
-        // Whoever reads makes room.
-        assert!(matches!(asleep[0].take(), Some(Event::Message(_))));
+        // Reading a message frees its memory.
+        assert!(matches!(stalled[0].take(), Some(Event::Message(_))));
         publish(&topic);
         assert!(matches!(late.take(), Some(Event::Message(_))));
         assert_eq!((metrics.slow.get(), metrics.lost.get()), (1, 0));

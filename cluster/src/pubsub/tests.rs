@@ -1,4 +1,4 @@
-//! Live messages between real nodes in one process.
+//! Tests of pub/sub between real nodes in one process.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -46,8 +46,8 @@ async fn next(subscription: &mut Subscription) -> String {
     }
 }
 
-/// Publishes the numbers of a range through a node, every hundredth of them in a long message.
-/// All publishers of a test together publish no more than may wait for a subscriber.
+/// Publishes a range of numbers through a node, with every hundredth in a large message. A test must not publish more
+/// in total than fits in a mailbox.
 async fn count(node: &Cluster, range: std::ops::Range<u32>) {
     for n in range {
         let filler = match n % 100 {
@@ -59,8 +59,7 @@ async fn count(node: &Cluster, range: std::ops::Range<u32>) {
     }
 }
 
-/// Reads until everybody's last number has come. Each publisher's numbers must come once
-/// and in order, without a gap.
+/// Reads until each publisher's last number has arrived. The numbers must arrive once, in order and without gaps.
 async fn check(subscription: &mut Subscription, mut until: BTreeMap<&str, u32>) {
     let mut last: BTreeMap<String, u32> = BTreeMap::new();
     while !until.is_empty() {
@@ -76,7 +75,7 @@ async fn check(subscription: &mut Subscription, mut until: BTreeMap<&str, u32>) 
 }
 
 #[tokio::test]
-async fn a_node_for_itself_hands_messages_on() {
+async fn a_standalone_node_delivers_messages() {
     let site = Site::new("alone");
     let node = site.start(ClusterOptions::default()).await.unwrap();
     let mut shop = subscribe(&node, "shop", "t").await;
@@ -92,9 +91,9 @@ async fn a_node_for_itself_hands_messages_on() {
     drop(shop);
     assert!(node.pubsub().topics(&ns("shop")).await.is_empty());
     let long = Message::new(topic("t"), vec![0; (900 << 10) + 1]);
-    let refused = node.pubsub().publish(&ns("shop"), vec![long]).await;
+    let rejected = node.pubsub().publish(&ns("shop"), vec![long]).await;
     let bytes = (900 << 10) + 1;
-    assert_eq!(refused, Err(PublishError::TooLarge { bytes }));
+    assert_eq!(rejected, Err(PublishError::TooLarge { bytes }));
     stop(vec![node]).await;
 }
 
@@ -105,7 +104,7 @@ async fn every_node_gets_every_message_once_and_in_order() {
     for node in nodes.iter().chain(&nodes) {
         subscriptions.push(subscribe(node, "shop", "t").await);
     }
-    let mut stranger = subscribe(&nodes[0], "other", "t").await;
+    let mut other_namespace = subscribe(&nodes[0], "other", "t").await;
     let last = BTreeMap::from(["a", "b", "c"].map(|name| (name, 299)));
     let readers = subscriptions.iter_mut().map(|s| check(s, last.clone()));
     let publishers = nodes.iter().map(|node| count(node, 0..300));
@@ -113,15 +112,15 @@ async fn every_node_gets_every_message_once_and_in_order() {
         futures::future::join_all(readers),
         futures::future::join_all(publishers)
     );
-    assert!(stranger.ready().is_none());
+    assert!(other_namespace.ready().is_none());
     assert_eq!(nodes[2].pubsub().topics(&ns("other")).await, [topic("t")]);
     stop(nodes).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_gossip_does_not_bring_is_fetched() {
+async fn frames_missed_by_gossip_are_fetched() {
     let (_sites, nodes) = three().await;
-    let mut deaf = subscribe(&nodes[0], "shop", "t").await;
+    let mut without_gossip = subscribe(&nodes[0], "shop", "t").await;
     let network = nodes[0].pubsub().0.network.as_ref().unwrap();
     let bucket = bucket_of("shop", &topic("t"));
     nodes[0]
@@ -131,7 +130,7 @@ async fn what_gossip_does_not_bring_is_fetched() {
         .await;
     let last = BTreeMap::from([("b", 499), ("c", 499)]);
     tokio::join!(
-        check(&mut deaf, last),
+        check(&mut without_gossip, last),
         count(&nodes[1], 0..500),
         count(&nodes[2], 0..500)
     );
@@ -141,7 +140,7 @@ async fn what_gossip_does_not_bring_is_fetched() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_dies_and_returns_takes_no_message_of_others_with_it() {
+async fn a_node_crash_loses_no_messages_of_other_nodes() {
     let (sites, mut nodes) = three().await;
     let mut first = subscribe(&nodes[0], "shop", "t").await;
     let mut second = subscribe(&nodes[1], "shop", "t").await;
@@ -155,7 +154,7 @@ async fn a_node_that_dies_and_returns_takes_no_message_of_others_with_it() {
         count(&nodes[1], 0..500),
         kill(third),
     );
-    // It begins to count anew, and is heard at once.
+    // The restarted node numbers its messages from zero, and they are delivered at once.
     let others: Vec<&Site> = sites.iter().take(2).collect();
     let third = sites[2].join(&others).await;
     let mut own = subscribe(&third, "shop", "t").await;
@@ -170,31 +169,31 @@ async fn a_node_that_dies_and_returns_takes_no_message_of_others_with_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_subscriber_that_never_reads_holds_nobody_back() {
+async fn a_stalled_subscriber_does_not_block_others() {
     let (_sites, nodes) = three().await;
-    let mut asleep = subscribe(&nodes[1], "shop", "t").await;
-    let mut awake = subscribe(&nodes[1], "shop", "t").await;
+    let mut stalled = subscribe(&nodes[1], "shop", "t").await;
+    let mut active = subscribe(&nodes[1], "shop", "t").await;
     for round in 0..3 {
         let numbers = round * 1_000..(round + 1) * 1_000;
         count(&nodes[0], numbers.clone()).await;
         for n in numbers {
-            assert_eq!(next(&mut awake).await, format!("a {n}"));
+            assert_eq!(next(&mut active).await, format!("a {n}"));
         }
     }
-    let (mut came, mut dropped) = (0, 0);
-    while let Some(event) = asleep.ready() {
+    let (mut received, mut dropped) = (0, 0);
+    while let Some(event) = stalled.ready() {
         match event {
-            Event::Message(_) => came += 1,
+            Event::Message(_) => received += 1,
             Event::Dropped(count) => dropped += count,
         }
     }
-    assert_eq!(came + dropped, 3_000);
-    assert!(came <= SUBSCRIBER_MESSAGES as u64 && dropped > 0);
-    // Nobody needs the topic any more.
-    drop((asleep, awake));
+    assert_eq!(received + dropped, 3_000);
+    assert!(received <= SUBSCRIBER_MESSAGES as u64 && dropped > 0);
+    // The topic disappears with its last subscriber.
+    drop((stalled, active));
     let pubsub = nodes[0].pubsub();
     assert!(pubsub.topics(&ns("shop")).await.is_empty());
-    until("nobody subscribes", || {
+    until("no subscriber remains", || {
         let network = nodes[1].pubsub().0.network.as_ref().unwrap();
         network.metrics.subscribers.get() == 0
     })

@@ -12,13 +12,13 @@ const VERSION: u8 = 1;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Request {
-    /// Asks for the positions of buckets now and the given number of milliseconds ago.
+    /// Requests the positions of buckets, both now and the given number of milliseconds ago.
     Positions(Vec<(u32, u64)>),
-    /// Asks for a bucket's frames with these numbers.
+    /// Requests a bucket's frames with these numbers.
     Frames { bucket: u32, from: u64, until: u64 },
     /// Reports the positions of the caller's buckets. The response is empty.
     Ends { epoch: u64, ends: Vec<(u32, u64)> },
-    /// Asks for the topics of a namespace that have subscribers on the node.
+    /// Requests the topics of a namespace that have subscribers on the node.
     Topics(Namespace),
 }
 
@@ -28,8 +28,7 @@ pub(super) enum Response {
         epoch: u64,
         positions: Vec<Position>,
     },
-    /// The first frame may have a higher number than asked for, if earlier ones are not kept any
-    /// more.
+    /// The first frame may have a higher number than requested, if earlier frames were evicted.
     Frames {
         epoch: u64,
         frames: Vec<ByteBuf>,

@@ -8,50 +8,51 @@ use std::{fs, io};
 
 use orama_proto::{GroupId, NodeId};
 
-use super::{DirectoryReport, RecoveryError, furthest, look_into, mark, missing, of_one_cluster};
+use super::{
+    DirectoryReport, RecoveryError, furthest, inspect_dir, mark, missing, require_same_cluster,
+};
 use crate::data_dir::{DataDir, DataDirError};
 use crate::membership::draw;
 use crate::meta::MetaMachine;
 use crate::{data, meta};
 use orama_raft::{ExportedGroups, Metrics, QuorumRecovery};
 
-/// Starts a new single-node cluster from the first directory, with its own data, and with the groups of databases that
-/// the others have farther. Their nodes can only come back with empty directories then. Groups that nobody has
-/// begin empty; each must be named in `lose`. When this fails halfway, it is to be called again. To be called
-/// within a runtime.
+/// Starts a new single-node cluster from the directory `path`, and imports the data groups that are more recent in
+/// `others`. Those other nodes can then only rejoin with empty directories. Groups without any replica restart empty,
+/// and must be listed in `accepted_losses`. After a failure, call it again. Needs a tokio runtime.
 pub async fn force_new_cluster(
     path: &Path,
     others: &[PathBuf],
-    lose: &[GroupId],
+    accepted_losses: &[GroupId],
 ) -> Result<DirectoryReport, RecoveryError> {
     let paths = [path]
         .into_iter()
         .chain(others.iter().map(PathBuf::as_path));
     let dirs: Result<Vec<DataDir>, _> = paths.map(DataDir::open_existing).collect();
     let dirs = dirs?;
-    let all: Result<Vec<DirectoryReport>, _> = dirs.iter().map(look_into).collect();
+    let all: Result<Vec<DirectoryReport>, _> = dirs.iter().map(inspect_dir).collect();
     let all = all?;
-    of_one_cluster(&all)?;
-    let (heir, left) = (&dirs[0], &all[0]);
-    let lost = missing(left, &all).map(|g| g.group);
-    let lost: Vec<GroupId> = lost.filter(|g| !lose.contains(g)).collect();
+    require_same_cluster(&all)?;
+    let (target, report) = (&dirs[0], &all[0]);
+    let lost = missing(report, &all).map(|g| g.group);
+    let lost: Vec<GroupId> = lost.filter(|g| !accepted_losses.contains(g)).collect();
     if !lost.is_empty() {
         return Err(RecoveryError::Missing { missing: lost });
     }
-    let node = heir.node_id();
+    let node = target.node_id();
     let mut here = BTreeSet::from([GroupId::META]);
     let mut wanted: BTreeMap<&Path, Vec<GroupId>> = BTreeMap::new();
-    for group in left.groups.iter().map(|g| g.group) {
+    for group in report.groups.iter().map(|g| g.group) {
         if group != GroupId::META
-            && let Some(with) = furthest(&all, group)
+            && let Some(source) = furthest(&all, group)
         {
             here.insert(group);
-            // Of equal ones the first is taken, which is the node's own.
-            wanted.entry(&with.path).or_default().push(group);
+            // A tie goes to the first directory, which is the node's own.
+            wanted.entry(&source.path).or_default().push(group);
         }
     }
-    let metered = |e: prometheus::Error| RecoveryError::Storage(e.to_string());
-    let metrics = Metrics::register(&prometheus::Registry::new()).map_err(metered)?;
+    let metrics_error = |e: prometheus::Error| RecoveryError::Storage(e.to_string());
+    let metrics = Metrics::register(&prometheus::Registry::new()).map_err(metrics_error)?;
     let cluster = draw().map_err(|e| RecoveryError::Storage(e.to_string()))?;
 
     mark::begin(path)?;
@@ -59,54 +60,54 @@ pub async fn force_new_cluster(
     for dir in &dirs[1..] {
         if let Some(groups) = wanted.get(dir.path()) {
             mark::begin(dir.path())?;
-            let survivor = begun_anew(dir, node, groups, &metrics).await?;
-            exports.push(survivor.export_groups().await?);
+            let recovery = reset_groups(dir, node, groups, &metrics).await?;
+            exports.push(recovery.export_groups().await?);
         }
     }
     let own = wanted.get(path).map_or(&[][..], Vec::as_slice);
-    let mut survivor = begun_anew(heir, node, own, &metrics).await?;
+    let mut recovery = reset_groups(target, node, own, &metrics).await?;
     for exported in exports {
-        survivor.import_groups(exported).await?;
+        recovery.import_groups(exported).await?;
     }
     for dir in &dirs[1..] {
-        // Files and modules have names that say what is in them.
-        for (from, to) in [(dir.files(), heir.files()), (dir.blobs(), heir.blobs())] {
+        // Files and modules are content-addressed, so equal names mean equal contents.
+        for (from, to) in [(dir.files(), target.files()), (dir.blobs(), target.blobs())] {
             add_missing(&from, &to).map_err(|e| DataDirError::io(&to, e))?;
         }
     }
     let machine = Arc::<MetaMachine>::default();
-    let alone = move |pairs| meta::recovered::single_node_metadata(pairs, node, cluster, &here);
-    survivor
-        .reset_pairs_group(GroupId::META, machine, alone)
+    let rewrite = move |pairs| meta::recovered::single_node_metadata(pairs, node, cluster, &here);
+    recovery
+        .reset_pairs_group(GroupId::META, machine, rewrite)
         .await?;
-    survivor.finish().await?;
+    recovery.finish().await?;
     mark::end(path)?;
     for dir in &dirs[1..] {
-        mark::give_away(dir.path())?;
+        mark::set_transferred(dir.path())?;
     }
-    look_into(heir)
+    inspect_dir(target)
 }
 
 /// Opens a directory, and resets these groups for the node that takes them over.
-async fn begun_anew(
+async fn reset_groups(
     dir: &DataDir,
-    heir: NodeId,
+    target: NodeId,
     groups: &[GroupId],
     metrics: &Metrics,
 ) -> Result<QuorumRecovery, RecoveryError> {
     let paths = dir.groups();
-    let mut survivor = QuorumRecovery::open(&paths, dir.node_id(), heir, metrics.clone()).await?;
+    let mut recovery = QuorumRecovery::open(&paths, dir.node_id(), target, metrics.clone()).await?;
     for &group in groups {
-        let keeper = data::recovered::state_machine(group, paths.files_of(group))
+        let machine = data::recovered::state_machine(group, paths.files_of(group))
             .map_err(|e| RecoveryError::Storage(e.to_string()))?;
-        let last = data::recovered::keep_unknown(heir).map_err(RecoveryError::Storage)?;
-        survivor.reset_disk_group(group, keeper, last).await?;
+        let last = data::recovered::keep_unknown(target).map_err(RecoveryError::Storage)?;
+        recovery.reset_disk_group(group, machine, last).await?;
     }
-    Ok(survivor)
+    Ok(recovery)
 }
 
-/// Copies what is in a directory and not in the other one. Names that a crash left half written are not
-/// among them: a file gets its name when it is whole.
+/// Copies the files that `to` lacks. A file gets its final name only when it is complete, so a crash leaves no partial
+/// file under that name.
 fn add_missing(from: &Path, to: &Path) -> io::Result<()> {
     const UNFINISHED: &str = "tmp";
     fs::create_dir_all(to)?;
@@ -119,10 +120,10 @@ fn add_missing(from: &Path, to: &Path) -> io::Result<()> {
                 add_missing(&from, &to)?;
             }
         } else if !to.try_exists()? {
-            let half = to.with_extension("half-copied");
-            fs::copy(&from, &half)?;
-            fs::File::open(&half)?.sync_all()?;
-            fs::rename(&half, &to)?;
+            let partial = to.with_extension("half-copied");
+            fs::copy(&from, &partial)?;
+            fs::File::open(&partial)?.sync_all()?;
+            fs::rename(&partial, &to)?;
         }
     }
     orama_sql::disk::sync_dir(to)

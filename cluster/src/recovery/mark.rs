@@ -9,26 +9,26 @@ use crate::data_dir::{DataDirError, read_small, write_small};
 use crate::disk::sync_dir;
 
 const NAME: &str = "recovered";
-const BEGUN: &str = "begun";
-const GIVEN: &str = "its groups are with another node";
-const ENDED: &str = "nothing is deleted that the metadata do not know";
+const IN_PROGRESS: &str = "begun";
+const TRANSFERRED: &str = "its groups are with another node";
+const FINISHED: &str = "nothing is deleted that the metadata do not know";
 
-/// Whether nothing may be deleted because the metadata do not know it: they may be older than what
-/// lies beside them. Takes a directory in the data directory.
-pub(crate) fn orphan_cleanup_paused(part: &Path) -> bool {
-    let mark = part.parent().map(|dir| dir.join(NAME));
-    // One that cannot be looked for may be there.
+/// Whether data that the metadata does not list must be kept. After a recovery, the metadata may be older than that
+/// data. Takes a subdirectory of the data directory.
+pub(crate) fn orphan_cleanup_paused(subdirectory: &Path) -> bool {
+    let mark = subdirectory.parent().map(|dir| dir.join(NAME));
+    // If the check fails, assume that the marker exists.
     mark.is_some_and(|mark| mark.try_exists().unwrap_or(true))
 }
 
-/// Whether there is a mark, when no recovery is under way.
+/// Whether the marker exists. Fails if a recovery is unfinished, or has moved the data to another node.
 pub(crate) fn check(dir: &Path) -> Result<bool, DataDirError> {
     let mark = dir.join(NAME);
     match read_small(&mark) {
-        Ok(text) if text.trim() == BEGUN => Err(DataDirError::HalfRecovered {
+        Ok(text) if text.trim() == IN_PROGRESS => Err(DataDirError::RecoveryUnfinished {
             path: dir.to_owned(),
         }),
-        Ok(text) if text.trim() == GIVEN => Err(DataDirError::GivenAway {
+        Ok(text) if text.trim() == TRANSFERRED => Err(DataDirError::Transferred {
             path: dir.to_owned(),
         }),
         Ok(_) => Ok(true),
@@ -43,20 +43,20 @@ fn write(dir: &Path, text: &str) -> Result<(), DataDirError> {
 
 /// Keeps the node from starting until its recovery has ended.
 pub(super) fn begin(dir: &Path) -> Result<(), DataDirError> {
-    write(dir, BEGUN)
+    write(dir, IN_PROGRESS)
 }
 
-/// Keeps the node from ever starting again on this directory: another one goes on with what is in it.
-pub(super) fn give_away(dir: &Path) -> Result<(), DataDirError> {
-    write(dir, GIVEN)
+/// Permanently keeps the node from starting on this directory, because another node has taken over its data.
+pub(super) fn set_transferred(dir: &Path) -> Result<(), DataDirError> {
+    write(dir, TRANSFERRED)
 }
 
 /// Lets the node start.
 pub(super) fn end(dir: &Path) -> Result<(), DataDirError> {
-    write(dir, ENDED)
+    write(dir, FINISHED)
 }
 
-/// Lets what is unknown be deleted again. Answers whether it was kept.
+/// Removes the marker, which resumes the cleanup of unlisted data. Returns whether the marker existed.
 pub(super) fn remove(dir: &Path) -> Result<bool, DataDirError> {
     if !check(dir)? {
         return Ok(false);

@@ -12,18 +12,18 @@ use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 
 use super::Inner;
-use super::pull::{Pull, Unfetched};
+use super::pull::{Pull, PullError};
 use crate::blobs::BlobError;
 
-/// Transfers at once; each may hold a whole blob in memory. Also what one peer
-/// answers on the bulk lane at once.
-pub(super) const FETCHES_AT_ONCE: usize = 4;
-/// Blobs that may wait for a transfer; further ones are refused.
+/// The maximum number of concurrent transfers, each of which may hold a whole blob in memory. A peer serves the same
+/// number of concurrent calls on the bulk lane.
+pub(super) const FETCH_CONCURRENCY: usize = 4;
+/// The maximum number of pending transfers. Further fetches are rejected.
 pub(super) const FETCHES_MAX: usize = 256;
 /// How long a whole transfer may take.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// How a transfer ended, for everybody who waits for it.
+/// Why a transfer failed. Every waiting caller gets a clone.
 #[derive(Debug, Clone)]
 enum Failure {
     Missing,
@@ -31,18 +31,18 @@ enum Failure {
     Other(Arc<str>),
 }
 
-impl From<Unfetched> for Failure {
-    fn from(why: Unfetched) -> Self {
-        match why {
-            Unfetched::Missing => Self::Missing,
-            Unfetched::Full => Self::Full,
+impl From<PullError> for Failure {
+    fn from(reason: PullError) -> Self {
+        match reason {
+            PullError::Missing => Self::Missing,
+            PullError::Full => Self::Full,
         }
     }
 }
 
 type Outcome = Result<Bytes, Failure>;
 
-/// Transfers that run or wait.
+/// The running and queued transfers.
 pub(super) struct Fetches {
     running: Mutex<HashMap<ContentId, watch::Receiver<Option<Outcome>>>>,
     slots: Semaphore,
@@ -52,7 +52,7 @@ impl Default for Fetches {
     fn default() -> Self {
         Self {
             running: Mutex::default(),
-            slots: Semaphore::new(FETCHES_AT_ONCE),
+            slots: Semaphore::new(FETCH_CONCURRENCY),
         }
     }
 }
@@ -64,49 +64,49 @@ impl Fetches {
     }
 }
 
-/// Takes a transfer off the list however its task ends.
-struct Listed(Arc<Inner>, ContentId);
+/// Unregisters a transfer when its task ends for any reason.
+struct FetchGuard(Arc<Inner>, ContentId);
 
-impl Drop for Listed {
+impl Drop for FetchGuard {
     fn drop(&mut self) {
         self.0.fetches.running.lock().remove(&self.1);
     }
 }
 
 impl Inner {
-    /// Fetches the blob from a peer, `first` before all others, verifies and stores it.
+    /// Fetches, verifies and stores the blob. The peer `first` is tried before all others.
     pub(super) async fn fetch(
         self: &Arc<Self>,
         cid: ContentId,
         first: Option<NodeId>,
     ) -> Result<Bytes, BlobError> {
-        let failed = |kind, why: &str| BlobError::Io {
+        let failed = |kind, reason: &str| BlobError::Io {
             cid,
-            source: Error::new(kind, why.to_owned()),
+            source: Error::new(kind, reason.to_owned()),
         };
-        let mut news = {
+        let mut receiver = {
             let mut running = self.fetches.running.lock();
             match running.get(&cid) {
-                Some(news) => news.clone(),
+                Some(receiver) => receiver.clone(),
                 None if running.len() >= FETCHES_MAX => {
-                    let why = "too many blobs are being fetched";
-                    return Err(failed(ErrorKind::ResourceBusy, why));
+                    let reason = "too many blobs are being fetched";
+                    return Err(failed(ErrorKind::ResourceBusy, reason));
                 }
                 None => {
-                    let (done, news) = watch::channel(None);
-                    running.insert(cid, news.clone());
-                    let listed = Listed(Arc::clone(self), cid);
-                    // Not the caller's: it may go away, and others wait too.
+                    let (done, receiver) = watch::channel(None);
+                    running.insert(cid, receiver.clone());
+                    let guard = FetchGuard(Arc::clone(self), cid);
+                    // The transfer has its own task, because this caller may be cancelled while others still wait.
                     self.runtime.spawn(async move {
-                        let outcome = listed.0.transfer(cid, first).await;
+                        let outcome = guard.0.transfer(cid, first).await;
                         done.send_replace(Some(outcome));
-                        drop(listed);
+                        drop(guard);
                     });
-                    news
+                    receiver
                 }
             }
         };
-        let outcome = match news.wait_for(Option::is_some).await {
+        let outcome = match receiver.wait_for(Option::is_some).await {
             Ok(outcome) => outcome.clone(),
             Err(_) => None,
         };
@@ -114,14 +114,14 @@ impl Inner {
             Some(Ok(bytes)) => Ok(bytes),
             Some(Err(Failure::Missing)) => Err(BlobError::Missing(cid)),
             Some(Err(Failure::Full)) => Err(BlobError::Full(cid)),
-            Some(Err(Failure::Other(why))) => Err(failed(ErrorKind::Other, &why)),
+            Some(Err(Failure::Other(reason))) => Err(failed(ErrorKind::Other, &reason)),
             None => Err(failed(ErrorKind::Interrupted, "the transfer was stopped")),
         }
     }
 
     async fn transfer(&self, cid: ContentId, first: Option<NodeId>) -> Outcome {
         let _slot = self.fetches.slots.acquire().await;
-        // An earlier transfer may have ended between the caller's look and its question.
+        // An earlier transfer may have finished since the caller found the blob missing.
         if self.store.contains(cid).await
             && let Ok(bytes) = self.store.get(cid).await
         {
@@ -149,7 +149,7 @@ impl Inner {
             peers: self.peers.as_ref(),
             cid,
             first,
-            room: |bytes| self.store.has_room(bytes),
+            has_space: |bytes| self.store.has_space(bytes),
             metrics: &self.metrics,
         };
         let bytes = tokio::time::timeout(FETCH_TIMEOUT, pull.run())

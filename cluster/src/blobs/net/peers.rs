@@ -31,7 +31,7 @@ impl Peers for Cluster {
         self.node_id()
     }
     fn linked(&self) -> Vec<NodeId> {
-        // The inherent one, of members.
+        // This calls the inherent method, which returns members.
         Cluster::linked(self).iter().map(|m| m.id).collect()
     }
     fn voters(&self) -> Vec<NodeId> {
@@ -55,7 +55,7 @@ impl Peers for Cluster {
 }
 
 /// Sends a request to a peer. A response that cannot be read counts as declined.
-pub(super) async fn ask(
+pub(super) async fn send_request(
     peers: &dyn Peers,
     to: NodeId,
     request: &BlobRequest,
@@ -70,6 +70,6 @@ pub(super) async fn ask(
         why: error.to_string(),
     };
     let body = record::encode(BLOB_VERSION, request).map_err(declined)?;
-    let answer = peers.call(to, lane, body.into(), deadline).await?;
-    record::decode(BLOB_VERSION, &answer).map_err(declined)
+    let response = peers.call(to, lane, body.into(), deadline).await?;
+    record::decode(BLOB_VERSION, &response).map_err(declined)
 }

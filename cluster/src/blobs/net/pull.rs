@@ -12,41 +12,41 @@ use orama_proto::{ContentId, NodeId};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::metrics::Metrics;
-use super::peers::{Peers, ask};
+use super::peers::{Peers, send_request};
 use crate::blobs::BLOB_MAX_BYTES;
 use orama_mesh::CallError;
 
-/// How often all holders are looked for. A round that brings nothing is the last.
+/// The maximum number of passes over all holders. A pass without progress is the last.
 const ROUNDS: usize = 3;
-/// Pause before holders are looked for again.
+/// The delay between two passes.
 const ROUND_DELAY: Duration = Duration::from_millis(200);
-/// How long a node has to say whether it has a blob.
+/// How long a node may take to report whether it has a blob.
 const HAS_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a chunk may take.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
-/// A chunk that is not the last has at least so many bytes: a peer must not keep a transfer alive with crumbs.
+/// The minimum size of every chunk but the last, so that a peer cannot prolong a transfer with tiny chunks.
 const CHUNK_MIN_BYTES: u64 = 64 << 10;
-/// How often a chunk is asked for again when the holder's bulk lane is full, and the pause before.
+/// How often a chunk is requested while the holder's bulk lane is full, and the delay between attempts.
 const BUSY_TRIES: u32 = 40;
 const BUSY_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Why a blob could not be fetched.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Unfetched {
-    /// No node that can be reached has the whole blob.
+pub(super) enum PullError {
+    /// No reachable node has the whole blob.
     Missing,
-    /// There is no room for it here.
+    /// This node's disk has no space for the blob.
     Full,
 }
 
-/// A transfer under way.
+/// A download in progress.
 pub(super) struct Pull<'a, R> {
     pub(super) peers: &'a dyn Peers,
     pub(super) cid: ContentId,
     /// The node to try first, without asking whether it has the blob.
     pub(super) first: Option<NodeId>,
-    /// Whether there is room for so many bytes.
-    pub(super) room: R,
+    /// Checks whether the disk has space for a number of bytes.
+    pub(super) has_space: R,
     pub(super) metrics: &'a Metrics,
 }
 
@@ -59,87 +59,86 @@ struct Partial {
 }
 
 /// Why a holder's part of a transfer ended.
-enum End {
-    /// All bytes are here.
-    Whole,
-    /// The transfer broke off, and another holder may continue it.
-    Broken,
-    /// It says that the blob has another size than an earlier holder said.
-    Differs,
+enum DownloadOutcome {
+    /// All bytes have arrived.
+    Complete,
+    /// The transfer was interrupted, and another holder may continue it.
+    Interrupted,
+    /// The holder reports a different size than an earlier holder did.
+    SizeMismatch,
     Full,
 }
 
 impl<R: Fn(u64) -> bool> Pull<'_, R> {
-    /// Gets the blob's bytes, verified.
-    pub(super) async fn run(self) -> Result<Bytes, Unfetched> {
-        let mut got = Partial::default();
-        // Set once bytes of several holders did not fit together: then each must deliver alone.
-        let mut alone = false;
-        let mut liars = BTreeSet::new();
+    /// Downloads and verifies the blob.
+    pub(super) async fn run(self) -> Result<Bytes, PullError> {
+        let mut partial = Partial::default();
+        // Once data from several holders has been inconsistent, each holder must deliver the whole blob.
+        let mut single_source = false;
+        let mut faulty = BTreeSet::new();
         for round in 0..ROUNDS {
             if round > 0 {
                 tokio::time::sleep(ROUND_DELAY).await;
             }
-            let mut news = false;
-            let mut holders = self.holders(&liars);
+            let mut made_progress = false;
+            let mut holders = self.holders(&faulty);
             while let Some(holder) = holders.next().await {
                 let Some(holder) = holder else { continue };
-                if alone {
-                    got = Partial::default();
+                if single_source {
+                    partial = Partial::default();
                 }
-                let before = got.bytes.len();
-                let mut end = self.take(&mut got, holder).await;
-                if matches!(end, End::Differs) {
-                    // Either may be the liar.
-                    alone = true;
-                    got = Partial::default();
-                    end = self.take(&mut got, holder).await;
+                let before = partial.bytes.len();
+                let mut outcome = self.download_from(&mut partial, holder).await;
+                if matches!(outcome, DownloadOutcome::SizeMismatch) {
+                    // Either holder may be the faulty one.
+                    single_source = true;
+                    partial = Partial::default();
+                    outcome = self.download_from(&mut partial, holder).await;
                 }
-                news |= got.bytes.len() > before;
-                match end {
-                    End::Full => return Err(Unfetched::Full),
-                    End::Broken | End::Differs => continue,
-                    End::Whole => {}
+                made_progress |= partial.bytes.len() > before;
+                match outcome {
+                    DownloadOutcome::Full => return Err(PullError::Full),
+                    DownloadOutcome::Interrupted | DownloadOutcome::SizeMismatch => continue,
+                    DownloadOutcome::Complete => {}
                 }
-                let whole = std::mem::take(&mut got);
+                let whole = std::mem::take(&mut partial);
                 let bytes = Bytes::from(whole.bytes);
                 if self.verify(bytes.clone()).await {
                     return Ok(bytes);
                 }
                 self.metrics.wrong.inc();
                 tracing::warn!(blob = %self.cid, from = ?whole.from, "the received blob does not match its hash");
-                alone = true;
-                news = true;
+                single_source = true;
+                made_progress = true;
                 if whole.from.len() == 1 {
-                    liars.extend(whole.from);
+                    faulty.extend(whole.from);
                 }
             }
-            if !news {
+            if !made_progress {
                 break;
             }
         }
-        Err(Unfetched::Missing)
+        Err(PullError::Missing)
     }
 
-    /// The nodes that have the blob, in the order in which they answer; `None` for one that lacks
-    /// it.
+    /// The nodes that have the blob, in the order of their responses. Yields `None` for each node that lacks it.
     fn holders(
         &self,
-        liars: &BTreeSet<NodeId>,
+        faulty: &BTreeSet<NodeId>,
     ) -> impl futures::Stream<Item = Option<NodeId>> + Unpin + use<'_, R> {
         let peers = self.peers;
         let request = BlobRequest::Has { cid: self.cid };
-        let first = self.first.filter(|node| !liars.contains(node));
+        let first = self.first.filter(|node| !faulty.contains(node));
         let linked = peers.linked();
-        // All of them at once: whoever answers first is the least busy one.
-        let asked: FuturesUnordered<_> = linked
+        // All nodes are queried concurrently. The first to respond is probably the least busy.
+        let responses: FuturesUnordered<_> = linked
             .into_iter()
-            .filter(|node| Some(*node) != first && !liars.contains(node))
+            .filter(|node| Some(*node) != first && !faulty.contains(node))
             .map(|node| {
                 let request = request.clone();
                 async move {
                     let deadline = Instant::now() + HAS_TIMEOUT;
-                    match ask(peers, node, &request, deadline).await {
+                    match send_request(peers, node, &request, deadline).await {
                         Ok(BlobResponse::Here { bytes }) if bytes <= BLOB_MAX_BYTES as u64 => {
                             Some(node)
                         }
@@ -148,40 +147,40 @@ impl<R: Fn(u64) -> bool> Pull<'_, R> {
                 }
             })
             .collect();
-        futures::stream::iter(first.map(Some)).chain(asked)
+        futures::stream::iter(first.map(Some)).chain(responses)
     }
 
-    /// Takes chunks from one holder for as long as it gives them.
-    async fn take(&self, got: &mut Partial, holder: NodeId) -> End {
+    /// Downloads chunks from one holder until the blob is complete or a request fails.
+    async fn download_from(&self, partial: &mut Partial, holder: NodeId) -> DownloadOutcome {
         loop {
-            let offset = got.bytes.len() as u64;
+            let offset = partial.bytes.len() as u64;
             let Some(chunk) = self.chunk(holder, offset).await else {
-                return End::Broken;
+                return DownloadOutcome::Interrupted;
             };
-            match got.total {
-                None if chunk.total > BLOB_MAX_BYTES as u64 => return End::Broken,
-                None if !(self.room)(chunk.total) => return End::Full,
-                None => got.total = Some(chunk.total),
-                Some(total) if total != chunk.total => return End::Differs,
+            match partial.total {
+                None if chunk.total > BLOB_MAX_BYTES as u64 => return DownloadOutcome::Interrupted,
+                None if !(self.has_space)(chunk.total) => return DownloadOutcome::Full,
+                None => partial.total = Some(chunk.total),
+                Some(total) if total != chunk.total => return DownloadOutcome::SizeMismatch,
                 Some(_) => {}
             }
-            let Some(left) = chunk.total.checked_sub(offset) else {
-                return End::Broken;
+            let Some(remaining) = chunk.total.checked_sub(offset) else {
+                return DownloadOutcome::Interrupted;
             };
             let len = chunk.bytes.len() as u64;
-            if len > left
-                || len < left.min(CHUNK_MIN_BYTES)
+            if len > remaining
+                || len < remaining.min(CHUNK_MIN_BYTES)
                 || chunk.bytes.len() > BLOB_CHUNK_BYTES
                 || xxh3_64(&chunk.bytes) != chunk.digest
             {
                 tracing::debug!(blob = %self.cid, from = %holder, offset, "a chunk is damaged");
-                return End::Broken;
+                return DownloadOutcome::Interrupted;
             }
             self.metrics.received.inc_by(len);
-            got.bytes.extend_from_slice(&chunk.bytes);
-            got.from.insert(holder);
-            if len == left {
-                return End::Whole;
+            partial.bytes.extend_from_slice(&chunk.bytes);
+            partial.from.insert(holder);
+            if len == remaining {
+                return DownloadOutcome::Complete;
             }
         }
     }
@@ -190,7 +189,7 @@ impl<R: Fn(u64) -> bool> Pull<'_, R> {
         let cid = self.cid;
         let request = BlobRequest::Read { cid, offset };
         for _ in 0..BUSY_TRIES {
-            match ask(self.peers, holder, &request, Instant::now() + CHUNK_TIMEOUT).await {
+            match send_request(self.peers, holder, &request, Instant::now() + CHUNK_TIMEOUT).await {
                 Ok(BlobResponse::Chunk(chunk)) => return Some(chunk),
                 // Its lane is shared with snapshots and other transfers.
                 Err(CallError::Busy(_)) => tokio::time::sleep(BUSY_RETRY_DELAY).await,

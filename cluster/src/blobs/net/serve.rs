@@ -11,18 +11,18 @@ use super::{Inner, worth_fetching};
 use crate::blobs::{BLOB_MAX_BYTES, BlobError};
 use orama_mesh::{BoxFuture, Declined, Handler, Incoming};
 
-/// Answers peers for as long as the blobs live.
-pub(super) struct Serve(pub(super) Weak<Inner>);
+/// Handles peers' requests until the `BlobNet` is dropped.
+pub(super) struct BlobHandler(pub(super) Weak<Inner>);
 
-impl Handler for Serve {
+impl Handler for BlobHandler {
     fn call(&self, incoming: Incoming) -> BoxFuture<'static, Result<Bytes, Declined>> {
         let inner = self.0.upgrade();
         Box::pin(async move {
             let inner = inner.ok_or_else(|| Declined("the node is stopping".to_owned()))?;
             let request = record::decode(BLOB_VERSION, &incoming.body)
                 .map_err(|error| Declined(error.to_string()))?;
-            let reply = inner.answer(incoming.from, request).await?;
-            record::encode(BLOB_VERSION, &reply)
+            let response = inner.handle(incoming.from, request).await?;
+            record::encode(BLOB_VERSION, &response)
                 .map(Bytes::from)
                 .map_err(|error| Declined(error.to_string()))
         })
@@ -30,12 +30,12 @@ impl Handler for Serve {
 }
 
 impl Inner {
-    async fn answer(
+    async fn handle(
         self: &Arc<Self>,
         from: NodeId,
         request: BlobRequest,
     ) -> Result<BlobResponse, Declined> {
-        let answer = match request {
+        let result = match request {
             BlobRequest::Has { cid } => self.store.size(cid).await.map(|bytes| match bytes {
                 Some(bytes) => BlobResponse::Here { bytes },
                 None => BlobResponse::Absent,
@@ -43,10 +43,10 @@ impl Inner {
             BlobRequest::Read { cid, offset } => self.read(cid, offset).await,
             BlobRequest::Hold { cid, bytes } => self.hold(cid, bytes, from).await,
         };
-        match answer {
-            Ok(reply) => Ok(reply),
+        match result {
+            Ok(response) => Ok(response),
             Err(BlobError::Missing(_) | BlobError::Corrupt { .. }) => Ok(BlobResponse::Absent),
-            // The text names no path.
+            // The message contains no file path, so it is safe to send.
             Err(error) => Err(Declined(error.to_string())),
         }
     }

@@ -1,12 +1,12 @@
-//! Chunks: how records are cut, and that nobody sees it.
+//! How records are split into chunks, and that queries are unaffected by it.
 
 use super::*;
 use crate::journal::chunk::{CHUNK_BYTES, CHUNK_RECORDS, CHUNK_SPAN_MS};
 
 /// How many records each chunk of a function has.
-fn sizes(place: &Place, ns: &str, function: &str) -> Vec<u64> {
+fn sizes(fixture: &Fixture, ns: &str, function: &str) -> Vec<u64> {
     use redb::ReadableDatabase;
-    let query = ask(ns, function, 1);
+    let query = query_for(ns, function, 1);
     let prefix = tables::prefix(&query.namespace, &query.function.unwrap());
     let range = tables::newer_than(&prefix, None);
     let work = |db: &redb::Database| {
@@ -20,12 +20,12 @@ fn sizes(place: &Place, ns: &str, function: &str) -> Vec<u64> {
         }
         Ok(sizes)
     };
-    place.store.inner.file.with(work).unwrap()
+    fixture.store.inner.file.with(work).unwrap()
 }
 
 #[test]
-fn a_batch_is_cut_by_number_bytes_and_time() {
-    let place = place();
+fn a_batch_is_split_by_count_size_and_time() {
+    let fixture = fixture();
     let many = CHUNK_RECORDS as u64 * 2 + 3;
     let mut batch: Vec<_> = (0..many).map(|i| record("aa", "many", T0, i)).collect();
     batch.extend((0..9).map(|i| with_logs(record("aa", "large", T0, i), CHUNK_BYTES / 3)));
@@ -34,67 +34,71 @@ fn a_batch_is_cut_by_number_bytes_and_time() {
     let mut odd = record("aa", "odd", T0, 1);
     odd.id.insert(20, 'z');
     batch.extend([record("aa", "odd", T0, 0), odd, record("aa", "odd", T0, 2)]);
-    place.store.append(&batch).unwrap();
+    fixture.store.append(&batch).unwrap();
     let full = CHUNK_RECORDS as u64;
-    assert_eq!(sizes(&place, "aa", "many"), [full, full, 3]);
-    assert_eq!(sizes(&place, "aa", "large"), [2, 2, 2, 2, 1]);
-    assert_eq!(sizes(&place, "aa", "huge"), [1, 1, 1]);
-    assert_eq!(sizes(&place, "aa", "slow"), [2, 2, 2]);
-    assert_eq!(sizes(&place, "aa", "odd").iter().sum::<u64>(), 3);
-    assert_eq!(place.store.stats().unwrap().records, batch.len() as u64);
-    // The engine gives a chunk a page of a power of two.
+    assert_eq!(sizes(&fixture, "aa", "many"), [full, full, 3]);
+    assert_eq!(sizes(&fixture, "aa", "large"), [2, 2, 2, 2, 1]);
+    assert_eq!(sizes(&fixture, "aa", "huge"), [1, 1, 1]);
+    assert_eq!(sizes(&fixture, "aa", "slow"), [2, 2, 2]);
+    assert_eq!(sizes(&fixture, "aa", "odd").iter().sum::<u64>(), 3);
+    assert_eq!(fixture.store.stats().unwrap().records, batch.len() as u64);
+    // redb rounds a chunk's page up to a power of two.
     const { assert!(CHUNK_BYTES + 512 < 64 * 1024) };
 }
 
-/// Three appends whose records lie between each other, in every order.
+/// Three batches with interleaved records are appended in different orders.
 #[test]
-fn chunks_that_reach_into_each_other_are_answered_in_order() {
+fn records_of_overlapping_chunks_are_returned_in_order() {
     for order in [[0, 1, 2], [2, 1, 0], [1, 2, 0]] {
-        let place = place();
+        let fixture = fixture();
         let all: Vec<_> = (0..90).map(|i| record("aa", "f", T0 + i / 3, i)).collect();
         for turn in order {
             let part: Vec<_> = all.iter().skip(turn).step_by(3).cloned().collect();
-            place.store.append(&part).unwrap();
+            fixture.store.append(&part).unwrap();
         }
-        assert_eq!(sizes(&place, "aa", "f"), [30, 30, 30]);
+        assert_eq!(sizes(&fixture, "aa", "f"), [30, 30, 30]);
         let newest: Vec<_> = all.iter().rev().cloned().collect();
         for limit in [1, 2, 29, 31, 90] {
-            let found = place.store.query(&ask("aa", "f", limit)).unwrap();
+            let found = fixture.store.query(&query_for("aa", "f", limit)).unwrap();
             assert_eq!(found, newest[..limit], "{order:?} {limit}");
         }
         for after in [0, 1, 44, 88, 89] {
-            let mut query = ask("aa", "f", 500);
+            let mut query = query_for("aa", "f", 500);
             query.after = Some(all[after].id.clone());
-            let found = place.store.query(&query).unwrap();
+            let found = fixture.store.query(&query).unwrap();
             assert_eq!(found, newest[..89 - after], "{order:?} {after}");
             query.request_id = Some(all[60].request_id.clone());
-            let found = place.store.query(&query).unwrap();
-            let of_it = |r: &&InvocationRecord| r.request_id == all[60].request_id;
-            assert!(found.iter().eq(newest[..89 - after].iter().filter(of_it)));
+            let found = fixture.store.query(&query).unwrap();
+            let is_match = |r: &&InvocationRecord| r.request_id == all[60].request_id;
+            assert!(
+                found
+                    .iter()
+                    .eq(newest[..89 - after].iter().filter(is_match))
+            );
         }
-        // Removing is as exact: every chunk loses some.
-        assert_eq!(place.store.prune(at(13)).unwrap(), 39);
-        assert_eq!(sizes(&place, "aa", "f").iter().sum::<u64>(), 51);
-        assert_eq!(place.store.prune(at(20)).unwrap(), 21);
-        let found = place.store.query(&ask("aa", "f", 90)).unwrap();
+        // Pruning is exact too: every chunk loses some records.
+        assert_eq!(fixture.store.prune(at(13)).unwrap(), 39);
+        assert_eq!(sizes(&fixture, "aa", "f").iter().sum::<u64>(), 51);
+        assert_eq!(fixture.store.prune(at(20)).unwrap(), 21);
+        let found = fixture.store.query(&query_for("aa", "f", 90)).unwrap();
         assert_eq!(found, newest[..30], "{order:?}");
     }
 }
 
 #[test]
-fn a_record_appended_again_in_other_company_is_replaced() {
-    let place = place();
+fn a_record_repeated_in_another_batch_is_replaced() {
+    let fixture = fixture();
     let all: Vec<_> = (0..200).map(|i| record("aa", "f", T0 + i / 2, i)).collect();
-    place.store.append(&all[..120]).unwrap();
+    fixture.store.append(&all[..120]).unwrap();
     let mut again: Vec<_> = all[50..].iter().step_by(3).cloned().collect();
     for record in &mut again {
         record.attempt = 7;
     }
-    place.store.append(&again).unwrap();
+    fixture.store.append(&again).unwrap();
     // The same record twice in one batch: the last one counts.
     let mut twice = all[3].clone();
     twice.attempt = 9;
-    place
+    fixture
         .store
         .append(&[all[3].clone(), twice.clone()])
         .unwrap();
@@ -104,18 +108,21 @@ fn a_record_appended_again_in_other_company_is_replaced() {
         .map(|r| (r.id.clone(), r.clone()))
         .collect();
     expected.insert(twice.id.clone(), twice);
-    let found = place.store.query(&ask("aa", "f", 500)).unwrap();
+    let found = fixture.store.query(&query_for("aa", "f", 500)).unwrap();
     assert!(found.iter().eq(expected.values().rev()));
-    let stats = place.store.stats().unwrap();
+    let stats = fixture.store.stats().unwrap();
     assert_eq!(stats.records, expected.len() as u64);
-    assert_eq!(sizes(&place, "aa", "f").iter().sum::<u64>(), stats.records);
-    // Nothing is counted that is not there.
-    place.store.prune(at(200)).unwrap();
-    assert_eq!(place.store.stats().unwrap(), JournalStats::default());
+    assert_eq!(
+        sizes(&fixture, "aa", "f").iter().sum::<u64>(),
+        stats.records
+    );
+    // The totals return to zero, so no duplicate was counted.
+    fixture.store.prune(at(200)).unwrap();
+    assert_eq!(fixture.store.stats().unwrap(), JournalStats::default());
 }
 
 #[test]
-fn the_time_of_an_id_is_that_of_its_uuid() {
+fn only_canonical_uuid_v7_ids_have_a_timestamp() {
     for ms in [0, 1, T0, (1 << 48) - 1] {
         let id = id(ms, 7);
         assert_eq!(tables::millis_of(id.as_bytes()), Some(ms));

@@ -6,8 +6,8 @@ use redb::{Database, ReadableTable};
 use super::*;
 use crate::journal::tables::Write;
 
-/// Alters the chunk whose newest record this is.
-fn spoil(place: &Place, newest: &InvocationRecord, change: &dyn Fn(&[u8]) -> Vec<u8>) {
+/// Modifies the chunk that ends with the record `newest`.
+fn corrupt_chunk(fixture: &Fixture, newest: &InvocationRecord, change: &dyn Fn(&[u8]) -> Vec<u8>) {
     let mut key = tables::prefix(&newest.namespace, &newest.function);
     key.extend_from_slice(newest.id.as_bytes());
     let work = |db: &Database| {
@@ -20,88 +20,91 @@ fn spoil(place: &Place, newest: &InvocationRecord, change: &dyn Fn(&[u8]) -> Vec
         drop(write);
         Ok(txn.commit()?)
     };
-    place.store.inner.file.with(work).unwrap();
+    fixture.store.inner.file.with(work).unwrap();
 }
 
 #[test]
 fn a_record_of_another_version_is_skipped_and_its_neighbours_are_not() {
-    let place = place();
+    let fixture = fixture();
     let rows: Vec<_> = (0..4).map(|i| record("aa", "f", T0 + i, i)).collect();
-    place.store.append(&rows).unwrap();
-    spoil(&place, &rows[3], &|value| {
+    fixture.store.append(&rows).unwrap();
+    corrupt_chunk(&fixture, &rows[3], &|value| {
         let prefix = tables::prefix(&rows[0].namespace, &rows[0].function);
         let key = [&prefix, rows[3].id.as_bytes()].concat();
         let mut entries = chunk::read(&key, value).unwrap();
         entries[1].record = &[99, 1, 2, 3];
         chunk::write(&prefix, &entries).1
     });
-    let found = place.store.query(&ask("aa", "f", 9)).unwrap();
+    let found = fixture.store.query(&query_for("aa", "f", 9)).unwrap();
     assert_eq!(found, [rows[3].clone(), rows[2].clone(), rows[0].clone()]);
-    assert_eq!(place.store.stats().unwrap().unreadable, 1);
-    assert_eq!(place.store.prune(at(3)).unwrap(), 3);
+    assert_eq!(fixture.store.stats().unwrap().unreadable, 1);
+    assert_eq!(fixture.store.prune(at(3)).unwrap(), 3);
 }
 
 #[test]
 fn a_damaged_chunk_is_skipped_counted_and_pruned_whole() {
-    let place = place();
+    let fixture = fixture();
     let rows: Vec<_> = (0..10).map(|i| record("aa", "f", T0 + i, i)).collect();
     for chunk in rows.chunks(5) {
-        place.store.append(chunk).unwrap();
+        fixture.store.append(chunk).unwrap();
     }
-    spoil(&place, &rows[4], &|value| {
+    corrupt_chunk(&fixture, &rows[4], &|value| {
         let mut value = value.to_vec();
         value[200] ^= 1;
         value
     });
-    let found = place.store.query(&ask("aa", "f", 9)).unwrap();
+    let found = fixture.store.query(&query_for("aa", "f", 9)).unwrap();
     assert!(found.iter().rev().eq(&rows[5..]));
-    assert_eq!(place.store.stats().unwrap().unreadable, 5);
-    // Which of its records are old is not known: it goes with the newest of them.
-    assert_eq!(place.store.prune(at(4)).unwrap(), 0);
-    assert_eq!(place.store.prune(at(5)).unwrap(), 5);
-    assert_eq!(place.store.stats().unwrap().records, 5);
+    assert_eq!(fixture.store.stats().unwrap().unreadable, 5);
+    // The ages of its records are unknown, so the chunk expires with its newest record.
+    assert_eq!(fixture.store.prune(at(4)).unwrap(), 0);
+    assert_eq!(fixture.store.prune(at(5)).unwrap(), 5);
+    assert_eq!(fixture.store.stats().unwrap().records, 5);
 }
 
 #[test]
 fn a_chunk_that_does_not_decode_is_skipped_counted_and_pruned() {
-    let place = place();
+    let fixture = fixture();
     let rows: Vec<_> = (0..4).map(|i| record("aa", "f", T0 + i, i)).collect();
     for row in &rows {
-        place.store.append(std::slice::from_ref(row)).unwrap();
+        fixture.store.append(std::slice::from_ref(row)).unwrap();
     }
-    spoil(&place, &rows[0], &|value| {
+    corrupt_chunk(&fixture, &rows[0], &|value| {
         let mut value = value.to_vec();
         value[30] ^= 4;
         value
     });
-    spoil(&place, &rows[2], &|_| vec![1, 2]);
-    let found = place.store.query(&ask("aa", "f", 9)).unwrap();
+    corrupt_chunk(&fixture, &rows[2], &|_| vec![1, 2]);
+    let found = fixture.store.query(&query_for("aa", "f", 9)).unwrap();
     assert_eq!(found, [rows[3].clone(), rows[1].clone()]);
-    assert_eq!(place.store.stats().unwrap().unreadable, 2);
-    assert_eq!(place.store.prune(at(3)).unwrap(), 3);
-    assert_eq!(place.store.stats().unwrap().records, 1);
+    assert_eq!(fixture.store.stats().unwrap().unreadable, 2);
+    assert_eq!(fixture.store.prune(at(3)).unwrap(), 3);
+    assert_eq!(fixture.store.stats().unwrap().records, 1);
 }
 
 #[test]
-fn a_file_that_is_no_journal_is_set_aside() {
+fn an_invalid_journal_file_is_set_aside() {
     for garbage in [&b"not a database"[..], &[0; 10_000], &[0xff; 100_000]] {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("journal.redb");
         fs::write(&file, garbage).unwrap();
-        let store = JournalStore::open(&file, MANY).unwrap();
+        let store = JournalStore::open(&file, NO_SIZE_LIMIT).unwrap();
         assert_eq!(store.stats().unwrap().set_aside, 1);
         store.append(&[record("aa", "f", T0, 1)]).unwrap();
-        let place = Place { dir, store };
-        assert_eq!(place.set_aside(), 1);
-        let place = place.reopen();
-        assert_eq!(place.store.query(&ask("aa", "f", 9)).unwrap().len(), 1);
+        let fixture = Fixture { dir, store };
+        assert_eq!(fixture.set_aside(), 1);
+        let fixture = fixture.reopen();
+        assert_eq!(
+            fixture.store.query(&query_for("aa", "f", 9)).unwrap().len(),
+            1
+        );
     }
 }
 
 #[test]
 fn an_unknown_layout_is_set_aside_whole() {
-    let place = place();
-    place.store.append(&[record("aa", "f", T0, 1)]).unwrap();
+    let fixture = fixture();
+    fixture.store.append(&[record("aa", "f", T0, 1)]).unwrap();
     let about: redb::TableDefinition<'_, &str, u64> = redb::TableDefinition::new("about");
     let set = |db: &Database| {
         let txn = file::begin_write(db)?;
@@ -109,58 +112,58 @@ fn an_unknown_layout_is_set_aside_whole() {
             .insert("format", tables::FORMAT + 1)?;
         Ok(txn.commit()?)
     };
-    place.store.inner.file.with(set).unwrap();
-    let place = place.reopen();
-    assert_eq!(place.set_aside(), 1);
-    assert_eq!(place.store.stats().unwrap().records, 0);
+    fixture.store.inner.file.with(set).unwrap();
+    let fixture = fixture.reopen();
+    assert_eq!(fixture.set_aside(), 1);
+    assert_eq!(fixture.store.stats().unwrap().records, 0);
 }
 
 #[test]
-fn files_set_aside_are_bounded() {
+fn at_most_four_damaged_files_are_kept() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("journal.redb");
     for i in 0..8 {
         fs::write(&file, format!("garbage {i}")).unwrap();
-        drop(JournalStore::open(&file, MANY).unwrap());
+        drop(JournalStore::open(&file, NO_SIZE_LIMIT).unwrap());
     }
-    let store = JournalStore::open(&file, MANY).unwrap();
-    let place = Place { dir, store };
-    assert_eq!(place.set_aside(), 4);
+    let store = JournalStore::open(&file, NO_SIZE_LIMIT).unwrap();
+    let fixture = Fixture { dir, store };
+    assert_eq!(fixture.set_aside(), 4);
 }
 
 #[test]
-fn a_file_in_use_is_refused_and_not_set_aside() {
-    let place = place();
-    let error = JournalStore::open(&place.file(), MANY).unwrap_err();
+fn a_file_in_use_is_rejected_and_not_set_aside() {
+    let fixture = fixture();
+    let error = JournalStore::open(&fixture.file(), NO_SIZE_LIMIT).unwrap_err();
     assert!(
         matches!(&error, JournalError::Storage(text) if text.contains("journal.redb")),
         "{error}"
     );
-    assert_eq!(place.set_aside(), 0);
-    place.store.append(&[record("aa", "f", T0, 1)]).unwrap();
+    assert_eq!(fixture.set_aside(), 0);
+    fixture.store.append(&[record("aa", "f", T0, 1)]).unwrap();
 }
 
 #[test]
-fn a_directory_in_its_place_is_an_error() {
+fn opening_a_directory_as_the_journal_fails() {
     let dir = tempfile::tempdir().unwrap();
-    let error = JournalStore::open(dir.path(), MANY)
+    let error = JournalStore::open(dir.path(), NO_SIZE_LIMIT)
         .unwrap_err()
         .to_string();
     assert!(error.contains(dir.path().to_str().unwrap()), "{error}");
 }
 
-/// Whatever bytes are altered: no call panics, no wrong record is answered, and appending works again.
+/// After any corruption, no call panics, no wrong record is returned, and appending works again.
 #[test]
-fn damage_anywhere_is_survived() {
+fn the_journal_survives_corruption_at_any_offset() {
     let rows: Vec<_> = (0..300)
         .map(|i| with_logs(record("aa", "f", T0 + i, i), 300))
         .collect();
     let original = {
-        let place = place();
+        let fixture = fixture();
         for batch in rows.chunks(20) {
-            place.store.append(batch).unwrap();
+            fixture.store.append(batch).unwrap();
         }
-        let Place { dir, store } = place;
+        let Fixture { dir, store } = fixture;
         drop(store);
         fs::read(dir.path().join("journal.redb")).unwrap()
     };
@@ -187,14 +190,14 @@ fn damage_anywhere_is_survived() {
             }
         }
         fs::write(&file, bytes).unwrap();
-        let store = JournalStore::open(&file, MANY).unwrap();
-        let found = store.query(&ask("aa", "f", LOGS_MAX)).unwrap();
+        let store = JournalStore::open(&file, NO_SIZE_LIMIT).unwrap();
+        let found = store.query(&query_for("aa", "f", LOGS_MAX)).unwrap();
         assert!(found.iter().all(|r| rows.contains(r)), "round {round}");
         lost_all += usize::from(found.is_empty());
         let new = record("aa", "f", T0 + 5_000, 9_999);
         store.append(std::slice::from_ref(&new)).unwrap();
         assert_eq!(
-            store.query(&ask("aa", "f", 1)).unwrap(),
+            store.query(&query_for("aa", "f", 1)).unwrap(),
             [new],
             "round {round}"
         );

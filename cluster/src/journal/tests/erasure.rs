@@ -13,15 +13,15 @@ fn marked(ns: &str, ms: u64, counter: u64) -> InvocationRecord {
     }
 }
 
-fn files_with_marker(place: &Place) -> usize {
-    let files = fs::read_dir(place.dir.path()).unwrap();
+fn files_with_marker(fixture: &Fixture) -> usize {
+    let files = fs::read_dir(fixture.dir.path()).unwrap();
     let contents = files.map(|file| fs::read(file.unwrap().path()).unwrap());
     let has_marker = |bytes: &Vec<u8>| String::from_utf8_lossy(bytes).contains(MARKER);
     contents.filter(has_marker).count()
 }
 
 /// `gone` was deleted, and `again` was deleted and created again.
-fn born(namespace: &Namespace) -> Option<Timestamp> {
+fn created_at(namespace: &Namespace) -> Option<Timestamp> {
     match namespace.as_str() {
         "gone" => None,
         "again" => Some(at(500)),
@@ -31,8 +31,8 @@ fn born(namespace: &Namespace) -> Option<Timestamp> {
 
 #[test]
 fn no_file_keeps_the_bytes_of_a_deleted_namespace() {
-    let place = place();
-    let store = &place.store;
+    let fixture = fixture();
+    let store = &fixture.store;
     let stay = [
         record("again", "f", T0 + 500, 3),
         record("aa", "f", T0 + 1, 4),
@@ -48,32 +48,36 @@ fn no_file_keeps_the_bytes_of_a_deleted_namespace() {
     ];
     store.note_uses(&uses).unwrap();
     for left in ["journal.redb.damaged-7", "journal.redb.new"] {
-        fs::write(place.dir.path().join(left), MARKER).unwrap();
+        fs::write(fixture.dir.path().join(left), MARKER).unwrap();
     }
-    assert_eq!(files_with_marker(&place), 3);
+    assert_eq!(files_with_marker(&fixture), 3);
 
-    store.erase(born).unwrap();
-    assert_eq!(files_with_marker(&place), 0);
-    let place = place.reopen();
+    store.erase(created_at).unwrap();
+    assert_eq!(files_with_marker(&fixture), 0);
+    let fixture = fixture.reopen();
     for record in stay {
-        let query = ask(record.namespace.as_str(), "f", 10);
-        assert_eq!(place.store.query(&query).unwrap(), [record]);
+        let query = query_for(record.namespace.as_str(), "f", 10);
+        assert_eq!(fixture.store.query(&query).unwrap(), [record]);
     }
-    let uses = place.store.uses(&ns("again")).unwrap();
+    let uses = fixture.store.uses(&ns("again")).unwrap();
     assert_eq!(uses, [(used("new"), at(500))]);
-    assert_eq!(place.store.stats().unwrap().records, 2);
+    assert_eq!(fixture.store.stats().unwrap().records, 2);
 }
 
 #[test]
 fn a_late_record_or_use_of_a_deleted_namespace_is_noticed() {
-    let place = place();
-    let store = &place.store;
-    let has_deleted = || store.has_deleted(|name| born(name).is_some()).unwrap();
+    let fixture = fixture();
+    let store = &fixture.store;
+    let has_deleted = || {
+        store
+            .has_deleted(|name| created_at(name).is_some())
+            .unwrap()
+    };
     store.append(&[record("aa", "f", T0, 1)]).unwrap();
     assert!(!has_deleted());
     store.append(&[record("gone", "f", T0, 2)]).unwrap();
     assert!(has_deleted());
-    store.erase(born).unwrap();
+    store.erase(created_at).unwrap();
     assert!(!has_deleted());
     let gone = Namespace::parse("gone").unwrap();
     let file = Used::File(MARKER.to_owned());
@@ -83,34 +87,34 @@ fn a_late_record_or_use_of_a_deleted_namespace_is_noticed() {
 
 #[test]
 fn a_crash_during_a_rewrite_loses_no_record() {
-    let (place, crashed) = (place(), tempfile::tempdir().unwrap());
+    let (fixture, crashed) = (fixture(), tempfile::tempdir().unwrap());
     let stays = record("aa", "f", T0 + 1, 1);
     let records = [stays.clone(), marked("gone", T0, 2)];
-    place.store.append(&records).unwrap();
+    fixture.store.append(&records).unwrap();
     let used = (stays.namespace.clone(), Used::File("a".into()), at(1));
-    place.store.note_uses(&[used]).unwrap();
-    // The rewrite asks about the use when both files are open.
-    let erased = place.store.erase(|name| {
-        if place.dir.path().join("journal.redb.new").exists() {
+    fixture.store.note_uses(&[used]).unwrap();
+    // The rewrite calls the closure for the recorded use while both files are open.
+    let erased = fixture.store.erase(|name| {
+        if fixture.dir.path().join("journal.redb.new").exists() {
             for file in ["journal.redb", "journal.redb.new"] {
-                fs::copy(place.dir.path().join(file), crashed.path().join(file)).unwrap();
+                fs::copy(fixture.dir.path().join(file), crashed.path().join(file)).unwrap();
             }
         }
-        born(name)
+        created_at(name)
     });
     erased.unwrap();
 
     let store = JournalStore::open(&crashed.path().join("journal.redb"), u64::MAX).unwrap();
-    store.erase(born).unwrap();
-    assert_eq!(store.query(&ask("aa", "f", 10)).unwrap(), [stays]);
+    store.erase(created_at).unwrap();
+    assert_eq!(store.query(&query_for("aa", "f", 10)).unwrap(), [stays]);
     assert_eq!(fs::read_dir(crashed.path()).unwrap().count(), 1);
 }
 
 #[test]
 fn records_that_arrive_during_a_rewrite_are_kept_once() {
     const BEFORE: u64 = 40;
-    let place = place();
-    let store = &place.store;
+    let fixture = fixture();
+    let store = &fixture.store;
     let large = |n| with_logs(record("mm", "f", T0 + n, n), 200 * 1024);
     let records: Vec<_> = (0..BEFORE).map(large).collect();
     store.append(&records).unwrap();
@@ -119,19 +123,19 @@ fn records_that_arrive_during_a_rewrite_are_kept_once() {
         let appender = scope.spawn(|| {
             let mut n = 0;
             while !is_done.load(Ordering::Relaxed) {
-                // One is behind the position of the copy, and one ahead of it.
+                // One namespace sorts before the copy's cursor, and the other after it.
                 let records = ["aa", "zz"].map(|ns| record(ns, "f", T0 + n, n));
                 store.append(&records).unwrap();
                 n += 1;
             }
             2 * n
         });
-        let erased = store.erase(born);
+        let erased = store.erase(created_at);
         is_done.store(true, Ordering::Relaxed);
         erased.unwrap();
         appender.join().unwrap()
     });
-    let place = place.reopen();
-    assert_eq!(place.store.stats().unwrap().records, BEFORE + appended);
-    assert_eq!(place.store.prune(at(MANY)).unwrap(), BEFORE + appended);
+    let fixture = fixture.reopen();
+    assert_eq!(fixture.store.stats().unwrap().records, BEFORE + appended);
+    assert_eq!(fixture.store.prune(at(1 << 40)).unwrap(), BEFORE + appended);
 }

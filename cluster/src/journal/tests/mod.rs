@@ -1,4 +1,4 @@
-//! What the journal promises, against a model and against damage.
+//! Fixtures for the journal's tests, and a test of concurrent access.
 
 mod chunks;
 mod damage;
@@ -18,12 +18,12 @@ use uuid::{NoContext, Uuid};
 
 use super::*;
 
-/// Milliseconds at which the tests' time begins.
+/// The start time of the tests, in Unix milliseconds.
 const T0: u64 = 1_700_000_000_000;
 
 fn id(ms: u64, counter: u64) -> String {
     let at = uuid::Timestamp::from_unix(NoContext, ms / 1000, (ms % 1000) as u32 * 1_000_000);
-    // The version keeps the time and the random part, which here counts, so that the order is known.
+    // A counter replaces the random part, so that the order is predictable.
     let mut bytes = *Uuid::new_v7(at).as_bytes();
     bytes[8..].copy_from_slice(&(counter | 1 << 63).to_be_bytes());
     bytes[6] = 0x70;
@@ -68,43 +68,43 @@ fn with_logs(mut record: InvocationRecord, bytes: usize) -> InvocationRecord {
     record
 }
 
-fn ask(ns: &str, function: &str, limit: usize) -> JournalQuery {
+fn query_for(ns: &str, function: &str, limit: usize) -> JournalQuery {
     let namespace = Namespace::parse(ns).unwrap();
     JournalQuery::of(namespace, FunctionName::parse(function).unwrap(), limit)
 }
 
-/// This many milliseconds after the begin of the tests' time.
+/// The time `ms` milliseconds after [`T0`].
 fn at(ms: u64) -> Timestamp {
     Timestamp((T0 + ms) * 1_000)
 }
 
 /// More bytes than a test writes.
-const MANY: u64 = 1 << 40;
+const NO_SIZE_LIMIT: u64 = 1 << 40;
 /// More time than a search takes.
-const LONG: Duration = Duration::from_secs(600);
+const NO_TIME_LIMIT: Duration = Duration::from_secs(600);
 
 impl JournalStore {
     fn query(&self, query: &JournalQuery) -> Result<Vec<InvocationRecord>, JournalError> {
-        self.search(query, LONG).map(|found| found.records)
+        self.search(query, NO_TIME_LIMIT).map(|found| found.records)
     }
 }
 
-struct Place {
+struct Fixture {
     dir: tempfile::TempDir,
     store: JournalStore,
 }
 
-fn place() -> Place {
-    place_for(MANY)
+fn fixture() -> Fixture {
+    fixture_with_limit(NO_SIZE_LIMIT)
 }
 
-fn place_for(most_bytes: u64) -> Place {
+fn fixture_with_limit(max_bytes: u64) -> Fixture {
     let dir = tempfile::tempdir().unwrap();
-    let store = JournalStore::open(&dir.path().join("journal.redb"), most_bytes).unwrap();
-    Place { dir, store }
+    let store = JournalStore::open(&dir.path().join("journal.redb"), max_bytes).unwrap();
+    Fixture { dir, store }
 }
 
-impl Place {
+impl Fixture {
     fn file(&self) -> PathBuf {
         self.dir.path().join("journal.redb")
     }
@@ -120,22 +120,22 @@ impl Place {
     fn reopen(self) -> Self {
         let Self { dir, store } = self;
         drop(store);
-        let store = JournalStore::open(&dir.path().join("journal.redb"), MANY).unwrap();
+        let store = JournalStore::open(&dir.path().join("journal.redb"), NO_SIZE_LIMIT).unwrap();
         Self { dir, store }
     }
 }
 
 #[test]
 fn many_threads_append_query_and_prune() {
-    let place = place();
+    let fixture = fixture();
     std::thread::scope(|scope| {
         for thread in 0..4u64 {
-            let store = place.store.clone();
+            let store = fixture.store.clone();
             scope.spawn(move || {
                 for i in 0..50 {
                     let n = thread * 50 + i;
                     store.append(&[record("aa", "f", T0 + n, n)]).unwrap();
-                    store.query(&ask("aa", "f", 10)).unwrap();
+                    store.query(&query_for("aa", "f", 10)).unwrap();
                     if i % 10 == 0 {
                         store.prune(Timestamp(0)).unwrap();
                     }
@@ -143,5 +143,12 @@ fn many_threads_append_query_and_prune() {
             });
         }
     });
-    assert_eq!(place.store.query(&ask("aa", "f", 500)).unwrap().len(), 200);
+    assert_eq!(
+        fixture
+            .store
+            .query(&query_for("aa", "f", 500))
+            .unwrap()
+            .len(),
+        200
+    );
 }

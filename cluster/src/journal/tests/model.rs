@@ -1,4 +1,4 @@
-//! Random steps, against a list.
+//! Compares the journal with a plain list under random operations.
 
 use proptest::prelude::*;
 
@@ -60,8 +60,8 @@ fn expected(model: &Model, query: &JournalQuery) -> Vec<InvocationRecord> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(40))]
     #[test]
-    fn it_agrees_with_a_list(steps in steps(), limit in 0..30usize, after in 0..1_000u64, before in 0..1_000u64, request in 0..8u64) {
-        let mut place = place();
+    fn the_journal_matches_a_list_model(steps in steps(), limit in 0..30usize, after in 0..1_000u64, before in 0..1_000u64, request in 0..8u64) {
+        let mut fixture = fixture();
         let mut model = Model::new();
         let mut counter = 0;
         for step in steps {
@@ -72,15 +72,15 @@ proptest! {
                         counter += 1;
                         batch.push(record(NAMESPACES[ns as usize], FUNCTIONS[function as usize], T0 + ms, counter));
                     }
-                    place.store.append(&batch).unwrap();
+                    fixture.store.append(&batch).unwrap();
                     // A batch that is tried again changes nothing.
-                    place.store.append(&batch).unwrap();
+                    fixture.store.append(&batch).unwrap();
                     model.extend(batch);
                 }
                 Step::Prune(before) => {
                     let count = model.len();
                     model.retain(|r| r.started_at >= at(before));
-                    prop_assert_eq!(place.store.prune(at(before)).unwrap(), (count - model.len()) as u64);
+                    prop_assert_eq!(fixture.store.prune(at(before)).unwrap(), (count - model.len()) as u64);
                 }
                 Step::Delete { ns, function, from, to } => {
                     let ns = Namespace::parse(NAMESPACES[ns as usize]).unwrap();
@@ -98,32 +98,32 @@ proptest! {
                         from: Some(first_id_at(T0 + from)),
                         before: Some(first_id_at(T0 + to)),
                     };
-                    prop_assert_eq!(place.store.delete(&range).unwrap(), (count - model.len()) as u64);
+                    prop_assert_eq!(fixture.store.delete(&range).unwrap(), (count - model.len()) as u64);
                 }
                 Step::DeleteNamespace(ns) => {
                     let ns = Namespace::parse(NAMESPACES[ns as usize]).unwrap();
                     let count = model.len();
                     model.retain(|r| r.namespace != ns);
-                    prop_assert_eq!(place.store.delete_namespace(&ns).unwrap(), (count - model.len()) as u64);
+                    prop_assert_eq!(fixture.store.delete_namespace(&ns).unwrap(), (count - model.len()) as u64);
                 }
-                Step::Reopen => place = place.reopen(),
+                Step::Reopen => fixture = fixture.reopen(),
             }
-            prop_assert_eq!(place.store.stats().unwrap().records, model.len() as u64);
+            prop_assert_eq!(fixture.store.stats().unwrap().records, model.len() as u64);
         }
         for ns in NAMESPACES {
             for function in FUNCTIONS.map(Some).into_iter().chain([None]) {
                 let mut query = JournalQuery::new(Namespace::parse(ns).unwrap());
                 query.function = function.map(|f| FunctionName::parse(f).unwrap());
                 query.limit = limit;
-                prop_assert_eq!(place.store.query(&query).unwrap(), expected(&model, &query));
+                prop_assert_eq!(fixture.store.query(&query).unwrap(), expected(&model, &query));
                 query.request_id = Some(RequestId::from(format!("request-{request}").as_str()));
-                prop_assert_eq!(place.store.query(&query).unwrap(), expected(&model, &query));
+                prop_assert_eq!(fixture.store.query(&query).unwrap(), expected(&model, &query));
                 query.after = Some(id(T0 + after, 5));
-                prop_assert_eq!(place.store.query(&query).unwrap(), expected(&model, &query));
+                prop_assert_eq!(fixture.store.query(&query).unwrap(), expected(&model, &query));
                 query.before = Some(id(T0 + before, 5));
-                prop_assert_eq!(place.store.query(&query).unwrap(), expected(&model, &query));
+                prop_assert_eq!(fixture.store.query(&query).unwrap(), expected(&model, &query));
             }
         }
-        prop_assert_eq!(place.store.stats().unwrap().unreadable, 0);
+        prop_assert_eq!(fixture.store.stats().unwrap().unreadable, 0);
     }
 }

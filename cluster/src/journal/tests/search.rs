@@ -2,9 +2,9 @@
 
 use super::*;
 
-/// 3,000 records of three functions, of which every hundredth speaks of order 4711.
-fn shop() -> (Place, Vec<InvocationRecord>) {
-    let place = place();
+/// 3,000 records of three functions. Every hundredth record mentions customer 4711.
+fn shop() -> (Fixture, Vec<InvocationRecord>) {
+    let fixture = fixture();
     let mut all = Vec::new();
     for i in 0..3_000 {
         let function = ["order", "mailer", "stock"][i as usize % 3];
@@ -17,17 +17,17 @@ fn shop() -> (Place, Vec<InvocationRecord>) {
     }
     // Batches of several functions, as the journal writes them.
     for batch in all.chunks(150) {
-        place.store.append(batch).unwrap();
+        fixture.store.append(batch).unwrap();
     }
-    place
+    fixture
         .store
         .append(&[record("other", "order", T0, 1)])
         .unwrap();
     all.reverse();
-    (place, all)
+    (fixture, all)
 }
 
-/// All pages of a search that has no time at all.
+/// Collects all pages of a search with a time limit of zero.
 fn pages(store: &JournalStore, mut query: JournalQuery) -> (usize, Vec<InvocationRecord>) {
     let (mut count, mut records) = (0, Vec::new());
     loop {
@@ -38,7 +38,7 @@ fn pages(store: &JournalStore, mut query: JournalQuery) -> (usize, Vec<Invocatio
             Some(next) => {
                 assert!(
                     query.before.is_none_or(|before| next < before),
-                    "it goes on"
+                    "the cursor must advance"
                 );
                 query.before = Some(next);
             }
@@ -48,37 +48,37 @@ fn pages(store: &JournalStore, mut query: JournalQuery) -> (usize, Vec<Invocatio
 }
 
 #[test]
-fn pages_reach_all_that_is_kept_whatever_each_may_cost() {
-    let (place, all) = shop();
+fn pagination_reaches_every_record_under_any_time_limit() {
+    let (fixture, all) = shop();
     let everything = || JournalQuery::new(Namespace::parse("shop").unwrap());
-    let found = place.store.search(&everything(), LONG).unwrap();
+    let found = fixture.store.search(&everything(), NO_TIME_LIMIT).unwrap();
     assert_eq!(found.records, all[..LOGS_MAX]);
     assert_eq!(found.next.as_ref(), Some(&all[LOGS_MAX - 1].id));
     let since = found.since.unwrap();
     assert!((at(0)..at(200)).contains(&since), "{since}");
-    let (count, records) = pages(&place.store, everything());
+    let (count, records) = pages(&fixture.store, everything());
     assert!(count > 20 && records == all, "{count} pages");
 
     let mut rare = everything();
     rare.text = Some("customer 4711".into());
-    let (count, records) = pages(&place.store, rare.clone());
-    let of_it = |row: &&InvocationRecord| row.status == InvocationStatus::Error;
-    assert!(count > 20 && records.iter().eq(all.iter().filter(of_it)));
-    let found = place.store.search(&rare, LONG).unwrap();
+    let (count, records) = pages(&fixture.store, rare.clone());
+    let is_match = |row: &&InvocationRecord| row.status == InvocationStatus::Error;
+    assert!(count > 20 && records.iter().eq(all.iter().filter(is_match)));
+    let found = fixture.store.search(&rare, NO_TIME_LIMIT).unwrap();
     assert!(found.records == records && found.next.is_none());
 }
 
 #[test]
-fn each_condition_leaves_out_the_others() {
-    let (place, all) = shop();
+fn each_filter_returns_only_matching_records() {
+    let (fixture, all) = shop();
     let find = |change: &dyn Fn(&mut JournalQuery)| {
         let mut query = JournalQuery::new(Namespace::parse("shop").unwrap());
         change(&mut query);
-        let found = place.store.search(&query, LONG).unwrap().records;
+        let found = fixture.store.search(&query, NO_TIME_LIMIT).unwrap().records;
         found.iter().map(|row| row.version).collect::<Vec<_>>()
     };
-    let expected = |of_it: &dyn Fn(&InvocationRecord) -> bool| {
-        let rows = all.iter().filter(|row| of_it(row)).take(LOGS_MAX);
+    let expected = |is_match: &dyn Fn(&InvocationRecord) -> bool| {
+        let rows = all.iter().filter(|row| is_match(row)).take(LOGS_MAX);
         rows.map(|row| row.version).collect::<Vec<_>>()
     };
     let failed = find(&|query| query.statuses = vec![InvocationStatus::Error]);
@@ -97,8 +97,8 @@ fn each_condition_leaves_out_the_others() {
 }
 
 #[test]
-fn a_trace_is_found_by_what_its_ids_have_in_common() {
-    let place = place();
+fn a_trace_query_finds_all_related_requests() {
+    let fixture = fixture();
     let request = RequestId::random();
     let event = request.cause(None);
     let ids = [
@@ -114,11 +114,11 @@ fn a_trace_is_found_by_what_its_ids_have_in_common() {
             ..record("shop", functions[i], T0 + i as u64, i as u64)
         })
         .collect();
-    place.store.append(&rows).unwrap();
+    fixture.store.append(&rows).unwrap();
     let mut query = JournalQuery::new(Namespace::parse("shop").unwrap());
     query.trace = event.trace();
-    let found = place.store.query(&query).unwrap();
+    let found = fixture.store.query(&query).unwrap();
     assert!(found.iter().rev().eq(&rows[..3]));
     query.trace = ids[3].trace();
-    assert_eq!(place.store.query(&query).unwrap(), rows[3..]);
+    assert_eq!(fixture.store.query(&query).unwrap(), rows[3..]);
 }

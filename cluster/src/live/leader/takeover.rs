@@ -1,4 +1,4 @@
-//! How a new leader finds the newest copy of its group and brings the others up to date.
+//! Failover: a new leader finds the most recent replica of its group, and brings the others up to date.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -7,55 +7,55 @@ use futures::future::join_all;
 use orama_proto::NodeId;
 use tokio::time::Instant;
 
-use super::super::copy::Position;
 use super::super::record::Record;
+use super::super::replica::Position;
 use super::super::wire::{ReplicaCommand, Response};
-use super::{Leader, LeaderEnv, Lost, RETRY_DELAY};
+use super::{Leader, LeaderEnv, LeadershipLost, RETRY_DELAY};
 
-/// How long a new leader waits for a node that has a copy from before its election.
-const COPIES_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a new leader waits for a node that has a replica from before the election.
+const HOLDERS_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl<S: LeaderEnv> Leader<'_, S> {
-    /// Finds the newest copy from before this leadership, and records which nodes have it.
-    pub(super) async fn take_over(&mut self) -> Result<(), Lost> {
-        let begun = Instant::now();
+    /// Finds the most recent replica from before this leadership, and records which nodes have its state.
+    pub(super) async fn take_over(&mut self) -> Result<(), LeadershipLost> {
+        let started = Instant::now();
         loop {
             self.still_leads()?;
             let before = self.env.record().await?;
             if before.as_ref().is_some_and(|record| record.by > self.by) {
-                return Err(Lost);
+                return Err(LeadershipLost);
             }
             let listed = before.as_ref().map(|record| record.holders.clone());
             let listed = listed.unwrap_or_default();
-            // From now on they take nothing from the leader before this one. So what it has
-            // answered is in their copies, and it answers nothing more without changing the record.
-            let asked = listed
+            // This fences the previous leader. The holders have every change that it acknowledged, and it cannot
+            // acknowledge more without changing the record.
+            let calls = listed
                 .iter()
-                .map(|node| self.order(*node, &ReplicaCommand::Obey));
-            let answers = join_all(asked).await;
+                .map(|node| self.send_command(*node, &ReplicaCommand::Follow));
+            let responses = join_all(calls).await;
             let mut found = BTreeMap::new();
-            let mut silent = 0;
-            for (node, answer) in listed.iter().zip(answers) {
-                match answer? {
+            let mut unreachable = 0;
+            for (node, response) in listed.iter().zip(responses) {
+                match response? {
                     Some(Response::At(Some(at))) => {
                         found.insert(*node, at);
                     }
                     Some(_) => {}
-                    None => silent += 1,
+                    None => unreachable += 1,
                 }
             }
             let furthest = found.iter().max_by_key(|(_, at)| **at);
             let furthest = furthest.map(|(node, at)| (*node, *at));
             let holders = match furthest {
                 Some((node, at)) => {
-                    let counts = found.contains_key(&self.env.me());
-                    if !self.catch_up(node, at, counts).await? {
+                    let is_holder = found.contains_key(&self.env.me());
+                    if !self.catch_up(node, at, is_holder).await? {
                         tokio::time::sleep(RETRY_DELAY).await;
                         continue;
                     }
-                    self.gather(&found, at).await?
+                    self.sync_holders(&found, at).await?
                 }
-                None if silent > 0 && begun.elapsed() < COPIES_TIMEOUT => {
+                None if unreachable > 0 && started.elapsed() < HOLDERS_TIMEOUT => {
                     tokio::time::sleep(RETRY_DELAY).await;
                     continue;
                 }
@@ -69,13 +69,14 @@ impl<S: LeaderEnv> Leader<'_, S> {
                 continue;
             }
             if furthest.is_none() {
-                // Only now: an empty copy must not be taken for what others still have.
+                // This must follow the record's update, or the empty replica could win over data that other nodes still
+                // have.
                 let at = Position {
                     by: self.by,
                     frame: 0,
                 };
-                let begun = self.local.copy.write().begin(self.by, at, true);
-                begun.map_err(|_| Lost)?;
+                let started = self.local.replica.write().reset(self.by, at, true);
+                started.map_err(|_| LeadershipLost)?;
                 if listed.len() > 1 {
                     self.metrics.lost.inc();
                     tracing::warn!(holders = ?listed, "no copy of a group's cache is left: it restarts empty");
@@ -86,56 +87,63 @@ impl<S: LeaderEnv> Leader<'_, S> {
         }
     }
 
-    /// Brings this node's copy up to the newest one. A copy that is listed in the record (`counts`)
-    /// is not thrown away for that, because it has everything that was answered.
-    async fn catch_up(&self, node: NodeId, at: Position, counts: bool) -> Result<bool, Lost> {
-        if self.local.copy.read().position() == Some(at) {
+    /// Brings this node's replica up to the most recent position. If the record lists this replica (`is_holder`), it has
+    /// every acknowledged change, and is never discarded for a full transfer.
+    async fn catch_up(
+        &self,
+        node: NodeId,
+        at: Position,
+        is_holder: bool,
+    ) -> Result<bool, LeadershipLost> {
+        if self.local.replica.read().position() == Some(at) {
             return Ok(true);
         }
-        // At most one frame was under way when the leader before was lost.
-        if let Some(Response::Last(Some(frame))) = self.order(node, &ReplicaCommand::Last).await?
-            && self.local.copy.write().take(self.by, frame).is_ok()
-            && self.local.copy.read().position() == Some(at)
+        // At most one frame was in flight when the previous leader failed.
+        if let Some(Response::Last(Some(frame))) =
+            self.send_command(node, &ReplicaCommand::Last).await?
+            && self.local.replica.write().apply(self.by, frame).is_ok()
+            && self.local.replica.read().position() == Some(at)
         {
             return Ok(true);
         }
-        if counts {
+        if is_holder {
             return Ok(false);
         }
-        // That copy does not change meanwhile: it obeys nobody else.
-        let begun = self.local.copy.write().begin(self.by, at, false);
-        begun.map_err(|_| Lost)?;
-        let mut behind = None;
+        // The source cannot change during the transfer, because it follows only this leader.
+        let started = self.local.replica.write().reset(self.by, at, false);
+        started.map_err(|_| LeadershipLost)?;
+        let mut after = None;
         loop {
-            let response = self.order(node, &ReplicaCommand::Piece(behind)).await?;
-            let Some(Response::Piece { piece, last }) = response else {
+            let response = self
+                .send_command(node, &ReplicaCommand::Chunk(after))
+                .await?;
+            let Some(Response::Chunk { chunk, last }) = response else {
                 return Ok(false);
             };
             let end = last.is_none();
-            let filled = self.local.copy.write().fill(self.by, at, piece, end);
-            filled.map_err(|_| Lost)?;
+            let filled = self.local.replica.write().fill(self.by, at, chunk, end);
+            filled.map_err(|_| LeadershipLost)?;
             if end {
                 return Ok(true);
             }
-            behind = last;
+            after = last;
         }
     }
 
-    /// The nodes whose copies equal this node's, or do so after they took its last frame; this node
-    /// included.
-    async fn gather(
+    /// Sends the last frame to replicas that lack it. Returns the nodes that are then in sync, including this node.
+    async fn sync_holders(
         &self,
         found: &BTreeMap<NodeId, Position>,
         at: Position,
-    ) -> Result<BTreeSet<NodeId>, Lost> {
-        let last = self.local.copy.read().last().cloned();
+    ) -> Result<BTreeSet<NodeId>, LeadershipLost> {
+        let last = self.local.replica.read().last().cloned();
         let mut holders = BTreeSet::from([self.env.me()]);
-        for (node, their) in found {
+        for (node, position) in found {
             let same = match &last {
-                _ if *their == at => true,
+                _ if *position == at => true,
                 Some(frame) => {
                     let response = self
-                        .order(*node, &ReplicaCommand::Take(frame.clone()))
+                        .send_command(*node, &ReplicaCommand::Apply(frame.clone()))
                         .await?;
                     matches!(response, Some(Response::At(Some(now))) if now == at)
                 }

@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_for_itself_is_a_cluster_of_one() {
+async fn a_standalone_node_forms_a_single_node_cluster() {
     let site = Site::new("solo");
     let options = || ClusterOptions {
         links: None,
@@ -14,8 +14,8 @@ async fn a_node_for_itself_is_a_cluster_of_one() {
     assert_eq!((topology.nodes.len(), topology.groups.len()), (1, 4));
     assert!(topology.groups.values().all(|p| p.formed));
     registers_agree(&[&node], "one").await;
-    let refused = node.leave(&rid(), "solo", soon(1)).await.unwrap_err();
-    assert!(matches!(refused, OperationError::Refused(_)), "{refused}");
+    let rejected = node.leave(&rid(), "solo", soon(1)).await.unwrap_err();
+    assert!(matches!(rejected, OperationError::Refused(_)), "{rejected}");
     let missing = node.data().register(GroupId(9), "k", soon(1)).await;
     assert!(matches!(missing, Err(crate::DataError::NoGroup(_))));
     node.shutdown().await;
@@ -36,7 +36,7 @@ async fn a_node_for_itself_is_a_cluster_of_one() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn three_form_a_cluster_and_more_join_and_leave() {
+async fn three_nodes_form_a_cluster_and_others_join_and_leave() {
     let (sites, mut nodes) = three().await;
     let cluster = nodes[0].topology().cluster;
     assert!(cluster.is_some() && nodes.iter().all(|n| n.topology().cluster == cluster));
@@ -56,12 +56,12 @@ async fn three_form_a_cluster_and_more_join_and_leave() {
     assert!(status.silent.is_empty() && status.nodes.iter().all(|n| n.state == "active"));
 
     let twin = Site::new("a");
-    let refused = twin
+    let rejected = twin
         .start(twin.options(&[&sites[1]], 0))
         .await
         .err()
         .unwrap();
-    assert!(matches!(refused, ClusterError::Refused(_)), "{refused}");
+    assert!(matches!(rejected, ClusterError::Refused(_)), "{rejected}");
 
     // A drained node leads nothing.
     nodes[1].drain(&rid(), "a", false).await.unwrap();
@@ -92,12 +92,12 @@ async fn three_form_a_cluster_and_more_join_and_leave() {
     }
     done.unwrap();
 
-    // The leader leaves by itself, another is made to leave.
+    // The leader removes itself, and then a member removes another member.
     nodes[0].leave(&rid(), "a", soon(30)).await.unwrap();
     let mut removed = nodes[0].removed();
     tokio::time::timeout(Duration::from_secs(20), removed.wait_for(|r| *r))
         .await
-        .expect("a hears that it was removed")
+        .expect("node a learns of its removal")
         .unwrap();
     let gone = nodes.remove(0);
     gone.shutdown().await;
@@ -110,7 +110,7 @@ async fn three_form_a_cluster_and_more_join_and_leave() {
     settled(&nodes[0], 3).await;
     registers_agree(&nodes.iter().collect::<Vec<_>>(), "three again").await;
 
-    // Whoever left cannot come back with its old disk.
+    // A node that has left cannot return with its old disk.
     let back = sites[0].start(sites[0].options(&[&sites[1]], 0)).await;
     assert!(
         matches!(back, Err(ClusterError::Refused(_))),

@@ -1,7 +1,7 @@
 //! Several nodes in one process, over the real mesh and groups.
 
 mod grow;
-mod return_;
+mod restarts;
 mod workers;
 
 use std::collections::BTreeSet;
@@ -12,13 +12,14 @@ use orama_proto::{GroupId, NodeId, RequestId};
 use parking_lot::Mutex;
 use tempfile::TempDir;
 
-use super::start::{Home, start_in};
+use super::start::{NodeFiles, start_in};
 use super::{Cluster, ClusterError, ClusterOptions, LinkOptions, OperationError};
 use crate::data::Expect;
 use orama_mesh::{ClusterSecrets, NodeKey};
 use orama_raft::Paths;
 
-/// A disk and a name.
+/// The directory, identity and port of a test node, which persist across its restarts.
+// RENAME Site TestNode
 pub(crate) struct Site {
     pub(crate) dir: TempDir,
     key: NodeKey,
@@ -26,7 +27,7 @@ pub(crate) struct Site {
     port: u16,
 }
 
-/// A port that nobody listens on and that no other test of this process got.
+/// A free port that no other test in this process has used.
 fn free_port() -> u16 {
     static GIVEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
     loop {
@@ -78,7 +79,7 @@ impl Site {
     }
     pub(crate) async fn start(&self, options: ClusterOptions) -> Result<Cluster, ClusterError> {
         let at = self.dir.path();
-        let home = Home {
+        let home = NodeFiles {
             dir: at.to_owned(),
             paths: Paths {
                 log: at.join("raft").join("log"),
@@ -104,6 +105,7 @@ impl Site {
 }
 
 /// Three nodes that form a cluster.
+// RENAME three start_three_nodes
 pub(crate) async fn three() -> (Vec<Site>, Vec<Cluster>) {
     let sites: Vec<Site> = ["a", "b", "c"].map(Site::new).into();
     let starts = sites.iter().map(|s| {
@@ -115,7 +117,7 @@ pub(crate) async fn three() -> (Vec<Site>, Vec<Cluster>) {
     (sites, nodes)
 }
 
-/// What a killed process does: nothing is handed over, the links are just gone.
+/// Simulates a crash: the links close without any leadership transfer.
 pub(crate) async fn kill(node: Cluster) {
     node.core.stop.send_replace(true);
     node.mesh().unwrap().shutdown().await;
@@ -135,7 +137,7 @@ fn voters_are(node: &Cluster, wanted: usize) -> bool {
     node.voters().len() == wanted
 }
 
-/// Every data group has so many replicas, all of them voters.
+/// Waits until every data group has this many replicas, all of them voters.
 pub(crate) async fn settled(node: &Cluster, replicas: usize) {
     let deadline = soon(240);
     loop {

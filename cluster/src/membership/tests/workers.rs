@@ -2,9 +2,9 @@
 
 use super::*;
 
-/// More than may be there at once, so a place that is not given back is noticed.
+/// The total exceeds the limit of concurrent workers, so a leaked slot would be detected.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "takes half a minute of processor time"]
+#[ignore = "takes half a minute of CPU time"]
 async fn a_hundred_workers_leave_nothing_behind_and_move_no_replica() {
     let (sites, members) = three().await;
     settled(&members[0], 3).await;

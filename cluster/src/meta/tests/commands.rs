@@ -1,4 +1,4 @@
-//! What commands do, alone and through the group.
+//! Tests of commands, applied directly and through the Raft group.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use orama_proto::{RequestId, Timestamp, limits, record};
 use proptest::prelude::*;
 
 use super::super::ProposeError;
-use super::super::machine::{MetaMachine, read_reply};
+use super::super::machine::{MetaMachine, decode_response};
 use super::super::model::{Kind, Model};
 use super::super::random_commands::{commands, deploy, envelope};
 use super::super::topology_model::at_epoch;
@@ -30,7 +30,7 @@ fn apply(
             None => stored.remove(&change.key),
         };
     }
-    read_reply(&applied.reply).unwrap()
+    decode_response(&applied.reply).unwrap()
 }
 
 fn pairs(stored: &BTreeMap<Vec<u8>, Vec<u8>>) -> impl Iterator<Item = (&[u8], &[u8])> {
@@ -40,7 +40,7 @@ fn pairs(stored: &BTreeMap<Vec<u8>, Vec<u8>>) -> impl Iterator<Item = (&[u8], &[
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
     #[test]
-    fn commands_do_what_the_model_says(list in prop::collection::vec(commands(), 1..120)) {
+    fn commands_match_the_reference_model(list in prop::collection::vec(commands(), 1..120)) {
         let (one, two) = (MetaMachine::default(), MetaMachine::default());
         let (mut stored, mut other) = (BTreeMap::new(), BTreeMap::new());
         let mut model = Model::default();
@@ -52,13 +52,13 @@ proptest! {
             let kind = model.apply(&envelope(at as u64, command));
             prop_assert_eq!(Kind::from(&reply), kind);
             if matches!(reply, MetaResponse::Refused(_) | MetaResponse::Unchanged) {
-                prop_assert_eq!(&before, &stored, "a refused command changed something");
+                prop_assert_eq!(&before, &stored, "a rejected command changed something");
             }
         }
         prop_assert_eq!(&stored, &other);
         prop_assert_eq!(state_hash(pairs(&stored)), state_hash(pairs(&other)));
         model.assert_equals(&one.catalog.read());
-        // What is stored is all there is.
+        // The stored pairs are enough to rebuild the catalog.
         let again = MetaMachine::default();
         again.load(&mut pairs(&stored)).unwrap();
         model.assert_equals(&again.catalog.read());
@@ -66,14 +66,14 @@ proptest! {
 }
 
 #[test]
-fn limits_are_kept_and_versions_are_pruned() {
+fn limits_are_enforced_and_versions_are_pruned() {
     let machine = MetaMachine::default();
     let mut stored = BTreeMap::new();
     let mut run = |at, command| apply(&machine, &mut stored, at, command);
     run(0, create("acme"));
-    let (space, name) = (ns("acme"), func("f"));
+    let (namespace, name) = (ns("acme"), func("f"));
     for n in 0..limits::VERSIONS_KEPT as u64 + 5 {
-        run(n, deploy(&space, &name, 1));
+        run(n, deploy(&namespace, &name, 1));
         if n == 0 {
             // Version 1 stays the only active one for a while.
             continue;
@@ -81,7 +81,7 @@ fn limits_are_kept_and_versions_are_pruned() {
     }
     let kept = |machine: &MetaMachine| {
         let catalog = machine.catalog.read();
-        let f = &catalog.spaces[&ns("acme")].functions[&func("f")];
+        let f = &catalog.namespaces[&ns("acme")].functions[&func("f")];
         f.versions.keys().copied().collect::<Vec<_>>()
     };
     assert_eq!(kept(&machine).len(), limits::VERSIONS_KEPT);
@@ -99,7 +99,7 @@ fn limits_are_kept_and_versions_are_pruned() {
     assert_eq!(
         run(1, secret(0, 9)),
         MetaResponse::Done,
-        "replacing is no addition"
+        "replacing a secret is allowed at the limit"
     );
     let key = |n: usize| MetaCommand::CreateApiKey {
         key: ApiKeyRecord {
@@ -115,60 +115,74 @@ fn limits_are_kept_and_versions_are_pruned() {
     }
     assert!(limited(&run(1, key(777))));
     for n in 1..limits::FUNCTIONS_PER_NAMESPACE {
-        run(1, deploy(&space, &func(&format!("g{n}")), 1));
+        run(1, deploy(&namespace, &func(&format!("g{n}")), 1));
     }
-    assert!(limited(&run(1, deploy(&space, &func("one-more"), 1))));
+    assert!(limited(&run(1, deploy(&namespace, &func("one-more"), 1))));
     let delete = MetaCommand::DeleteFunction {
-        namespace: space.clone(),
+        namespace: namespace.clone(),
         name: func("g1"),
         version: None,
     };
     assert_eq!(run(1, delete), MetaResponse::Done);
-    assert!(!limited(&run(1, deploy(&space, &func("one-more"), 1))));
+    assert!(!limited(&run(1, deploy(&namespace, &func("one-more"), 1))));
     assert!(
-        limited(&run(1, deploy(&space, &func("g1"), 1))),
-        "reviving counts"
+        limited(&run(1, deploy(&namespace, &func("g1"), 1))),
+        "redeploying a deleted function counts towards the limit"
     );
     assert_eq!(
-        run(1, MetaCommand::DeleteNamespace { namespace: space }),
+        run(1, MetaCommand::DeleteNamespace { namespace }),
         MetaResponse::Done
     );
     let left: Vec<&[u8]> = stored.keys().map(Vec::as_slice).collect();
     assert_eq!(
         left,
         [b"b"],
-        "nothing of a namespace is left but that there was one"
+        "only the creation time of the deleted namespace remains"
     );
 }
 
 #[test]
-fn a_namespace_is_born_after_all_that_were_deleted_whatever_the_clocks_say() {
+fn a_new_namespace_is_newer_than_deleted_namespaces_despite_clock_skew() {
     let (mut machine, mut stored) = (MetaMachine::default(), BTreeMap::new());
-    let born = |machine: &MetaMachine, stored: &mut BTreeMap<_, _>, at, name| {
+    let created_at = |machine: &MetaMachine, stored: &mut BTreeMap<_, _>, at, name| {
         assert_eq!(apply(machine, stored, at, create(name)), MetaResponse::Done);
-        machine.catalog.read().spaces[&ns(name)].entry.created_at
+        machine.catalog.read().namespaces[&ns(name)]
+            .entry
+            .created_at
     };
     let delete = |name| MetaCommand::DeleteNamespace {
         namespace: ns(name),
     };
-    assert_eq!(born(&machine, &mut stored, 100, "one"), Timestamp(100));
-    assert_eq!(born(&machine, &mut stored, 90, "two"), Timestamp(90));
-    // A clock that is ahead does not move others.
-    assert_eq!(born(&machine, &mut stored, 5000, "ahead"), Timestamp(5000));
+    assert_eq!(
+        created_at(&machine, &mut stored, 100, "one"),
+        Timestamp(100)
+    );
+    assert_eq!(created_at(&machine, &mut stored, 90, "two"), Timestamp(90));
+    // A fast clock does not affect other namespaces.
+    assert_eq!(
+        created_at(&machine, &mut stored, 5000, "ahead"),
+        Timestamp(5000)
+    );
     for name in ["one", "two"] {
         apply(&machine, &mut stored, 8, delete(name));
     }
-    // Nobody who was born last is there any more; a restart or a snapshot does not forget it.
+    // The latest creation time of a deleted namespace survives a restart or a snapshot.
     let again = MetaMachine::default();
     again.load(&mut pairs(&stored)).unwrap();
     machine = again;
-    assert_eq!(born(&machine, &mut stored, 9, "two"), Timestamp(101));
+    assert_eq!(created_at(&machine, &mut stored, 9, "two"), Timestamp(101));
     for next in 102..105 {
         apply(&machine, &mut stored, 9, delete("two"));
-        assert_eq!(born(&machine, &mut stored, 100, "two"), Timestamp(next));
+        assert_eq!(
+            created_at(&machine, &mut stored, 100, "two"),
+            Timestamp(next)
+        );
     }
-    assert_eq!(born(&machine, &mut stored, 500, "one"), Timestamp(500));
-    // What is refused changes nothing.
+    assert_eq!(
+        created_at(&machine, &mut stored, 500, "one"),
+        Timestamp(500)
+    );
+    // Rejected commands change nothing.
     let before = stored.clone();
     apply(&machine, &mut stored, 900, create("one"));
     apply(&machine, &mut stored, 900, delete("nobody"));
@@ -176,19 +190,19 @@ fn a_namespace_is_born_after_all_that_were_deleted_whatever_the_clocks_say() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_life_of_a_function() {
+async fn a_function_is_deployed_disabled_rolled_back_and_deleted() {
     let node = Node::new();
     let meta = node.open(5000).await;
     let mut changes = meta.changes();
     put(&meta, create("acme")).await;
-    let (space, name) = (ns("acme"), func("hello"));
-    let MetaResponse::Version(first) = put(&meta, deploy(&space, &name, 1)).await else {
+    let (namespace, name) = (ns("acme"), func("hello"));
+    let MetaResponse::Version(first) = put(&meta, deploy(&namespace, &name, 1)).await else {
         panic!()
     };
-    put(&meta, deploy(&space, &name, 2)).await;
-    assert_eq!(meta.resolve(&space, &name, None).unwrap().version, 2);
-    assert_eq!(meta.resolve(&space, &name, Some(1)).unwrap().version, 1);
-    assert!(meta.resolve(&space, &name, Some(99)).is_none());
+    put(&meta, deploy(&namespace, &name, 2)).await;
+    assert_eq!(meta.resolve(&namespace, &name, None).unwrap().version, 2);
+    assert_eq!(meta.resolve(&namespace, &name, Some(1)).unwrap().version, 1);
+    assert!(meta.resolve(&namespace, &name, Some(99)).is_none());
     let enable = |enabled| MetaCommand::SetFunctionEnabled {
         namespace: ns("acme"),
         name: func("hello"),
@@ -196,17 +210,17 @@ async fn the_life_of_a_function() {
     };
     assert_eq!(put(&meta, enable(false)).await, MetaResponse::Done);
     assert_eq!(put(&meta, enable(false)).await, MetaResponse::Unchanged);
-    assert!(meta.resolve(&space, &name, None).is_none());
+    assert!(meta.resolve(&namespace, &name, None).is_none());
     assert_eq!(
-        meta.function(&space, &name, None).unwrap().status,
+        meta.function(&namespace, &name, None).unwrap().status,
         FunctionStatus::Inactive
     );
-    // A deploy on a disabled function runs; what was disabled stays so.
-    put(&meta, deploy(&space, &name, 3)).await;
-    assert_eq!(meta.resolve(&space, &name, None).unwrap().version, 3);
-    assert!(meta.resolve(&space, &name, Some(2)).is_none());
+    // Deploying a disabled function creates an active version. The older versions stay disabled.
+    put(&meta, deploy(&namespace, &name, 3)).await;
+    assert_eq!(meta.resolve(&namespace, &name, None).unwrap().version, 3);
+    assert!(meta.resolve(&namespace, &name, Some(2)).is_none());
     let rollback = MetaCommand::RollbackFunction {
-        namespace: space.clone(),
+        namespace: namespace.clone(),
         name: name.clone(),
         to: 1,
         created_by: "me".into(),
@@ -225,7 +239,7 @@ async fn the_life_of_a_function() {
         version: None,
     };
     put(&meta, delete()).await;
-    assert!(meta.versions(&space, &name).is_none() && meta.functions(&space).is_empty());
+    assert!(meta.versions(&namespace, &name).is_none() && meta.functions(&namespace).is_empty());
     let error = meta
         .propose(&RequestId::from("t"), delete())
         .await
@@ -234,7 +248,7 @@ async fn the_life_of_a_function() {
         matches!(error, ProposeError::Refused(MetaRefusal::Missing { .. })),
         "{error}"
     );
-    let MetaResponse::Version(again) = put(&meta, deploy(&space, &name, 5)).await else {
+    let MetaResponse::Version(again) = put(&meta, deploy(&namespace, &name, 5)).await else {
         panic!()
     };
     assert_eq!((again.version, &again.function_id), (5, &first.function_id));

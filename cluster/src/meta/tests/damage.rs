@@ -1,4 +1,4 @@
-//! What a node makes of damaged or missing files.
+//! Starting the metadata group with damaged or missing files.
 
 use std::fs;
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::path::Path;
 use orama_proto::RequestId;
 
 use super::super::ProposeError;
-use super::{Node, fill, flip, newest_snapshot, ns, open, purged_past, put, secret};
+use super::{Node, fill, flip, newest_snapshot, ns, open, put, secret, wait_for_snapshots};
 use crate::blobs::small_disk::SmallDisk;
 use orama_raft::testing::{log_closed, log_ends};
 
@@ -15,12 +15,12 @@ async fn a_damaged_state_is_rebuilt_from_snapshot_and_log() {
     let node = Node::new();
     let (meta, registry) = open(&node.paths(), 50).await.unwrap();
     fill(&meta, 0, 170).await;
-    purged_past(&registry, 3.0).await;
+    wait_for_snapshots(&registry, 3.0).await;
     let hash = meta.state_hash();
     meta.shutdown().await;
     drop(meta);
-    type Harm = fn(&Path);
-    let harms: [(&str, Harm); 4] = [
+    type Damage = fn(&Path);
+    let damages: [(&str, Damage); 4] = [
         ("deleted", |state| fs::remove_dir_all(state).unwrap()),
         ("truncated", |state| {
             let file = fs::OpenOptions::new()
@@ -43,14 +43,14 @@ async fn a_damaged_state_is_rebuilt_from_snapshot_and_log() {
             fs::create_dir(state).unwrap();
         }),
     ];
-    for (what, harm) in harms {
+    for (case, damage) in damages {
         let copy = node.copy();
-        harm(&copy.paths().state);
+        damage(&copy.paths().state);
         let (meta, registry) = open(&copy.paths(), 50)
             .await
-            .unwrap_or_else(|e| panic!("{what}: {e}"));
-        assert_eq!(meta.state_hash(), hash, "{what}");
-        assert_eq!(meta.secrets(&ns("acme")).len(), 170, "{what}");
+            .unwrap_or_else(|e| panic!("{case}: {e}"));
+        assert_eq!(meta.state_hash(), hash, "{case}");
+        assert_eq!(meta.secrets(&ns("acme")).len(), 170, "{case}");
         let families = registry.gather();
         let rebuilds = families
             .iter()
@@ -61,24 +61,24 @@ async fn a_damaged_state_is_rebuilt_from_snapshot_and_log() {
                 .map(|m| m.get_counter().get_value())
                 .sum()
         });
-        assert_eq!(count, 1.0, "{what}");
+        assert_eq!(count, 1.0, "{case}");
         put(&meta, secret(800, 10)).await;
         meta.shutdown().await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn snapshots_shrink_the_log_and_a_damaged_one_is_passed_over() {
+async fn snapshots_shrink_the_log_and_a_damaged_snapshot_is_skipped() {
     let node = Node::new();
     let (meta, registry) = open(&node.paths(), 40).await.unwrap();
     fill(&meta, 0, 150).await;
-    purged_past(&registry, 3.0).await;
+    wait_for_snapshots(&registry, 3.0).await;
     let hash = meta.state_hash();
     meta.shutdown().await;
     drop(meta);
     assert_eq!(fs::read_dir(node.paths().snapshots).unwrap().count(), 2);
-    // The log begins after the older snapshot, which is at least one interval
-    // behind the newest, and so keeps what leads from there to the present.
+    // The log starts after the older snapshot, which is at least one interval behind the newest. It therefore has every
+    // entry since that snapshot.
     let (purged, last) = log_ends(&node.copy().paths().log).unwrap();
     let (purged, last) = (purged.unwrap(), last.unwrap());
     assert!(
@@ -86,7 +86,7 @@ async fn snapshots_shrink_the_log_and_a_damaged_one_is_passed_over() {
         "purged to {purged} of {last}"
     );
 
-    // The state is fine: a damaged snapshot costs nothing.
+    // With an intact state, a damaged snapshot is harmless.
     let copy = node.copy();
     let newest = newest_snapshot(&copy);
     flip(&newest, fs::metadata(&newest).unwrap().len() as usize / 2);
@@ -95,7 +95,7 @@ async fn snapshots_shrink_the_log_and_a_damaged_one_is_passed_over() {
     meta.shutdown().await;
     drop(meta);
 
-    // The state is gone too: the older snapshot and the log bridge the gap.
+    // Without the state, the older snapshot and the log rebuild it.
     let copy = node.copy();
     flip(&newest_snapshot(&copy), 200);
     fs::remove_dir_all(copy.paths().state).unwrap();
@@ -104,7 +104,7 @@ async fn snapshots_shrink_the_log_and_a_damaged_one_is_passed_over() {
     meta.shutdown().await;
     drop(meta);
 
-    // Nothing is left to bridge it: said plainly, nothing invented.
+    // With both snapshots damaged, startup fails with a clear error.
     let copy = node.copy();
     flip(&newest_snapshot(&copy), 100);
     let older = {
@@ -126,8 +126,8 @@ async fn snapshots_shrink_the_log_and_a_damaged_one_is_passed_over() {
     assert!(again.contains("no valid snapshot"), "{again}");
 }
 
-/// The node has so many more secrets, and is stopped with its log closed.
-async fn filled(node: &Node, from: usize, to: usize) {
+/// Adds secrets, then stops the node and waits until its log is closed.
+async fn fill_and_stop(node: &Node, from: usize, to: usize) {
     let meta = node.open(5000).await;
     fill(&meta, from, to).await;
     meta.shutdown().await;
@@ -136,13 +136,13 @@ async fn filled(node: &Node, from: usize, to: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_log_that_lost_acknowledged_changes_is_refused() {
+async fn a_log_that_lost_acknowledged_changes_is_rejected() {
     let node = Node::new();
-    filled(&node, 0, 20).await;
+    fill_and_stop(&node, 0, 20).await;
     let segment = node.paths().log.join("00000001.log");
     let old = fs::read(&segment).unwrap();
-    filled(&node, 20, 40).await;
-    // An older copy put back, and no log at all.
+    fill_and_stop(&node, 20, 40).await;
+    // First restore an older copy of the log, and then remove the log.
     fs::write(&segment, &old).unwrap();
     let error = node.try_open(5000).await.err().unwrap().to_string();
     assert!(
@@ -155,7 +155,7 @@ async fn a_log_that_lost_acknowledged_changes_is_refused() {
         error.contains("acknowledged changes are missing"),
         "{error}"
     );
-    // Everything but the key is gone: the node must not come back as one that knows nothing.
+    // With the state and snapshots missing too, the node must still not start empty.
     let aside = node.paths().state.with_extension("aside");
     fs::rename(node.paths().state, &aside).unwrap();
     let snapshots = node.paths().snapshots.with_extension("aside");
@@ -179,7 +179,7 @@ async fn a_log_that_lost_acknowledged_changes_is_refused() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_missing_log_is_noticed_when_the_state_cannot_be_read_either() {
     let node = Node::new();
-    filled(&node, 0, 20).await;
+    fill_and_stop(&node, 0, 20).await;
     fs::write(node.paths().state.join("db"), b"rot").unwrap();
     for lost in ["removed", "emptied"] {
         let copy = node.copy();
@@ -187,7 +187,7 @@ async fn a_missing_log_is_noticed_when_the_state_cannot_be_read_either() {
             "removed" => fs::remove_dir_all(copy.paths().log).unwrap(),
             _ => fs::write(copy.paths().log.join("00000001.log"), b"").unwrap(),
         }
-        // Trying again does not help it.
+        // A second attempt must fail too.
         for _ in 0..2 {
             let error = copy.try_open(5000).await.err();
             let error = error
@@ -201,7 +201,7 @@ async fn a_missing_log_is_noticed_when_the_state_cannot_be_read_either() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_first_start_on_a_full_disk_can_be_tried_again() {
-    let mut refused = 0;
+    let mut rejected = 0;
     for left in [0, 4 << 10, 64 << 10, 600 << 10, 1200 << 10, 2 << 20] {
         let disk = SmallDisk::mount(64 << 10);
         let ballast = disk.path().join("ballast");
@@ -210,7 +210,7 @@ async fn a_first_start_on_a_full_disk_can_be_tried_again() {
         let free = usize::try_from(stat.f_bavail * stat.f_frsize).unwrap();
         fs::write(&ballast, vec![1; free - left]).unwrap();
         let first = node.try_open(5000).await;
-        refused += usize::from(first.is_err());
+        rejected += usize::from(first.is_err());
         drop(first);
         fs::remove_file(&ballast).unwrap();
         let meta = node.try_open(5000).await;
@@ -218,7 +218,7 @@ async fn a_first_start_on_a_full_disk_can_be_tried_again() {
         fill(&meta, 0, 1).await;
         meta.shutdown().await;
     }
-    assert!(refused >= 2, "{refused}");
+    assert!(rejected >= 2, "{rejected}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -238,8 +238,8 @@ async fn a_node_starts_again_while_the_disk_is_full() {
         let meta = node.open(50).await;
         assert_eq!(meta.state_hash(), hash);
         assert_eq!(meta.secrets(&ns("acme")).len(), 120);
-        let refused = meta.propose(&RequestId::from("t"), secret(1, 9)).await;
-        assert!(matches!(refused, Err(ProposeError::Full)), "{refused:?}");
+        let rejected = meta.propose(&RequestId::from("t"), secret(1, 9)).await;
+        assert!(matches!(rejected, Err(ProposeError::Full)), "{rejected:?}");
         meta.shutdown().await;
     }
     fs::remove_file(disk.path().join("ballast")).unwrap();

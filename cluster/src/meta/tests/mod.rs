@@ -1,5 +1,4 @@
-//! The metadata group as a whole: against the model, over restarts, and with
-//! every kind of damage to what it keeps.
+//! Fixtures for the tests of the metadata group: against the model, across restarts, and with damaged files.
 
 mod audit;
 mod commands;
@@ -72,7 +71,7 @@ impl Node {
     async fn try_open(&self, every: u64) -> Result<MetaStore, OpenError> {
         open(&self.paths(), every).await.map(|(meta, _)| meta)
     }
-    /// What a killed process would leave: the files as they are now.
+    /// Copies the current files, as a killed process would leave them.
     fn copy(&self) -> Node {
         let copy = Node::new();
         copy_dir(self.dir.path(), copy.dir.path());
@@ -117,7 +116,7 @@ async fn put(meta: &MetaStore, command: MetaCommand) -> MetaResponse {
     meta.propose(&RequestId::from("t"), command).await.unwrap()
 }
 
-/// A namespace and `n` secrets of about a kilobyte.
+/// Adds secrets of about a kilobyte each, and their namespace if `from` is 0.
 async fn fill(meta: &MetaStore, from: usize, to: usize) {
     if from == 0 {
         put(meta, create("acme")).await;
@@ -142,8 +141,8 @@ fn newest_snapshot(node: &Node) -> std::path::PathBuf {
         .unwrap()
 }
 
-/// Waits for the background work after a snapshot: the log begins later than `index`.
-async fn purged_past(registry: &prometheus::Registry, snapshots: f64) {
+/// Waits until this many snapshots have been built.
+async fn wait_for_snapshots(registry: &prometheus::Registry, snapshots: f64) {
     let built = || {
         let families = registry.gather();
         let family = families

@@ -1,14 +1,14 @@
-//! What is there after a restart, clean or not.
+//! Durability of the metadata across clean and unclean restarts.
 
 use std::fs;
 
 use orama_proto::{NodeId, SecretName};
 
 use super::super::{MetaOptions, MetaStore};
-use super::{Node, copy_dir, create, fill, ns, open, purged_past, put, secret};
+use super::{Node, copy_dir, create, fill, ns, open, put, secret, wait_for_snapshots};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn everything_is_there_after_a_restart_clean_or_not() {
+async fn the_state_survives_clean_and_unclean_restarts() {
     let node = Node::new();
     let mut hash = 0;
     for round in 0..4 {
@@ -25,7 +25,7 @@ async fn everything_is_there_after_a_restart_clean_or_not() {
     assert_eq!(other.secrets(&ns("acme")).len(), 120);
     other.shutdown().await;
     drop(other);
-    // The same directory under another identity is not ours.
+    // A node with another identity cannot open the directory.
     let registry = prometheus::Registry::new();
     let (paths, options) = (node.paths(), MetaOptions::default());
     let foreign = MetaStore::open_paths(&paths, NodeId(7), &options, &registry);
@@ -34,7 +34,7 @@ async fn everything_is_there_after_a_restart_clean_or_not() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_was_acknowledged_is_in_a_copy_taken_at_any_moment() {
+async fn acknowledged_changes_survive_a_crash_at_any_moment() {
     let node = Node::new();
     let (meta, _) = open(&node.paths(), 25).await.unwrap();
     fill(&meta, 0, 1).await;
@@ -44,8 +44,7 @@ async fn what_was_acknowledged_is_in_a_copy_taken_at_any_moment() {
             tokio::spawn(async move { fill(&meta, 1 + round * 20, 21 + round * 20).await })
         };
         let known = meta.secrets(&ns("acme"));
-        // Readers of the file are not stopped while it is written, so the copy
-        // is taken as a crash would: nothing is waited for.
+        // The files are copied while they are being written, which simulates a crash.
         let copy = tokio::task::block_in_place(|| {
             let copy = Node::new();
             copy_consistent(&node, &copy);
@@ -70,8 +69,8 @@ async fn what_was_acknowledged_is_in_a_copy_taken_at_any_moment() {
     restored.shutdown().await;
 }
 
-/// Files copied one after the other while they are written are no crash image: the
-/// log is taken again until it did not change meanwhile.
+/// Copying files in sequence during writes does not give a valid crash image, so the log is reread until two reads
+/// agree.
 fn copy_consistent(from: &Node, to: &Node) {
     copy_dir(from.dir.path(), to.dir.path());
     let (source, target) = (from.paths().log, to.paths().log);
@@ -98,7 +97,7 @@ fn copy_consistent(from: &Node, to: &Node) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn many_proposers_at_once() {
+async fn concurrent_proposals_share_fsyncs() {
     let node = Node::new();
     let (meta, registry) = open(&node.paths(), 300).await.unwrap();
     put(&meta, create("acme")).await;
@@ -108,7 +107,7 @@ async fn many_proposers_at_once() {
         tasks.push(tokio::spawn(async move {
             for n in 0..10 {
                 put(&meta, secret(worker * 10 + n, 500)).await;
-                // Visible to whoever was answered.
+                // An acknowledged change is visible at once.
                 let name = SecretName::parse(&format!("S{}", worker * 10 + n)).unwrap();
                 assert!(meta.secret(&ns("acme"), &name).is_some());
             }
@@ -134,13 +133,13 @@ async fn many_proposers_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn few_large_changes_make_a_snapshot_too() {
+async fn a_few_large_changes_trigger_a_snapshot() {
     let node = Node::new();
     let (meta, registry) = open(&node.paths(), 1_000_000).await.unwrap();
     put(&meta, create("acme")).await;
     for n in 0..70 {
         put(&meta, secret(n % 3, 1_000_000)).await;
     }
-    purged_past(&registry, 1.0).await;
+    wait_for_snapshots(&registry, 1.0).await;
     meta.shutdown().await;
 }

@@ -1,4 +1,4 @@
-//! Blobs from elsewhere: chunks, holders that break off, lie or rot.
+//! Fetching blobs from peers that disconnect, send wrong data or have corrupt files.
 
 use std::fs;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -6,23 +6,23 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use orama_proto::blob::{BLOB_CHUNK_BYTES, BlobChunk};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::super::fetch::FETCHES_AT_ONCE;
+use super::super::fetch::FETCH_CONCURRENCY;
 use super::*;
 use crate::blobs::BLOB_MAX_BYTES;
 
 #[tokio::test]
-async fn a_missing_blob_is_fetched_kept_and_then_local() {
-    let town = Arc::<Town>::default();
-    let (a, b) = (Node::new(&town, 1), Node::new(&town, 2));
+async fn a_missing_blob_is_fetched_once_and_stored() {
+    let cluster = Arc::<TestCluster>::default();
+    let (a, b) = (Node::new(&cluster, 1), Node::new(&cluster, 2));
     for len in [0, 1, BLOB_CHUNK_BYTES, 2 * BLOB_CHUNK_BYTES + 77] {
         let bytes = content(len);
         let cid = b.put(&bytes).await;
         assert_eq!(a.net.get(cid).await.unwrap(), bytes);
         assert!(a.holds(cid).await);
-        let before = town.calls.lock().len();
+        let before = cluster.calls.lock().len();
         assert_eq!(a.net.get(cid).await.unwrap(), bytes);
         a.net.ensure(cid).await.unwrap();
-        assert_eq!(town.calls.lock().len(), before);
+        assert_eq!(cluster.calls.lock().len(), before);
     }
     assert_eq!(
         a.counter("orama_blob_received_bytes_total"),
@@ -35,9 +35,9 @@ async fn a_missing_blob_is_fetched_kept_and_then_local() {
 }
 
 #[tokio::test]
-async fn alone_nobody_is_asked() {
-    let town = Arc::<Town>::default();
-    let a = Node::new(&town, 1);
+async fn a_single_node_starts_no_fetch() {
+    let cluster = Arc::<TestCluster>::default();
+    let a = Node::new(&cluster, 1);
     let cid = ContentId::of(b"x");
     assert!(matches!(a.net.get(cid).await, Err(BlobError::Missing(_))));
     assert!(matches!(
@@ -48,15 +48,15 @@ async fn alone_nobody_is_asked() {
 }
 
 #[tokio::test]
-async fn another_holder_goes_on_where_the_first_broke_off() {
-    let town = Arc::<Town>::default();
-    let nodes = [1, 2, 3].map(|id| Node::new(&town, id));
+async fn another_holder_resumes_an_interrupted_transfer() {
+    let cluster = Arc::<TestCluster>::default();
+    let nodes = [1, 2, 3].map(|id| Node::new(&cluster, id));
     let bytes = content(4 * BLOB_CHUNK_BYTES + 5);
     let cid = nodes[1].put(&bytes).await;
     nodes[2].put(&bytes).await;
-    // Whoever is read from first breaks at the third chunk, for good.
+    // The first holder fails permanently at the third chunk.
     let mut broken = None;
-    town.rule(move |to, request| match request {
+    cluster.rule(move |to, request| match request {
         BlobRequest::Read { offset, .. }
             if *offset >= 2 << 20 && *broken.get_or_insert(to) == to =>
         {
@@ -65,7 +65,7 @@ async fn another_holder_goes_on_where_the_first_broke_off() {
         _ => Fate::Arrives,
     });
     assert_eq!(nodes[0].net.get(cid).await.unwrap(), bytes);
-    let reads = town.reads();
+    let reads = cluster.reads();
     let offsets: Vec<_> = reads.iter().map(|(_, offset)| offset >> 20).collect();
     assert_eq!(offsets, [0, 1, 2, 2, 3, 4]);
     assert_ne!(reads[2].0, reads[3].0);
@@ -73,44 +73,44 @@ async fn another_holder_goes_on_where_the_first_broke_off() {
 }
 
 #[tokio::test]
-async fn a_holder_whose_lane_is_full_is_asked_again() {
-    let town = Arc::<Town>::default();
-    let (a, b) = (Node::new(&town, 1), Node::new(&town, 2));
+async fn a_busy_holder_is_retried() {
+    let cluster = Arc::<TestCluster>::default();
+    let (a, b) = (Node::new(&cluster, 1), Node::new(&cluster, 2));
     let bytes = content(2 * BLOB_CHUNK_BYTES);
     let cid = b.put(&bytes).await;
-    // Taken from the end.
+    // The faults are applied in reverse order.
     let mut faults = vec![Fate::Arrives, Fate::Busy, Fate::Busy];
-    town.rule(move |_, request| match request {
+    cluster.rule(move |_, request| match request {
         BlobRequest::Read { offset: 1.., .. } => faults.pop().unwrap_or(Fate::Arrives),
         _ => Fate::Arrives,
     });
     assert_eq!(a.net.get(cid).await.unwrap(), bytes);
-    let offsets: Vec<_> = town.reads().iter().map(|(_, o)| o >> 20).collect();
+    let offsets: Vec<_> = cluster.reads().iter().map(|(_, o)| o >> 20).collect();
     assert_eq!(offsets, [0, 1, 1, 1]);
 }
 
 #[tokio::test]
 async fn a_broken_link_to_the_only_holder_does_not_start_over() {
-    let town = Arc::<Town>::default();
-    let (a, b) = (Node::new(&town, 1), Node::new(&town, 2));
+    let cluster = Arc::<TestCluster>::default();
+    let (a, b) = (Node::new(&cluster, 1), Node::new(&cluster, 2));
     let bytes = content(3 * BLOB_CHUNK_BYTES);
     let cid = b.put(&bytes).await;
     let mut once = true;
-    town.rule(move |_, request| match request {
+    cluster.rule(move |_, request| match request {
         BlobRequest::Read { offset, .. } if *offset == 2 << 20 && std::mem::take(&mut once) => {
             Fate::Lost
         }
         _ => Fate::Arrives,
     });
     assert_eq!(a.net.get(cid).await.unwrap(), bytes);
-    let offsets: Vec<_> = town.reads().iter().map(|(_, o)| o >> 20).collect();
+    let offsets: Vec<_> = cluster.reads().iter().map(|(_, o)| o >> 20).collect();
     assert_eq!(offsets, [0, 1, 2, 2]);
 }
 
-/// Answers as if it had the bytes, through `spoil`.
-fn pretend(
+/// Serves these bytes, and passes each chunk through `tamper`.
+fn serve_bytes(
     bytes: Vec<u8>,
-    spoil: impl Fn(&mut BlobChunk) + Send + Sync + 'static,
+    tamper: impl Fn(&mut BlobChunk) + Send + Sync + 'static,
 ) -> impl Fn(BlobRequest) -> BlobResponse + Send + Sync + 'static {
     move |request| match request {
         BlobRequest::Has { .. } => BlobResponse::Here {
@@ -125,14 +125,14 @@ fn pretend(
                 digest: xxh3_64(&bytes[at..end]),
                 bytes: bytes[at..end].to_vec(),
             };
-            spoil(&mut chunk);
+            tamper(&mut chunk);
             BlobResponse::Chunk(chunk)
         }
     }
 }
 
 #[tokio::test]
-async fn damaged_chunks_and_lies_do_not_keep_the_blob_away() {
+async fn a_fetch_succeeds_despite_a_faulty_peer() {
     let good = content(2 * BLOB_CHUNK_BYTES + 9);
     let mut other = good.clone();
     other[BLOB_CHUNK_BYTES + 3] ^= 1;
@@ -157,7 +157,7 @@ async fn damaged_chunks_and_lies_do_not_keep_the_blob_away() {
             }),
         ),
         (
-            "crumbs",
+            "tiny chunks",
             good.clone(),
             Box::new(|c| {
                 c.bytes.truncate(1);
@@ -166,12 +166,12 @@ async fn damaged_chunks_and_lies_do_not_keep_the_blob_away() {
         ),
         ("more than is left", good.clone(), Box::new(|c| c.total = 1)),
     ];
-    for (name, bytes, spoil) in cases {
-        let town = Arc::<Town>::default();
-        let (a, b) = (Node::new(&town, 1), Node::new(&town, 3));
+    for (name, bytes, tamper) in cases {
+        let cluster = Arc::<TestCluster>::default();
+        let (a, b) = (Node::new(&cluster, 1), Node::new(&cluster, 3));
         let cid = b.put(&good).await;
-        liar(&town, 2, pretend(bytes, spoil));
-        // Asked for it as the one who wants it held: before anybody else.
+        add_scripted_peer(&cluster, 2, serve_bytes(bytes, tamper));
+        // The faulty node is tried first, as if it had sent `Hold`.
         let got = a.net.inner.fetch(cid, Some(NodeId(2))).await;
         assert_eq!(got.unwrap(), good, "{name}");
         assert!(a.holds(cid).await, "{name}");
@@ -179,21 +179,22 @@ async fn damaged_chunks_and_lies_do_not_keep_the_blob_away() {
 }
 
 #[tokio::test]
-async fn liars_alone_end_in_missing_and_leave_nothing() {
-    let town = Arc::<Town>::default();
-    let a = Node::new(&town, 1);
+async fn a_fetch_from_only_faulty_peers_fails_and_stores_nothing() {
+    let cluster = Arc::<TestCluster>::default();
+    let a = Node::new(&cluster, 1);
     let bytes = content(BLOB_CHUNK_BYTES + 1);
-    liar(&town, 2, pretend(bytes.clone(), |_| ()));
-    liar(&town, 3, |_| BlobResponse::Held);
-    liar(&town, 4, |_| BlobResponse::Here { bytes: u64::MAX });
+    add_scripted_peer(&cluster, 2, serve_bytes(bytes.clone(), |_| ()));
+    add_scripted_peer(&cluster, 3, |_| BlobResponse::Held);
+    add_scripted_peer(&cluster, 4, |_| BlobResponse::Here { bytes: u64::MAX });
     let cid = ContentId::of(b"something else");
     assert!(matches!(a.net.get(cid).await, Err(BlobError::Missing(_))));
     assert!(!a.net.store().contains(cid).await);
     assert!(!a.net.store().contains(ContentId::of(&bytes)).await);
-    // One transfer was enough to know it.
+    // One transfer was enough to identify the faulty node.
     assert_eq!(a.counter("orama_blob_wrong_transfers_total"), 1.0);
     assert!(
-        town.calls
+        cluster
+            .calls
             .lock()
             .iter()
             .all(|(_, to, r)| to.0 != 4 || matches!(r, BlobRequest::Has { .. }))
@@ -201,16 +202,16 @@ async fn liars_alone_end_in_missing_and_leave_nothing() {
 }
 
 #[tokio::test]
-async fn mixed_bytes_of_two_holders_are_told_apart() {
+async fn a_hash_mismatch_across_holders_retries_each_holder_alone() {
     let good = content(3 * BLOB_CHUNK_BYTES);
     let mut bad = good.clone();
     bad[7] ^= 1;
-    let town = Arc::<Town>::default();
-    let (a, b) = (Node::new(&town, 1), Node::new(&town, 3));
+    let cluster = Arc::<TestCluster>::default();
+    let (a, b) = (Node::new(&cluster, 1), Node::new(&cluster, 3));
     let cid = b.put(&good).await;
-    liar(&town, 2, pretend(bad, |_| ()));
-    // The liar begins and breaks off: the honest one's rest does not fit its beginning.
-    town.rule(|to, request| match request {
+    add_scripted_peer(&cluster, 2, serve_bytes(bad, |_| ()));
+    // The faulty node sends one wrong chunk and disconnects. The healthy node then sends the rest.
+    cluster.rule(|to, request| match request {
         BlobRequest::Read { offset: 1.., .. } if to == NodeId(2) => Fate::Lost,
         _ => Fate::Arrives,
     });
@@ -220,31 +221,31 @@ async fn mixed_bytes_of_two_holders_are_told_apart() {
 }
 
 #[tokio::test]
-async fn rot_is_healed_from_a_peer_and_not_handed_on() {
-    let town = Arc::<Town>::default();
+async fn a_corrupt_blob_is_repaired_from_a_peer_and_never_served() {
+    let cluster = Arc::<TestCluster>::default();
     let (a, b, c) = (
-        Node::new(&town, 1),
-        Node::new(&town, 2),
-        Node::new(&town, 3),
+        Node::new(&cluster, 1),
+        Node::new(&cluster, 2),
+        Node::new(&cluster, 3),
     );
     let good = content(100_000);
     let cid = a.put(&good).await;
     b.put(&good).await;
-    let mut rotten = good.clone();
-    rotten[5] ^= 1;
-    fs::write(a.file(cid), &rotten).unwrap();
-    // Somebody asks the rotten node: it notices before it sends anything.
+    let mut corrupt = good.clone();
+    corrupt[5] ^= 1;
+    fs::write(a.file(cid), &corrupt).unwrap();
+    // The node with the corrupt file detects it before it sends anything.
     let got = c.net.inner.fetch(cid, Some(NodeId(1))).await;
     assert_eq!(got.unwrap(), good);
     assert_eq!(a.counter("orama_blob_corrupt_total"), 1.0);
     assert_eq!(c.counter("orama_blob_wrong_transfers_total"), 0.0);
     assert_eq!(a.net.get(cid).await.unwrap(), good);
-    fs::write(a.file(cid), &rotten).unwrap();
+    fs::write(a.file(cid), &corrupt).unwrap();
     assert_eq!(a.net.get(cid).await.unwrap(), good);
     assert_eq!(fs::read(a.file(cid)).unwrap(), good);
-    // Without a peer the error says what is wrong here.
-    fs::write(a.file(cid), &rotten).unwrap();
-    [2, 3].into_iter().for_each(|id| town.cut(id));
+    // Without a peer, the caller gets the local error.
+    fs::write(a.file(cid), &corrupt).unwrap();
+    [2, 3].into_iter().for_each(|id| cluster.cut(id));
     assert!(matches!(
         a.net.get(cid).await,
         Err(BlobError::Corrupt { .. })
@@ -253,36 +254,36 @@ async fn rot_is_healed_from_a_peer_and_not_handed_on() {
 
 #[tokio::test]
 async fn callers_share_a_transfer_and_it_outlives_them() {
-    let town = Arc::<Town>::default();
-    let (a, b) = (Node::new(&town, 1), Node::new(&town, 2));
+    let cluster = Arc::<TestCluster>::default();
+    let (a, b) = (Node::new(&cluster, 1), Node::new(&cluster, 2));
     let bytes = content(3 * BLOB_CHUNK_BYTES);
     let cid = b.put(&bytes).await;
     let many = futures::future::join_all((0..20).map(|_| a.net.get(cid))).await;
     assert!(many.iter().all(|got| got.as_ref().unwrap() == &bytes));
-    assert_eq!(town.reads().len(), 3);
+    assert_eq!(cluster.reads().len(), 3);
 
     let other = content(BLOB_CHUNK_BYTES + 1);
     let cid = b.put(&other).await;
-    // Dropped as soon as the transfer is under way.
-    let asked = tokio::time::timeout(Duration::ZERO, a.net.inner.fetch(cid, None)).await;
-    assert!(asked.is_err());
+    // The caller is cancelled as soon as the transfer has started.
+    let cancelled = tokio::time::timeout(Duration::ZERO, a.net.inner.fetch(cid, None)).await;
+    assert!(cancelled.is_err());
     assert_eq!(a.net.inner.fetch(cid, None).await.unwrap(), other);
-    let reads = town.reads();
+    let reads = cluster.reads();
     assert_eq!(reads.len(), 5, "{reads:?}");
 }
 
 #[tokio::test]
-async fn few_transfers_run_at_once() {
-    let town = Arc::<Town>::default();
-    let (a, b) = (Node::new(&town, 1), Node::new(&town, 2));
+async fn concurrent_transfers_are_limited() {
+    let cluster = Arc::<TestCluster>::default();
+    let (a, b) = (Node::new(&cluster, 1), Node::new(&cluster, 2));
     let mut cids = Vec::new();
     for i in 0..12 {
         cids.push(b.put(&[i; 1000]).await);
     }
     let now = Arc::new(AtomicUsize::new(0));
-    let most = Arc::new(AtomicUsize::new(0));
-    let (n, m) = (Arc::clone(&now), Arc::clone(&most));
-    town.rule(move |_, request| {
+    let peak = Arc::new(AtomicUsize::new(0));
+    let (n, m) = (Arc::clone(&now), Arc::clone(&peak));
+    cluster.rule(move |_, request| {
         match request {
             BlobRequest::Has { .. } => {
                 let at_once = n.fetch_add(1, Ordering::SeqCst) + 1;
@@ -296,14 +297,14 @@ async fn few_transfers_run_at_once() {
     });
     let all = futures::future::join_all(cids.iter().map(|cid| a.net.get(*cid))).await;
     assert!(all.iter().all(Result::is_ok));
-    assert!(most.load(Ordering::SeqCst) <= FETCHES_AT_ONCE);
+    assert!(peak.load(Ordering::SeqCst) <= FETCH_CONCURRENCY);
     assert_eq!(now.load(Ordering::SeqCst), 0);
 }
 
 #[tokio::test]
-async fn the_net_ends_although_a_handler_is_still_served() {
-    let town = Arc::<Town>::default();
-    let (a, b) = (Node::new(&town, 1), Node::new(&town, 2));
+async fn a_registered_handler_does_not_keep_the_store_alive() {
+    let cluster = Arc::<TestCluster>::default();
+    let (a, b) = (Node::new(&cluster, 1), Node::new(&cluster, 2));
     let cid = b.put(b"x").await;
     drop(b);
     assert!(matches!(a.net.get(cid).await, Err(BlobError::Missing(_))));

@@ -1,10 +1,10 @@
-//! Several nodes' blobs in one process: real stores, calls by hand.
+//! Tests of blob replication, with real stores and a fake network in one process.
 
-// It takes the mesh's types from the imports below.
+// The fake network gets the mesh's types from the imports below.
 #[path = "../../../../mesh/src/fake_network.rs"]
 mod fake_network;
 mod fetching;
-mod spreading;
+mod replication;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,30 +21,30 @@ use super::peers::Peers;
 use super::*;
 use orama_mesh::{BoxFuture, CallError, Declined, Handler, Incoming, Lane, Service};
 
-/// The nodes, the links between them, and who votes.
+/// The nodes, their links and the voters.
 #[derive(Default)]
-pub(super) struct Town {
+pub(super) struct TestCluster {
     network: Arc<FakeNetwork>,
     voters: Mutex<Vec<NodeId>>,
     unlinked: Mutex<BTreeSet<NodeId>>,
-    /// Every call that was made: from, to, what.
+    /// The sender, receiver and request of every call so far.
     pub(super) calls: Mutex<Vec<(NodeId, NodeId, BlobRequest)>>,
 }
 
-impl Town {
-    /// Every call is asked about from now on.
+impl TestCluster {
+    /// Sets the rule that decides the outcome of each further call.
     pub(super) fn rule(&self, mut rule: impl FnMut(NodeId, &BlobRequest) -> Fate + Send + 'static) {
         let read = |packet: &Packet| record::decode(BLOB_VERSION, &packet.body).unwrap();
         self.network
             .rule(move |packet| rule(packet.to, &read(packet)));
     }
-    pub(super) fn vote(&self, voters: &[u64]) {
+    pub(super) fn set_voters(&self, voters: &[u64]) {
         *self.voters.lock() = voters.iter().map(|n| NodeId(*n)).collect();
     }
     pub(super) fn cut(&self, node: u64) {
         self.unlinked.lock().insert(NodeId(node));
     }
-    pub(super) fn mend(&self, node: u64) {
+    pub(super) fn reconnect(&self, node: u64) {
         self.unlinked.lock().remove(&NodeId(node));
     }
     pub(super) fn reads(&self) -> Vec<(u64, u64)> {
@@ -64,10 +64,10 @@ impl Town {
     }
 }
 
-/// The town as one node sees it.
+/// The test cluster as one node sees it.
 struct View {
     me: NodeId,
-    town: Arc<Town>,
+    cluster: Arc<TestCluster>,
 }
 
 impl Peers for View {
@@ -75,13 +75,13 @@ impl Peers for View {
         self.me
     }
     fn linked(&self) -> Vec<NodeId> {
-        let cut = self.town.unlinked.lock();
-        let mut others = self.town.network.others(self.me);
+        let cut = self.cluster.unlinked.lock();
+        let mut others = self.cluster.network.others(self.me);
         others.retain(|n| !cut.contains(n));
         others
     }
     fn voters(&self) -> Vec<NodeId> {
-        self.town.voters.lock().clone()
+        self.cluster.voters.lock().clone()
     }
     fn call(
         &self,
@@ -93,16 +93,16 @@ impl Peers for View {
         let request: BlobRequest = record::decode(BLOB_VERSION, &body).unwrap();
         let bulk = matches!(request, BlobRequest::Read { .. });
         assert_eq!(lane == Lane::Bulk, bulk);
-        self.town.calls.lock().push((self.me, to, request));
+        self.cluster.calls.lock().push((self.me, to, request));
         if !self.linked().contains(&to) {
             return Box::pin(std::future::ready(Err(CallError::NotSent(to))));
         }
-        let network = Arc::clone(&self.town.network);
+        let network = Arc::clone(&self.cluster.network);
         Box::pin(network.call((self.me, to), lane, Service::Blobs, body, deadline))
     }
 }
 
-/// A node of the town.
+/// A node of the test cluster.
 pub(super) struct Node {
     pub(super) dir: tempfile::TempDir,
     pub(super) net: BlobNet,
@@ -110,17 +110,17 @@ pub(super) struct Node {
 }
 
 impl Node {
-    pub(super) fn new(town: &Arc<Town>, id: u64) -> Self {
+    pub(super) fn new(cluster: &Arc<TestCluster>, id: u64) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let registry = Registry::new();
         let store = BlobStore::open(dir.path(), &registry).unwrap();
         let peers = View {
             me: NodeId(id),
-            town: Arc::clone(town),
+            cluster: Arc::clone(cluster),
         };
         let net = BlobNet::with_peers(store, Arc::new(peers), &registry).unwrap();
         let handler = Arc::new(net.handler());
-        town.network.serve(NodeId(id), Service::Blobs, handler);
+        cluster.network.serve(NodeId(id), Service::Blobs, handler);
         Self { dir, net, registry }
     }
     pub(super) async fn put(&self, bytes: &[u8]) -> ContentId {
@@ -144,10 +144,10 @@ impl Node {
     }
 }
 
-/// A peer that answers as a test wants it to.
-pub(super) struct Liar<F>(pub(super) F);
+/// A peer whose responses the test defines.
+pub(super) struct ScriptedPeer<F>(pub(super) F);
 
-impl<F: Fn(BlobRequest) -> BlobResponse + Send + Sync + 'static> Handler for Liar<F> {
+impl<F: Fn(BlobRequest) -> BlobResponse + Send + Sync + 'static> Handler for ScriptedPeer<F> {
     fn call(&self, incoming: Incoming) -> BoxFuture<'static, Result<Bytes, Declined>> {
         let reply = (self.0)(record::decode(BLOB_VERSION, &incoming.body).unwrap());
         let bytes = record::encode(BLOB_VERSION, &reply).unwrap();
@@ -155,16 +155,16 @@ impl<F: Fn(BlobRequest) -> BlobResponse + Send + Sync + 'static> Handler for Lia
     }
 }
 
-pub(super) fn liar(
-    town: &Arc<Town>,
+pub(super) fn add_scripted_peer(
+    cluster: &Arc<TestCluster>,
     id: u64,
-    answer: impl Fn(BlobRequest) -> BlobResponse + Send + Sync + 'static,
+    respond: impl Fn(BlobRequest) -> BlobResponse + Send + Sync + 'static,
 ) {
-    let handler = Arc::new(Liar(answer));
-    town.network.serve(NodeId(id), Service::Blobs, handler);
+    let handler = Arc::new(ScriptedPeer(respond));
+    cluster.network.serve(NodeId(id), Service::Blobs, handler);
 }
 
-/// Bytes that no two chunks share.
+/// Test data in which all chunks differ.
 pub(super) fn content(len: usize) -> Vec<u8> {
     (0..len as u32)
         .map(|i| (i.wrapping_mul(2_654_435_761) >> 24) as u8)

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::change::Effect;
 use super::contents::Contents;
 
-/// The time for which one node leads a group, from one election to the next.
+/// The period in which one node leads a group, from one election to the next.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
@@ -17,8 +17,8 @@ pub(super) struct Leadership {
     pub(super) node: NodeId,
 }
 
-/// How far a copy is. Copies at the same position are equal, because one leader made all frames of
-/// its leadership in order.
+/// A replica's progress. Replicas at the same position are identical, because a single leader orders all frames of a
+/// leadership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 pub(super) struct Position {
     /// The leadership that made the last frame.
@@ -26,17 +26,17 @@ pub(super) struct Position {
     pub(super) frame: u64,
 }
 
-/// Effects that every copy takes together.
+/// A batch of effects that every replica applies atomically.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Frame {
     pub(super) by: Leadership,
-    /// The position that a copy must have to take this frame.
+    /// The position that a replica must have to apply this frame.
     pub(super) after: Position,
     pub(super) effects: Vec<Effect>,
 }
 
 impl Frame {
-    /// The position of a copy after it took this frame.
+    /// The position of a replica after it has applied this frame.
     pub(super) fn position(&self) -> Position {
         Position {
             by: self.by,
@@ -45,62 +45,61 @@ impl Frame {
     }
 }
 
-/// Why a copy refused an order. The copy is unchanged.
+/// Why a replica rejected a command. The replica is unchanged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Refusal {
-    /// The copy obeys a later leadership.
+pub(super) enum Rejection {
+    /// The replica follows a later leadership.
     Superseded(Leadership),
-    /// Frames before this one are missing in the copy.
+    /// The replica lacks earlier frames.
     Gap,
 }
 
 #[derive(Default)]
-pub(super) struct Copy {
+pub(super) struct Replica {
     pub(super) contents: Contents,
     at: Position,
-    /// Whether the copy is whole; `false` while it is being filled.
-    whole: bool,
-    obeys: Leadership,
-    /// The last frame, for a copy that did not get it before its leader was lost.
+    /// `false` while the replica is still receiving its initial state.
+    complete: bool,
+    leadership: Leadership,
+    /// The last frame, kept for replicas that missed it when their leader failed.
     last: Option<Frame>,
 }
 
-impl fmt::Debug for Copy {
+impl fmt::Debug for Replica {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let entries = self.contents.len();
         write!(f, "Copy({entries} entries, {:?})", self.position())
     }
 }
 
-impl Copy {
-    /// The copy's position; `None` while it is not whole.
+impl Replica {
+    /// The replica's position, or `None` while it is incomplete.
     pub(super) fn position(&self) -> Option<Position> {
-        self.whole.then_some(self.at)
+        self.complete.then_some(self.at)
     }
 
-    /// Whether the copy is whole and obeys this leadership.
+    /// Whether the replica is complete and follows this leadership.
     pub(super) fn is_led_by(&self, by: Leadership) -> bool {
-        self.whole && self.obeys == by
+        self.complete && self.leadership == by
     }
 
-    /// Obeys this leadership from now on, and no older one.
-    pub(super) fn obey(&mut self, by: Leadership) -> Result<Option<Position>, Refusal> {
-        if by < self.obeys {
-            return Err(Refusal::Superseded(self.obeys));
+    /// Follows this leadership, and rejects all older leaderships from now on.
+    pub(super) fn follow(&mut self, by: Leadership) -> Result<Option<Position>, Rejection> {
+        if by < self.leadership {
+            return Err(Rejection::Superseded(self.leadership));
         }
-        self.obeys = by;
+        self.leadership = by;
         Ok(self.position())
     }
 
-    /// Applies a frame that the present leader sends, even if an earlier leader made it. A frame
-    /// that the copy has already is skipped.
-    pub(super) fn take(&mut self, from: Leadership, frame: Frame) -> Result<(), Refusal> {
-        self.obey(from)?;
+    /// Applies a frame from the current leader, even if an earlier leader created it. A duplicate frame is skipped.
+    pub(super) fn apply(&mut self, from: Leadership, frame: Frame) -> Result<(), Rejection> {
+        self.follow(from)?;
         if frame.position() == self.at {
             return Ok(());
         }
         if frame.after != self.at {
-            return Err(Refusal::Gap);
+            return Err(Rejection::Gap);
         }
         self.at = frame.position();
         for effect in &frame.effects {
@@ -110,38 +109,38 @@ impl Copy {
         Ok(())
     }
 
-    /// Empties the copy and sets its position. It becomes whole with the last piece, or at once if
-    /// `whole` is set.
-    pub(super) fn begin(
+    /// Empties the replica and sets its position. It becomes complete with the last chunk, or at once if `complete` is
+    /// set.
+    pub(super) fn reset(
         &mut self,
         from: Leadership,
         at: Position,
-        whole: bool,
-    ) -> Result<(), Refusal> {
-        self.obey(from)?;
+        complete: bool,
+    ) -> Result<(), Rejection> {
+        self.follow(from)?;
         self.contents = Contents::default();
         self.at = at;
-        self.whole = whole;
+        self.complete = complete;
         self.last = None;
         Ok(())
     }
 
-    /// Adds a piece of another copy, which has the position that this one was begun at.
+    /// Adds a chunk of another replica, which must be at the same position.
     pub(super) fn fill(
         &mut self,
         from: Leadership,
         at: Position,
-        piece: Vec<Effect>,
+        chunk: Vec<Effect>,
         last: bool,
-    ) -> Result<(), Refusal> {
-        self.obey(from)?;
+    ) -> Result<(), Rejection> {
+        self.follow(from)?;
         if at != self.at {
-            return Err(Refusal::Gap);
+            return Err(Rejection::Gap);
         }
-        for effect in piece {
+        for effect in chunk {
             self.contents.apply(effect);
         }
-        self.whole |= last;
+        self.complete |= last;
         Ok(())
     }
 

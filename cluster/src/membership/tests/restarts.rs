@@ -1,4 +1,4 @@
-//! Dying, coming back, being replaced.
+//! Nodes that crash, restart or are replaced.
 
 use orama_proto::Namespace;
 use orama_proto::command::MetaCommand;
@@ -29,7 +29,7 @@ async fn a_dead_voter_is_replaced() {
     registers_agree(&nodes.iter().collect::<Vec<_>>(), "replaced").await;
     assert!(
         nodes[0].topology().nodes.contains_key(&id),
-        "nobody removed it"
+        "a dead node stays a member"
     );
     let back = sites[2].join(&[&sites[0]]).await;
     nodes.push(back);
@@ -38,7 +38,7 @@ async fn a_dead_voter_is_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_comes_back_under_its_name_with_an_empty_disk() {
+async fn a_node_with_an_empty_disk_replaces_the_member_of_its_name() {
     let (sites, mut nodes) = three().await;
     settled(&nodes[0], 3).await;
     registers_agree(&nodes.iter().collect::<Vec<_>>(), "before").await;
@@ -47,7 +47,7 @@ async fn one_comes_back_under_its_name_with_an_empty_disk() {
     kill(old).await;
     let fresh = Site::new("c");
     nodes.push(fresh.join(&[&sites[0], &sites[1]]).await);
-    until("it took the old one's place", || {
+    until("the new node replaces the old node", || {
         let topology = nodes[0].topology();
         let voters = nodes[0].voters();
         !topology.nodes.contains_key(&old_id)
@@ -62,7 +62,7 @@ async fn one_comes_back_under_its_name_with_an_empty_disk() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn all_restart_at_other_addresses() {
+async fn the_cluster_recovers_when_all_addresses_change() {
     let (mut sites, nodes) = three().await;
     settled(&nodes[0], 3).await;
     registers_agree(&nodes.iter().collect::<Vec<_>>(), "before").await;
@@ -71,7 +71,7 @@ async fn all_restart_at_other_addresses() {
     for site in &mut sites {
         site.port = free_port();
     }
-    // Only the second is known to the others.
+    // The second node is the only seed.
     let starts = sites.iter().enumerate().map(|(n, site)| {
         let seeds: Vec<&Site> = if n == 1 { vec![] } else { vec![&sites[1]] };
         site.start(site.options(&seeds, 0))
@@ -79,7 +79,7 @@ async fn all_restart_at_other_addresses() {
     let nodes = futures::future::join_all(starts).await;
     let nodes: Vec<Cluster> = nodes.into_iter().map(Result::unwrap).collect();
     assert!(nodes.iter().all(|n| n.topology().cluster == cluster));
-    until("everybody is linked", || {
+    until("all nodes are linked", || {
         nodes.iter().all(|n| n.linked().len() == 2)
     })
     .await;
@@ -95,25 +95,25 @@ async fn all_restart_at_other_addresses() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_directory_of_another_cluster_is_refused() {
+async fn a_directory_of_another_cluster_is_rejected() {
     let (one, two) = (Site::new("one"), Site::new("two"));
     let first = one.start(one.options(&[], 1)).await.unwrap();
     let second = two.start(two.options(&[], 1)).await.unwrap();
     assert_ne!(first.topology().cluster, second.topology().cluster);
     second.shutdown().await;
     drop(second);
-    let refused = two.start(two.options(&[&one], 0)).await.err().unwrap();
-    let text = refused.to_string();
-    assert!(matches!(refused, ClusterError::Refused(_)), "{text}");
+    let rejected = two.start(two.options(&[&one], 0)).await.err().unwrap();
+    let text = rejected.to_string();
+    assert!(matches!(rejected, ClusterError::Refused(_)), "{text}");
     assert!(text.contains("one"), "{text}");
     let nothing = Site::new("three");
-    let refused = nothing.start(nothing.options(&[], 0)).await.err().unwrap();
-    assert!(matches!(refused, ClusterError::Settings(_)), "{refused}");
+    let rejected = nothing.start(nothing.options(&[], 0)).await.err().unwrap();
+    assert!(matches!(rejected, ClusterError::Settings(_)), "{rejected}");
     first.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn metadata_that_lack_something_are_noticed() {
+async fn diverged_metadata_is_detected() {
     let (sites, mut nodes) = three().await;
     settled(&nodes[0], 3).await;
     let command = MetaCommand::CreateNamespace {
@@ -140,12 +140,15 @@ async fn metadata_that_lack_something_are_noticed() {
         nodes.map(|n| n.id).collect::<Vec<_>>()
     };
     while differing(&nodes[0]).await != [id.to_string()] {
-        assert!(Instant::now() < deadline, "nobody noticed");
+        assert!(Instant::now() < deadline, "the divergence was not detected");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    // It sees the same of the others, once it has links to both.
+    // The damaged node reports both peers as different, once it is linked to them.
     while differing(&nodes[2]).await.len() != 2 {
-        assert!(Instant::now() < deadline, "it did not notice");
+        assert!(
+            Instant::now() < deadline,
+            "the damaged node did not detect the divergence"
+        );
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     stop(nodes).await;

@@ -7,14 +7,14 @@ use orama_proto::blob::{BlobRequest, BlobResponse};
 use orama_proto::{ContentId, NodeId};
 use tokio::sync::mpsc;
 
-use super::peers::ask;
+use super::peers::send_request;
 use super::{Inner, TooFewCopies};
 
-/// Pause before a voter is asked again that could not be reached or did not take the blob.
+/// The delay before retrying a voter that was unreachable or did not store the blob.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 impl Inner {
-    pub(super) async fn spread(
+    pub(super) async fn replicate(
         self: &Arc<Self>,
         cid: ContentId,
         deadline: Instant,
@@ -23,7 +23,7 @@ impl Inner {
         let voters = self.peers.voters();
         let needed = voters.len() / 2 + 1;
         let mut held = usize::from(voters.contains(&me));
-        // A node for itself is done here; one that knows of no voters at all has nobody to ask either.
+        // A single node is finished, and so is a node that knows no voters.
         if held >= voters.len() {
             return Ok(());
         }
@@ -32,10 +32,10 @@ impl Inner {
         let (done, mut holding) = mpsc::channel(voters.len());
         for voter in voters.into_iter().filter(|node| *node != me) {
             let (inner, done) = (Arc::clone(self), done.clone());
-            // On its own: beyond the majority it goes on when this call has answered.
+            // Each voter has its own task, which continues after a quorum has responded.
             self.runtime.spawn(async move {
                 if inner.until_held(voter, cid, bytes, deadline).await {
-                    // Nobody waits for those beyond the majority.
+                    // The receiver is dropped once there is a quorum.
                     let _ = done.send(()).await;
                 }
             });
@@ -46,9 +46,9 @@ impl Inner {
                 held += 1;
             }
         };
-        // Those who ask keep to the deadline themselves; this is for a runtime that is slow.
+        // The tasks observe the deadline themselves. This timeout covers an overloaded runtime.
         let _ = tokio::time::timeout_at(deadline.into(), count).await;
-        let (label, answer) = if held >= needed {
+        let (label, result) = if held >= needed {
             let took = since.elapsed().as_secs_f64();
             self.metrics.spread_seconds.observe(took);
             ("ok", Ok(()))
@@ -56,10 +56,10 @@ impl Inner {
             ("too_few", Err(TooFewCopies { cid, held, needed }))
         };
         self.metrics.spreads.with_label_values(&[label]).inc();
-        answer
+        result
     }
 
-    /// Asks a voter until it holds the blob. Answers whether it does by the deadline.
+    /// Retries until a voter holds the blob. Returns whether it does by the deadline.
     async fn until_held(
         &self,
         voter: NodeId,
@@ -69,7 +69,7 @@ impl Inner {
     ) -> bool {
         let request = BlobRequest::Hold { cid, bytes };
         loop {
-            match ask(self.peers.as_ref(), voter, &request, deadline).await {
+            match send_request(self.peers.as_ref(), voter, &request, deadline).await {
                 Ok(BlobResponse::Held) => return true,
                 Ok(_) => tracing::debug!(blob = %cid, %voter, "a voter could not fetch a blob"),
                 Err(error) => {
