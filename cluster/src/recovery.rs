@@ -6,7 +6,9 @@
 //! `orama_raft::QuorumRecovery` describes how each group is reset.
 
 mod force_new;
-pub(crate) mod mark;
+
+// SHIM: in data/recovered.rs, import from `crate::data_dir::recovery_marker`, then delete this re-export.
+pub(crate) use crate::data_dir::recovery_marker as mark;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -17,7 +19,7 @@ use orama_proto::{GroupId, Namespace, NodeId, Timestamp};
 
 pub use force_new::force_new_cluster;
 
-use crate::data_dir::{DataDir, DataDirError};
+use crate::data_dir::{DataDir, DataDirError, recovery_marker};
 use crate::meta::MetaMachine;
 use crate::{data, meta};
 use orama_raft::{OfflineStorage, StorageFault};
@@ -221,5 +223,5 @@ pub fn best(all: &[DirectoryReport]) -> Result<Option<&DirectoryReport>, Recover
 /// Lets a recovered node resume deleting data that its metadata does not list. The node may be running. Returns whether
 /// that cleanup was paused.
 pub fn finish(path: &Path) -> Result<bool, RecoveryError> {
-    Ok(mark::remove(path)?)
+    Ok(recovery_marker::remove(path)?)
 }

@@ -17,8 +17,7 @@ use rustix::io::Errno;
 use super::layout::{Header, OpenBlob, Split};
 use super::metrics::Metrics;
 use super::{BLOB_MAX_BYTES, BlobError, CORRUPT_KEPT};
-use crate::disk::leaves;
-use crate::disk::{make_dir, sync_dir};
+use orama_sql::disk::{leaves, make_dir, sync_dir};
 
 /// The number of locks. It is large enough that two blobs in use at once seldom share a lock.
 const STRIPES: usize = 64;

@@ -29,8 +29,8 @@ pub use self::net::{BlobNet, TooFewCopies};
 
 use self::files::Files;
 use self::metrics::Metrics;
-use crate::disk::BULK_RESERVED_BYTES;
 use crate::membership::Cluster;
+use orama_sql::disk::BULK_RESERVED_BYTES;
 
 /// Largest blob: twice the largest module.
 pub const BLOB_MAX_BYTES: usize = 64 * 1024 * 1024;

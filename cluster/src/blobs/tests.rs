@@ -316,7 +316,7 @@ async fn concurrent_puts_respect_the_disk_reserve() {
     }
     assert_eq!(stored, 5, "five blobs fit above the reserve");
     assert!(
-        least >= crate::disk::BULK_RESERVED_BYTES,
+        least >= orama_sql::disk::BULK_RESERVED_BYTES,
         "{least} bytes left"
     );
 }

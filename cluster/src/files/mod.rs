@@ -23,8 +23,8 @@ use orama_proto::sql::DatabaseId;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
-use crate::disk::make_dir;
 use crate::membership::Cluster;
+use orama_sql::disk::make_dir;
 use stored::StoredFile;
 
 pub use read::OpenFile;

@@ -14,8 +14,9 @@ use serde_bytes::ByteBuf;
 
 use super::wire::{Request, RequestKind, Response, decode, encode};
 use super::*;
+use crate::data_dir::DataDir;
 use crate::golden::{Golden, has_every_variant};
-use crate::{ClusterOptions, DataDir};
+use crate::membership::ClusterOptions;
 
 fn database() -> DatabaseId {
     DatabaseId {

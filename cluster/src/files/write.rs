@@ -12,7 +12,7 @@ use tokio::task::JoinHandle;
 
 use super::stored::Index;
 use super::{FileError, Files};
-use crate::disk::{has_space_for_files, make_dir, sync_dir};
+use orama_sql::disk::{has_space_for_files, make_dir, sync_dir};
 
 /// A file that is being written. Dropping the writer before [`Self::finish`] deletes the file.
 pub struct Writer {

@@ -15,7 +15,7 @@ use parking_lot::RwLock;
 use redb::{Database, WriteTransaction};
 
 use super::{JournalError, tables};
-use crate::disk::sync_dir;
+use orama_sql::disk::sync_dir;
 
 /// The size of the page cache in bytes. Most queries read the newest records.
 const CACHE_BYTES: usize = 32 * 1024 * 1024;

@@ -30,7 +30,7 @@ use parking_lot::RwLock;
 use self::file::JournalFile;
 use self::prune::{AFTER_ALL_IDS, PruneRule};
 use self::rewrite::Rewrite;
-use crate::disk::{BULK_RESERVED_BYTES, leaves};
+use orama_sql::disk::{BULK_RESERVED_BYTES, leaves};
 
 /// Pruning is due when the size limit divided by this number has been added.
 const PRUNE_GROWTH_DIVISOR: u64 = 16;

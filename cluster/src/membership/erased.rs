@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 
 use super::Cluster;
-use crate::data_dir::{DataDir, read_small, write_small};
+use crate::data_dir::{DataDir, read_small, write_atomically};
 
 const FILE: &str = "erased";
 
@@ -30,7 +30,7 @@ impl Cluster {
     /// Records that the data of these deletions is erased. Blocks.
     // RENAME note_erased record_erased
     pub fn note_erased(&self, deletions: &Deletions) -> io::Result<()> {
-        write_small(self.data_dir(), FILE, &deletions.0)
+        write_atomically(self.data_dir(), FILE, &deletions.0)
     }
 
     /// See [`DataDir::remove_left`]. Blocks.

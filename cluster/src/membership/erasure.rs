@@ -19,7 +19,8 @@ use orama_sql::disk::BULK_RESERVED_BYTES;
 use super::core::Core;
 use super::wire::{Request, Response};
 use super::{Cluster, health};
-use crate::DataError;
+use crate::data::DataError;
+use crate::data_dir::write_atomically;
 use crate::erasure::Deletions;
 
 const FILE: &str = "erased-raft";
@@ -102,9 +103,7 @@ fn save(dir: &Path, erased: &BTreeMap<GroupId, Deletions>) -> io::Result<()> {
     let lines = erased
         .iter()
         .map(|(id, [a, b])| format!("{} {a} {b}\n", id.0));
-    let new = dir.join(FILE).with_extension("new");
-    std::fs::write(&new, lines.collect::<Vec<_>>().concat())?;
-    std::fs::rename(new, dir.join(FILE))
+    write_atomically(dir, FILE, &lines.collect::<Vec<_>>().concat())
 }
 
 /// A metadata command that every release reads and that changes nothing, since no key has an empty id.

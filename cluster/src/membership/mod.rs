@@ -49,14 +49,18 @@ use orama_proto::topology::{Location, Member, Topology};
 use orama_proto::{GroupId, NodeId, RequestId};
 
 use crate::data::DataGroups;
-use crate::{DataDir, Erasure, LiveState, MetaStore, PubSub};
+use crate::data_dir::{DataDir, recovery_marker};
+use crate::erasure::Erasure;
+use crate::live::LiveState;
+use crate::meta::MetaStore;
+use crate::pubsub::PubSub;
 use core::Core;
 pub use core::MayLeave;
 pub use erased::Deletions;
 pub use locations::{Crowding, Locations, crowding};
 use orama_mesh::{ClusterSecrets, Mesh};
 use server::MembershipServer;
-pub(crate) use start::draw;
+pub(crate) use start::random_cluster_id;
 
 pub use seeds::Seed;
 
@@ -104,7 +108,7 @@ pub struct ClusterOptions {
     /// A snapshot is made after this many entries.
     pub snapshot_every: u64,
     /// How much history each database keeps for point-in-time recovery.
-    pub database_history: crate::HistoryOptions,
+    pub database_history: orama_sql::HistoryOptions,
     /// How long deleted data may stay in this node's files.
     pub erasure_deadline: Duration,
     /// Memory for the caches of all namespaces.
@@ -128,7 +132,7 @@ impl Default for ClusterOptions {
             raft_heartbeat: orama_raft::HEARTBEAT_DEFAULT,
             max_staleness: None,
             snapshot_every: 5_000,
-            database_history: crate::HistoryOptions::default(),
+            database_history: orama_sql::HistoryOptions::default(),
             erasure_deadline: Erasure::DEFAULT_DEADLINE,
             live_bytes: orama_proto::limits::CACHE_MEMORY_BYTES as u64,
             ready_within: Duration::from_secs(10),
@@ -369,7 +373,7 @@ impl Cluster {
     }
     /// Whether data that the metadata does not list must be kept, as after a recovery.
     pub fn orphan_cleanup_paused(&self) -> bool {
-        crate::recovery::mark::orphan_cleanup_paused(&self.core.disk)
+        recovery_marker::orphan_cleanup_paused(&self.core.disk)
     }
     /// Transfers this node's leaderships to voters that have caught up. Takes at most 3 s.
     pub async fn step_down(&self) {

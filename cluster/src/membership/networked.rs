@@ -12,7 +12,7 @@ use super::bootstrap::{self, BootstrapChoice};
 use super::core::Core;
 use super::seed_search::SeedSearch;
 use super::server::{MembershipHandler, MembershipServer, State};
-use super::start::{StartingNode, draw, storage};
+use super::start::{StartingNode, random_cluster_id, storage};
 use super::{
     Cluster, ClusterError, LinkOptions, controller, health, join, link_maintenance, network_health,
     replicas, staleness, workers,
@@ -177,7 +177,7 @@ fn reject_foreign_seeds(seed_search: &SeedSearch, own: ClusterId) -> Result<(), 
 /// Founds a cluster, or resumes an interrupted attempt.
 async fn found_cluster(core: &Core) -> Result<ClusterId, ClusterError> {
     let init = MetaCommand::InitCluster {
-        cluster: draw()?,
+        cluster: random_cluster_id()?,
         data_groups: core.options.data_groups,
         first_voters: core.expected_voters(),
     };

@@ -7,7 +7,7 @@ use orama_proto::command::MetaCommand;
 use orama_proto::topology::Placement;
 
 use super::core::Core;
-use super::start::{StartingNode, draw, open_error, storage};
+use super::start::{StartingNode, open_error, random_cluster_id, storage};
 use super::{Cluster, ClusterError, replicas};
 use orama_raft::Begin;
 
@@ -57,7 +57,7 @@ async fn initialize(core: &Core) -> Result<(), ClusterError> {
     let mut epoch = topology.epoch;
     if topology.cluster.is_none() {
         commands.push(MetaCommand::InitCluster {
-            cluster: draw()?,
+            cluster: random_cluster_id()?,
             data_groups: count,
             first_voters: 1,
         });

@@ -11,8 +11,8 @@ use super::core::Core;
 use super::metrics::Metrics;
 use super::starts::Starts;
 use super::{Cluster, ClusterError, ClusterOptions, backup_age, erasure, networked, single_node};
-use crate::DataDir;
 use crate::data::{DataGroups, DataOptions};
+use crate::data_dir::DataDir;
 use crate::live::LiveState;
 use crate::meta::{MetaMachine, MetaStore};
 use crate::pubsub::PubSub;
@@ -228,8 +228,8 @@ pub(super) async fn start_in(
     started
 }
 
-/// Draws the random id of a new cluster.
-pub(crate) fn draw() -> Result<ClusterId, ClusterError> {
+/// Generates the id of a new cluster.
+pub(crate) fn random_cluster_id() -> Result<ClusterId, ClusterError> {
     let mut bytes = [0; 16];
     getrandom::fill(&mut bytes).map_err(storage)?;
     Ok(ClusterId(u128::from_be_bytes(bytes)))

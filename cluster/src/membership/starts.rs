@@ -18,7 +18,7 @@ use orama_proto::{NodeId, limits};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use crate::data_dir::write_small;
+use crate::data_dir::write_atomically;
 
 /// The file in the data directory: a line for each node, with its id, the number of its start, and the
 /// start's mark. This node's own line is the first.
@@ -185,7 +185,7 @@ fn write(dir: &Path, node: NodeId, own: Start, others: &BTreeMap<NodeId, Start>)
         // Writing to a string does not fail.
         let _ = writeln!(text, "{node} {number} {mark}");
     }
-    write_small(dir, NAME, &text)
+    write_atomically(dir, NAME, &text)
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ use orama_proto::{
 use super::catalog::{Catalog, Function, Trigger};
 use super::machine::{MetaMachine, decode_response};
 use super::{ConfirmError, MetaOptions, NamespaceEntry, OpenError, ProposeError, command_name};
-use crate::DataDir;
+use crate::data_dir::DataDir;
 use orama_raft::{
     Backend, Begin, ENTRY_MAX_BYTES, Group, GroupOptions, Groups, Machine, Metrics, OpenFault,
     Paths, ProposeFault, ReadFault,

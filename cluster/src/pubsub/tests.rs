@@ -8,9 +8,8 @@ use tokio::time::timeout;
 
 use super::frame::bucket_of;
 use super::{Event, Message, PublishError, SUBSCRIBER_MESSAGES, Subscription};
-use crate::Cluster;
-use crate::membership::ClusterOptions;
 use crate::membership::tests::{Site, kill, stop, three, until};
+use crate::membership::{Cluster, ClusterOptions};
 
 const TEST_TIMEOUT: Duration = Duration::from_secs(40);
 

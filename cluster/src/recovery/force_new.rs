@@ -8,11 +8,9 @@ use std::{fs, io};
 
 use orama_proto::{GroupId, NodeId};
 
-use super::{
-    DirectoryReport, RecoveryError, furthest, inspect_dir, mark, missing, require_same_cluster,
-};
-use crate::data_dir::{DataDir, DataDirError};
-use crate::membership::draw;
+use super::{DirectoryReport, RecoveryError, furthest, inspect_dir, missing, require_same_cluster};
+use crate::data_dir::{DataDir, DataDirError, recovery_marker};
+use crate::membership::random_cluster_id;
 use crate::meta::MetaMachine;
 use crate::{data, meta};
 use orama_raft::{ExportedGroups, Metrics, QuorumRecovery};
@@ -53,13 +51,13 @@ pub async fn force_new_cluster(
     }
     let metrics_error = |e: prometheus::Error| RecoveryError::Storage(e.to_string());
     let metrics = Metrics::register(&prometheus::Registry::new()).map_err(metrics_error)?;
-    let cluster = draw().map_err(|e| RecoveryError::Storage(e.to_string()))?;
+    let cluster = random_cluster_id().map_err(|e| RecoveryError::Storage(e.to_string()))?;
 
-    mark::begin(path)?;
+    recovery_marker::begin(path)?;
     let mut exports: Vec<ExportedGroups> = Vec::new();
     for dir in &dirs[1..] {
         if let Some(groups) = wanted.get(dir.path()) {
-            mark::begin(dir.path())?;
+            recovery_marker::begin(dir.path())?;
             let recovery = reset_groups(dir, node, groups, &metrics).await?;
             exports.push(recovery.export_groups().await?);
         }
@@ -81,9 +79,9 @@ pub async fn force_new_cluster(
         .reset_pairs_group(GroupId::META, machine, rewrite)
         .await?;
     recovery.finish().await?;
-    mark::end(path)?;
+    recovery_marker::end(path)?;
     for dir in &dirs[1..] {
-        mark::set_transferred(dir.path())?;
+        recovery_marker::set_transferred(dir.path())?;
     }
     inspect_dir(target)
 }

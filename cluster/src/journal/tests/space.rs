@@ -56,7 +56,7 @@ fn the_journal_respects_the_disk_reserve() {
     let stat = rustix::fs::statvfs(disk.path()).unwrap();
     let free = stat.f_bavail * stat.f_frsize;
     // The file grows in steps, so the last append may have used part of the bulk reserve.
-    assert!(free >= crate::disk::RESERVED_BYTES, "{free} bytes left");
+    assert!(free >= orama_sql::disk::RESERVED_BYTES, "{free} bytes left");
     assert_eq!(store.stats().unwrap().records, kept);
 }
 

@@ -17,7 +17,7 @@ async fn a_standalone_node_forms_a_single_node_cluster() {
     let rejected = node.leave(&rid(), "solo", soon(1)).await.unwrap_err();
     assert!(matches!(rejected, OperationError::Refused(_)), "{rejected}");
     let missing = node.data().register(GroupId(9), "k", soon(1)).await;
-    assert!(matches!(missing, Err(crate::DataError::NoGroup(_))));
+    assert!(matches!(missing, Err(crate::data::DataError::NoGroup(_))));
     node.shutdown().await;
     drop(node);
     let again = site.start(options()).await.unwrap();

@@ -9,23 +9,26 @@
 //! worker       marks a worker's directory, which has no data and is reset at each start
 //! left         the node has left its cluster permanently, and other nodes have its data
 //! erased       the deletions of namespaces that are erased here (see `membership`)
-//! recovered    the node was recovered from quorum loss (see `recovery`)
+//! recovered    the node was recovered from quorum loss (see `recovery_marker`)
 //! raft/ state/ snapshots/ databases/ blobs/ files/ compiled/ journal.redb    see the methods
 //! ```
 //!
 //! A directory without `FORMAT` is new, or its creation was interrupted. A directory with `FORMAT` but without a
 //! readable key is rejected, because a node that returned under a new identity would vote twice.
 
+pub(crate) mod recovery_marker;
+#[cfg(test)]
+mod tests;
+
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use crate::disk::{make_dir, sync_dir};
-use crate::recovery::mark;
 use orama_mesh::NodeKey;
 use orama_proto::NodeId;
 use orama_raft::Paths;
+use orama_sql::disk::{make_dir, sync_dir};
 use xxhash_rust::xxh3::xxh3_64;
 use zeroize::Zeroizing;
 
@@ -106,7 +109,7 @@ impl DataDir {
     /// Opens or creates the directory (mode 0700) and takes its lock.
     pub fn open(path: &Path) -> Result<Self, DataDirError> {
         let dir = Self::lock_and_open(path, false)?;
-        mark::check(path)?;
+        recovery_marker::check(path)?;
         Ok(dir)
     }
 
@@ -119,7 +122,7 @@ impl DataDir {
     /// Records that the node has left its cluster, and that other nodes have its data.
     // RENAME note_left mark_left
     pub fn note_left(path: &Path) -> Result<(), DataDirError> {
-        write_small(path, LEFT_FILE, "").map_err(|e| DataDirError::io(path, e))
+        write_atomically(path, LEFT_FILE, "").map_err(|e| DataDirError::io(path, e))
     }
 
     /// If the node has left its cluster, renames its directory to `PATH.left`, so that it starts as a new node. An
@@ -255,14 +258,14 @@ impl DataDir {
 /// Marks the directory as a worker's, and deletes everything from an earlier run except modules.
 fn reset_for_worker(dir: &Path) -> io::Result<()> {
     const PRESERVED: [&str; 5] = ["LOCK", "FORMAT", WORKER_FILE, "blobs", "compiled"];
-    write_small(dir, WORKER_FILE, "")?;
+    write_atomically(dir, WORKER_FILE, "")?;
     if !dir.join("FORMAT").exists() {
         // The directory is new or is not a data directory. The caller rejects the latter.
         return Ok(());
     }
     remove_all_but(dir, &PRESERVED)?;
     let key = generate_key()?;
-    write_small(dir, KEY_FILE, &key_line(key.expose()))
+    write_atomically(dir, KEY_FILE, &key_line(key.expose()))
 }
 
 fn remove_all_but(dir: &Path, names: &[&str]) -> io::Result<()> {
@@ -357,13 +360,13 @@ fn read_or_initialize(dir: &Path) -> Result<NodeKey, DataDirError> {
         // No peer can know this node yet, so a partly written key is safe to replace.
         Err(e) if matches!(e.kind(), ErrorKind::NotFound | ErrorKind::InvalidData) => {
             let key = generate_key().map_err(|e| DataDirError::io(&key_path, e))?;
-            write_small(dir, KEY_FILE, &key_line(key.expose()))
+            write_atomically(dir, KEY_FILE, &key_line(key.expose()))
                 .map_err(|e| DataDirError::io(&key_path, e))?;
             key
         }
         Err(e) => return Err(DataDirError::io(&key_path, e)),
     };
-    write_small(dir, "FORMAT", &format!("{FORMAT}\n"))
+    write_atomically(dir, "FORMAT", &format!("{FORMAT}\n"))
         .map_err(|e| DataDirError::io(&format_path, e))?;
     Ok(key)
 }
@@ -438,7 +441,7 @@ pub(crate) fn read_small(path: &Path) -> io::Result<String> {
 }
 
 /// Writes a small file atomically and durably.
-pub(crate) fn write_small(dir: &Path, name: &str, text: &str) -> io::Result<()> {
+pub(crate) fn write_atomically(dir: &Path, name: &str, text: &str) -> io::Result<()> {
     let new = dir.join(format!("{name}.new"));
     let mut file = OpenOptions::new()
         .write(true)
@@ -451,7 +454,3 @@ pub(crate) fn write_small(dir: &Path, name: &str, text: &str) -> io::Result<()> 
     fs::rename(&new, dir.join(name))?;
     sync_dir(dir)
 }
-
-#[cfg(test)]
-#[path = "data_dir_tests.rs"]
-mod tests;
