@@ -1,82 +1,34 @@
 //! Pub/sub metrics.
 
-use std::sync::Arc;
-
 use orama_proto::metrics::Counters;
-use prometheus::{IntCounter, IntGauge, Registry};
+use prometheus::{IntCounter, IntGauge};
 
 use super::budget::QueueBudget;
 
-#[derive(Clone)]
-pub(super) struct Metrics(Arc<Handles>);
-
-pub(super) struct Handles {
-    pub(super) published: IntCounter,
-    pub(super) delivered: IntCounter,
-    pub(super) slow: IntCounter,
-    pub(super) lost: IntCounter,
-    pub(super) refilled: IntCounter,
-    pub(super) subscribers: IntGauge,
-    pub(super) budget: QueueBudget,
-    ring_bytes: IntGauge,
-}
-
-impl std::ops::Deref for Metrics {
-    type Target = Handles;
-    fn deref(&self) -> &Handles {
-        &self.0
+orama_proto::metrics! {
+    #[derive(Clone)]
+    pub(super) struct Metrics {
+        /// Messages published on this node.
+        pub(super) published: IntCounter("orama_pubsub_published_total"),
+        /// Messages delivered to subscribers on this node.
+        pub(super) delivered: IntCounter("orama_pubsub_delivered_total"),
+        /// Messages dropped for subscribers on this node, because a subscriber was slow or they were lost between nodes.
+        _dropped: Counters("orama_pubsub_dropped_total", &[("reason", &["slow", "lost"])]),
+        pub(super) slow: IntCounter = _dropped.with_label_values(&["slow"]),
+        pub(super) lost: IntCounter = _dropped.with_label_values(&["lost"]),
+        /// Messages that gossip lost and that were fetched from the publishing node.
+        pub(super) refilled: IntCounter("orama_pubsub_refilled_total"),
+        /// Active subscriptions on this node.
+        pub(super) subscribers: IntGauge("orama_pubsub_subscribers"),
+        /// Messages queued for subscribers on this node.
+        _queued_bytes: IntGauge("orama_pubsub_waiting_bytes"),
+        pub(super) budget: QueueBudget = QueueBudget::new(_queued_bytes.clone()),
+        /// Memory used by the retransmission buffer of recently published messages.
+        ring_bytes: IntGauge("orama_pubsub_ring_bytes"),
     }
 }
 
 impl Metrics {
-    pub(super) fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
-        let counter = |name: &str, help: &str| {
-            let counter = IntCounter::new(name, help)?;
-            registry.register(Box::new(counter.clone()))?;
-            Ok::<_, prometheus::Error>(counter)
-        };
-        let gauge = |name: &str, help: &str| {
-            let gauge = IntGauge::new(name, help)?;
-            registry.register(Box::new(gauge.clone()))?;
-            Ok::<_, prometheus::Error>(gauge)
-        };
-        let dropped = Counters::register(
-            registry,
-            "orama_pubsub_dropped_total",
-            "Messages dropped for subscribers on this node, because a subscriber was slow or they \
-             were lost between nodes.",
-            &[("reason", &["slow", "lost"])],
-        )?;
-        Ok(Self(Arc::new(Handles {
-            published: counter(
-                "orama_pubsub_published_total",
-                "Messages published on this node.",
-            )?,
-            delivered: counter(
-                "orama_pubsub_delivered_total",
-                "Messages delivered to subscribers on this node.",
-            )?,
-            slow: dropped.with_label_values(&["slow"]),
-            lost: dropped.with_label_values(&["lost"]),
-            refilled: counter(
-                "orama_pubsub_refilled_total",
-                "Messages that gossip lost and that were fetched from the publishing node.",
-            )?,
-            subscribers: gauge(
-                "orama_pubsub_subscribers",
-                "Active subscriptions on this node.",
-            )?,
-            budget: QueueBudget::new(gauge(
-                "orama_pubsub_waiting_bytes",
-                "Messages queued for subscribers on this node.",
-            )?),
-            ring_bytes: gauge(
-                "orama_pubsub_ring_bytes",
-                "Memory used by the retransmission buffer of recently published messages.",
-            )?,
-        })))
-    }
-
     pub(super) fn set_ring_bytes(&self, bytes: usize) {
         self.ring_bytes
             .set(i64::try_from(bytes).unwrap_or(i64::MAX));
