@@ -11,6 +11,7 @@ mod audit_subject;
 mod catalog;
 mod data_groups;
 mod domains;
+mod functions;
 #[cfg(test)]
 mod golden_tests;
 mod keys;
@@ -19,18 +20,16 @@ mod machine;
 mod model;
 mod namespaces;
 mod pins;
+mod queries;
 mod quotas;
 #[cfg(test)]
 mod random_commands;
 pub(crate) mod recovered;
 mod restore;
-mod status;
 mod store;
 #[cfg(test)]
 mod tests;
 mod topology;
-#[cfg(test)]
-mod topology_model;
 mod triggers;
 
 use std::time::Duration;

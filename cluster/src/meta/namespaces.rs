@@ -6,8 +6,9 @@ use orama_proto::command::{ApiKeyRecord, MetaResponse};
 use orama_proto::{Namespace, Timestamp, limits};
 
 use super::NamespaceEntry;
-use super::apply::{Applier, Outcome, check_limit, exists, missing, put, remove, remove_version};
+use super::apply::{Applier, Outcome, check_limit, exists, missing, put, remove};
 use super::catalog::NamespaceContents;
+use super::functions::remove_version;
 use super::keys::{self, NamespaceValue};
 
 impl Applier<'_> {

@@ -8,7 +8,7 @@ use orama_proto::trigger::{NewTrigger, TriggerRecord, TriggerSource};
 use orama_proto::{ContentId, FunctionName, Namespace, RequestId, SecretName, Timestamp};
 use proptest::prelude::*;
 
-use super::topology_model;
+use super::model::topology;
 
 pub(super) fn wrapped(n: u8) -> WrappedKey {
     WrappedKey {
@@ -50,7 +50,7 @@ pub(super) fn deploy(ns: &Namespace, name: &FunctionName, n: u8) -> MetaCommand 
 /// The commands use few names, so that they often affect the same objects.
 pub(super) fn commands() -> impl Strategy<Value = MetaCommand> {
     let drain = (0u64..12).prop_map(|through| MetaCommand::DrainAuditOutbox { through });
-    prop_oneof![9 => metadata(), 10 => topology_model::commands(), 6 => audited(), 1 => drain]
+    prop_oneof![9 => metadata(), 10 => topology::commands(), 6 => audited(), 1 => drain]
 }
 
 fn audited() -> impl Strategy<Value = MetaCommand> {

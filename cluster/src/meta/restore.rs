@@ -10,8 +10,9 @@ use orama_proto::sealed::SealedValue;
 use orama_proto::{Namespace, SecretName, limits};
 
 use super::MetaStore;
-use super::apply::{NAMES_PER_NAMESPACE, Outcome, add_version, check_limit, exists};
+use super::apply::{Outcome, check_limit, exists};
 use super::catalog::{Function, NamespaceContents};
+use super::functions::{NAMES_PER_NAMESPACE, add_version};
 use super::keys::NameRecord;
 use orama_raft::Change;
 

@@ -12,7 +12,8 @@ orama_proto::metrics! {
         pub(super) published: IntCounter("orama_pubsub_published_total"),
         /// Messages delivered to subscribers on this node.
         pub(super) delivered: IntCounter("orama_pubsub_delivered_total"),
-        /// Messages dropped for subscribers on this node, because a subscriber was slow or they were lost between nodes.
+        /// Messages dropped for subscribers on this node, because a subscriber was slow or they were lost between
+        /// nodes.
         _dropped: Counters("orama_pubsub_dropped_total", &[("reason", &["slow", "lost"])]),
         pub(super) slow: IntCounter = _dropped.with_label_values(&["slow"]),
         pub(super) lost: IntCounter = _dropped.with_label_values(&["lost"]),

@@ -9,9 +9,9 @@ use proptest::prelude::*;
 
 use super::super::ProposeError;
 use super::super::machine::{MetaMachine, decode_response};
+use super::super::model::topology::at_epoch;
 use super::super::model::{Kind, Model};
 use super::super::random_commands::{commands, deploy, envelope};
-use super::super::topology_model::at_epoch;
 use super::{Node, create, func, ns, put, secret};
 use orama_raft::Machine;
 use orama_raft::testing::state_hash;

@@ -5,12 +5,12 @@ use orama_proto::topology::{ClusterId, Member, NodeState, Placement, Topology};
 use orama_proto::{GroupId, NodeId, Timestamp, limits};
 use proptest::prelude::*;
 
-use super::model::Kind;
+use super::Kind;
 
 #[derive(Debug, Clone, PartialEq, Default)]
-pub(super) struct TopologyModel {
+pub(in crate::meta) struct TopologyModel {
     pub(super) cluster: Option<(ClusterId, u32)>,
-    pub(super) epoch: u64,
+    pub(in crate::meta) epoch: u64,
     pub(super) members: Vec<Member>,
     pub(super) workers: Vec<Member>,
     pub(super) placements: Vec<(GroupId, Placement)>,
@@ -230,7 +230,7 @@ impl TopologyModel {
 
 /// Random commands with few nodes, names and groups, so that they often conflict. Their epochs are small or [`NOW`],
 /// which the test replaces.
-pub(super) fn commands() -> impl Strategy<Value = MetaCommand> {
+pub(in crate::meta) fn commands() -> impl Strategy<Value = MetaCommand> {
     let node = || (1u64..5).prop_map(NodeId);
     let state = prop::sample::select(vec![
         NodeState::Active,
@@ -271,7 +271,7 @@ pub(super) fn commands() -> impl Strategy<Value = MetaCommand> {
 pub(super) const NOW: u64 = u64::MAX;
 
 /// Replaces [`NOW`].
-pub(super) fn at_epoch(command: MetaCommand, now: u64) -> MetaCommand {
+pub(in crate::meta) fn at_epoch(command: MetaCommand, now: u64) -> MetaCommand {
     match command {
         MetaCommand::PlaceGroup {
             group,

@@ -1,23 +1,27 @@
 //! A deliberately naive reference model of the commands, for tests: flat lists, linear searches, and no code shared
 //! with `apply`.
 
+mod audit;
+mod compare;
+mod functions;
+pub(super) mod topology;
+
 use orama_proto::command::{ApiKeyRecord, MetaCommand, MetaEnvelope, MetaResponse};
 use orama_proto::function::{FunctionOptions, FunctionStatus, FunctionVersion};
 use orama_proto::sealed::{SealedValue, WrappedKey};
 use orama_proto::trigger::TriggerRecord;
-use orama_proto::{FunctionName, Namespace, SecretName, Timestamp, limits};
+use orama_proto::{FunctionName, Namespace, SecretName, Timestamp};
 
-use super::catalog::Catalog;
-use super::topology_model::TopologyModel;
+use self::topology::TopologyModel;
 
 #[derive(Debug, Clone, PartialEq, Default)]
 pub(super) struct Model {
     platform: Option<WrappedKey>,
     default_limits: Option<String>,
-    pub(super) namespaces: Vec<(Namespace, WrappedKey, Timestamp)>,
+    namespaces: Vec<(Namespace, WrappedKey, Timestamp)>,
     /// The creation times of the deleted namespaces.
     deleted: Vec<u64>,
-    pub(super) versions: Vec<FunctionVersion>,
+    versions: Vec<FunctionVersion>,
     /// Highest version ever used, and the id, of each name.
     used: Vec<(Namespace, FunctionName, u64, String)>,
     keys: Vec<ApiKeyRecord>,
@@ -26,9 +30,9 @@ pub(super) struct Model {
     triggers: Vec<TriggerRecord>,
     pub(super) topology: TopologyModel,
     /// The position and id of each audit record in the outbox, and the creation time of its namespace.
-    pub(super) outbox: Vec<(u64, String, Timestamp)>,
+    outbox: Vec<(u64, String, Timestamp)>,
     /// How many audit records there have ever been.
-    pub(super) audited: u64,
+    audited: u64,
 }
 
 /// A response without its details.
@@ -63,85 +67,6 @@ impl From<&MetaResponse> for Kind {
 impl Model {
     fn has(&self, ns: &Namespace) -> bool {
         self.namespaces.iter().any(|s| s.0 == *ns)
-    }
-
-    pub(super) fn versions_of(&self, ns: &Namespace, name: &FunctionName) -> Vec<&FunctionVersion> {
-        let matching = self.versions.iter();
-        matching
-            .filter(|v| v.namespace == *ns && v.name == *name)
-            .collect()
-    }
-
-    fn add(&mut self, mut version: FunctionVersion, fresh_id: &str) -> Kind {
-        let (ns, name) = (version.namespace.clone(), version.name.clone());
-        let known = self.used.iter_mut().find(|u| u.0 == ns && u.1 == name);
-        let (number, id) = match known {
-            Some(u) => {
-                u.2 += 1;
-                (u.2, u.3.clone())
-            }
-            None => {
-                self.used
-                    .push((ns.clone(), name.clone(), 1, fresh_id.into()));
-                (1, fresh_id.into())
-            }
-        };
-        version.version = number;
-        version.function_id = id;
-        self.versions.push(version);
-        while self.versions_of(&ns, &name).len() > limits::VERSIONS_KEPT {
-            let matching = self.versions_of(&ns, &name);
-            let active = matching
-                .iter()
-                .filter(|v| v.status == FunctionStatus::Active);
-            let running = active.map(|v| v.version).max();
-            let numbers = matching.iter().map(|v| v.version);
-            let oldest = numbers.filter(|v| Some(*v) != running).min().unwrap();
-            self.versions
-                .retain(|v| !(v.namespace == ns && v.name == name && v.version == oldest));
-        }
-        Kind::Version(number)
-    }
-
-    fn restore(&mut self, mut version: FunctionVersion, options: String, next: u64) -> Kind {
-        let (ns, name) = (version.namespace.clone(), version.name.clone());
-        let mut known = self.versions_of(&ns, &name).into_iter();
-        if !self.has(&ns) {
-            return Kind::Missing;
-        } else if known.any(|v| v.version == version.version) {
-            return Kind::Exists;
-        }
-        let used = (next - 1).max(version.version);
-        match self.used.iter_mut().find(|u| u.0 == ns && u.1 == name) {
-            Some(known) => {
-                known.2 = known.2.max(used);
-                version.function_id = known.3.clone();
-            }
-            None => self
-                .used
-                .push((ns, name, used, version.function_id.clone())),
-        }
-        version.spec.options = FunctionOptions::read(options);
-        let number = version.version;
-        self.versions.push(version);
-        Kind::Version(number)
-    }
-
-    /// Adds a trigger to an existing function.
-    fn add_trigger(&mut self, trigger: TriggerRecord) -> Kind {
-        let all = self.triggers.iter();
-        let mut own = all.filter(|t| t.namespace == trigger.namespace);
-        if own
-            .clone()
-            .any(|t| t.function == trigger.function && t.source == trigger.source)
-        {
-            return Kind::Unchanged;
-        }
-        if own.any(|t| t.id == trigger.id) {
-            return Kind::Exists;
-        }
-        self.triggers.push(trigger);
-        Kind::Done
     }
 
     pub(super) fn apply(&mut self, envelope: &MetaEnvelope) -> Kind {
@@ -483,79 +408,5 @@ impl Model {
             | MetaCommand::GrowDataGroups { .. }
             | MetaCommand::PlaceGroup { .. } => unreachable!(),
         }
-    }
-
-    fn sorted(mut self) -> Self {
-        self.namespaces.sort_by(|a, b| a.0.cmp(&b.0));
-        let key = |v: &FunctionVersion| (v.namespace.clone(), v.name.clone(), v.version);
-        self.versions.sort_by_key(key);
-        self.used.sort_by(|a, b| (&a.0, &a.1).cmp(&(&b.0, &b.1)));
-        self.keys
-            .sort_by(|a, b| (&a.namespace, &a.id).cmp(&(&b.namespace, &b.id)));
-        self.topology = self.topology.sorted();
-        self.settings
-            .sort_by(|a, b| (&a.0, &a.1).cmp(&(&b.0, &b.1)));
-        self.triggers
-            .sort_by(|a, b| (&a.namespace, &a.id).cmp(&(&b.namespace, &b.id)));
-        self.secrets.sort_by(|a, b| (&a.0, &a.1).cmp(&(&b.0, &b.1)));
-        self
-    }
-
-    pub(super) fn assert_equals(&self, catalog: &Catalog) {
-        let mut actual = Model {
-            platform: catalog.platform.as_deref().cloned(),
-            default_limits: catalog.default_limits.clone(),
-            topology: TopologyModel::from(&*catalog.topology),
-            ..Model::default()
-        };
-        for (position, record) in &catalog.outbox.records {
-            actual
-                .outbox
-                .push((*position, record.id.clone(), record.born));
-        }
-        actual.audited = catalog.outbox.drained + actual.outbox.len() as u64;
-        for (ns, contents) in &catalog.namespaces {
-            let entry = &contents.entry;
-            actual
-                .namespaces
-                .push((ns.clone(), entry.data_key.clone(), entry.created_at));
-            for (name, f) in &contents.functions {
-                let record = &f.record;
-                let id = record.function_id.clone();
-                actual
-                    .used
-                    .push((ns.clone(), name.clone(), record.next_version - 1, id));
-                actual
-                    .versions
-                    .extend(f.versions.values().map(|v| FunctionVersion::clone(v)));
-            }
-            actual
-                .keys
-                .extend(contents.keys.values().map(|k| ApiKeyRecord::clone(k)));
-            for (name, value) in &contents.secrets {
-                actual
-                    .secrets
-                    .push((ns.clone(), name.clone(), SealedValue::clone(value)));
-            }
-            for (name, value) in &contents.settings {
-                actual
-                    .settings
-                    .push((ns.clone(), name.clone(), SealedValue::clone(value)));
-            }
-            actual
-                .triggers
-                .extend(contents.triggers.values().map(|t| t.record.clone()));
-        }
-        for key in &actual.keys {
-            assert_eq!(
-                catalog.keys_by_hash.get(&key.hash).map(|k| &k.id),
-                Some(&key.id)
-            );
-        }
-        assert_eq!(catalog.keys_by_hash.len(), actual.keys.len());
-        let newest = self.deleted.iter().max().copied().unwrap_or(0);
-        assert_eq!(catalog.newest_deleted, Timestamp(newest));
-        actual.deleted.clone_from(&self.deleted);
-        assert_eq!(actual.sorted(), self.clone().sorted());
     }
 }

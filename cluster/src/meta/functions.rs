@@ -1,0 +1,313 @@
+//! Applies the commands that deploy, roll back, enable, disable and delete functions.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use orama_proto::command::{MetaCommand, MetaResponse};
+use orama_proto::function::{FunctionOptions, FunctionStatus, FunctionVersion};
+use orama_proto::trigger::NewTrigger;
+use orama_proto::{FunctionName, Namespace, limits};
+use orama_raft::Change;
+
+use super::apply::{Applier, ApplyError, Outcome, check_limit, conflict, missing, put, remove};
+use super::catalog::{Function, NamespaceContents};
+use super::keys::{self, NameRecord};
+use super::{pins, triggers};
+
+/// The maximum number of function names that a namespace may ever use. Deleted functions count, because they keep their
+/// counters so that no version number is reused.
+pub(super) const NAMES_PER_NAMESPACE: usize = 10 * limits::FUNCTIONS_PER_NAMESPACE;
+
+impl Applier<'_> {
+    /// Deploys or rolls back with options and triggers.
+    pub(super) fn deploy_with(
+        &mut self,
+        deploy: MetaCommand,
+        options: String,
+        triggers: Option<Vec<NewTrigger>>,
+    ) -> Outcome {
+        let (MetaCommand::DeployFunction {
+            namespace, name, ..
+        }
+        | MetaCommand::RollbackFunction {
+            namespace, name, ..
+        }) = &deploy
+        else {
+            let what = format!("{} deploys nothing", super::command_name(&deploy));
+            return Err(ApplyError::Fault(what));
+        };
+        let (namespace, name) = (namespace.clone(), name.clone());
+        if let Some(wanted) = &triggers {
+            triggers::check_replacement(self.namespace_mut(&namespace)?, &name, wanted)?;
+        }
+        let reply = self.run_function(deploy, Some(FunctionOptions::read(options)))?;
+        if let Some(wanted) = triggers
+            && let Some(contents) = self.catalog.namespaces.get_mut(&namespace)
+        {
+            triggers::replace(contents, &namespace, &name, wanted, self.at, self.changes)?;
+        }
+        Ok(reply)
+    }
+
+    /// Applies these commands atomically. If one is rejected, none takes effect.
+    pub(super) fn publish_together(
+        &mut self,
+        namespace: &Namespace,
+        expected: &[(FunctionName, u64)],
+        commands: Vec<MetaCommand>,
+    ) -> Outcome {
+        let contents = self.namespace_mut(namespace)?;
+        for (name, version) in expected {
+            let newest = contents.functions.get(name).and_then(Function::latest);
+            if newest.map_or(0, |newest| newest.version) != *version {
+                return Err(conflict(&format!("function {name}")));
+            }
+        }
+        let (before, unchanged) = (contents.clone(), self.changes.len());
+        let mut versions = Vec::with_capacity(commands.len());
+        for command in commands {
+            let applier = Applier {
+                catalog: self.catalog,
+                at: self.at,
+                changes: self.changes,
+            };
+            match applier.run(command) {
+                Ok(MetaResponse::Version(version)) => versions.push(*version),
+                Ok(_) => {}
+                Err(error) => {
+                    self.catalog.namespaces.insert(namespace.clone(), before);
+                    self.changes.truncate(unchanged);
+                    return Err(error);
+                }
+            }
+        }
+        Ok(MetaResponse::Versions(versions))
+    }
+
+    /// Deploys, rolls back or deletes a function. `options` apply to the new version, if the command creates one.
+    pub(super) fn run_function(
+        &mut self,
+        command: MetaCommand,
+        options: Option<FunctionOptions>,
+    ) -> Outcome {
+        let at = self.at;
+        match command {
+            MetaCommand::DeployFunction {
+                namespace,
+                name,
+                new_function_id,
+                wasm_cid,
+                wasm_bytes,
+                mut spec,
+                created_by,
+            } => {
+                spec.options = options.unwrap_or_default();
+                let contents = self.namespace_mut(&namespace)?;
+                let known = contents.functions.get(&name);
+                if known.is_none_or(|f| f.versions.is_empty()) {
+                    let (count, max) = (
+                        contents.deployed_functions().count(),
+                        limits::FUNCTIONS_PER_NAMESPACE,
+                    );
+                    check_limit("functions of a namespace", count, max)?;
+                }
+                let record = match known {
+                    Some(function) => function.record.clone(),
+                    None => {
+                        let what = "function names a namespace ever used";
+                        check_limit(what, contents.functions.len(), NAMES_PER_NAMESPACE)?;
+                        NameRecord {
+                            function_id: new_function_id,
+                            next_version: 1,
+                        }
+                    }
+                };
+                let (number, record) = take_version_number(&record);
+                let version = FunctionVersion {
+                    function_id: record.function_id.clone(),
+                    namespace,
+                    name,
+                    version: number,
+                    wasm_cid,
+                    wasm_bytes,
+                    spec,
+                    status: FunctionStatus::Active,
+                    created_at: at,
+                    updated_at: at,
+                    created_by,
+                    rolled_back_from: None,
+                };
+                self.add(version, record)
+            }
+            MetaCommand::RollbackFunction {
+                namespace,
+                name,
+                to,
+                created_by,
+            } => {
+                let function = deployed_function(self.namespace_mut(&namespace)?, &name)?;
+                let source = function.versions.get(&to);
+                let source = source.ok_or_else(|| missing("version", format!("{name}@{to}")))?;
+                let (number, record) = take_version_number(&function.record);
+                let mut version = FunctionVersion {
+                    version: number,
+                    status: FunctionStatus::Active,
+                    created_at: at,
+                    updated_at: at,
+                    created_by,
+                    rolled_back_from: Some(to),
+                    ..FunctionVersion::clone(source)
+                };
+                if let Some(options) = options {
+                    version.spec.options = options;
+                }
+                self.add(version, record)
+            }
+            MetaCommand::DeleteFunction {
+                namespace,
+                name,
+                version,
+            } => {
+                let function = deployed_function(self.namespace_mut(&namespace)?, &name)?;
+                let removed: Vec<u64> = match version {
+                    None => function.versions.keys().copied().collect(),
+                    Some(v) if function.versions.contains_key(&v) => vec![v],
+                    Some(v) => return Err(missing("version", format!("{name}@{v}"))),
+                };
+                let removed: Vec<_> = removed
+                    .iter()
+                    .filter_map(|v| function.versions.remove(v))
+                    .collect();
+                let is_deleted = function.versions.is_empty();
+                for version in removed {
+                    remove_version(&version, self.changes);
+                }
+                if is_deleted && let Some(contents) = self.catalog.namespaces.get_mut(&namespace) {
+                    triggers::remove_matching(contents, &namespace, &name, self.changes, |_| true);
+                }
+                Ok(MetaResponse::Done)
+            }
+            other => Err(ApplyError::Fault(format!(
+                "{} is no function command",
+                super::command_name(&other)
+            ))),
+        }
+    }
+
+    fn add(&mut self, version: FunctionVersion, record: NameRecord) -> Outcome {
+        let contents = self
+            .catalog
+            .namespaces
+            .get_mut(&version.namespace)
+            .ok_or_else(|| missing("namespace", &version.namespace))?;
+        add_version(contents, version, record, self.changes)
+    }
+
+    /// Gives every version of a function this status.
+    pub(super) fn set_status(
+        &mut self,
+        namespace: &Namespace,
+        name: &FunctionName,
+        wanted: FunctionStatus,
+    ) -> Outcome {
+        let at = self.at;
+        let mut changed = Vec::new();
+        let function = deployed_function(self.namespace_mut(namespace)?, name)?;
+        for version in function.versions.values_mut() {
+            if version.status != wanted {
+                let next = FunctionVersion {
+                    status: wanted,
+                    updated_at: at,
+                    ..FunctionVersion::clone(version)
+                };
+                let key = keys::version(namespace, name, next.version);
+                put(&mut changed, key, &next)?;
+                *version = Arc::new(next);
+            }
+        }
+        let reply = match changed.is_empty() {
+            true => MetaResponse::Unchanged,
+            false => MetaResponse::Done,
+        };
+        self.changes.append(&mut changed);
+        Ok(reply)
+    }
+}
+
+fn deployed_function<'a>(
+    contents: &'a mut NamespaceContents,
+    name: &FunctionName,
+) -> Result<&'a mut Function, ApplyError> {
+    contents
+        .functions
+        .get_mut(name)
+        .filter(|f| !f.versions.is_empty())
+        .ok_or_else(|| missing("function", name))
+}
+
+/// Removes the oldest versions beyond the limit, except the running version. Pinned versions stay, and do not count.
+fn prune(function: &mut Function, pinned: &[u64], changes: &mut Vec<Change>) {
+    let is_unpinned = |version: &&u64| !pinned.contains(version);
+    while function.versions.keys().filter(is_unpinned).count() > limits::VERSIONS_KEPT {
+        let running = function.latest_active().map(|v| v.version);
+        let mut unpinned = function.versions.keys().filter(is_unpinned);
+        let oldest = unpinned.find(|v| Some(**v) != running);
+        let Some(removed) = oldest.copied().and_then(|v| function.versions.remove(&v)) else {
+            return;
+        };
+        remove_version(&removed, changes);
+    }
+}
+
+pub(super) fn remove_version(removed: &FunctionVersion, changes: &mut Vec<Change>) {
+    let (namespace, name) = (&removed.namespace, &removed.name);
+    remove(changes, keys::version(namespace, name, removed.version));
+    if !removed.spec.options.text().is_empty() {
+        remove(changes, keys::options(namespace, name, removed.version));
+    }
+}
+
+/// Adds a version whose number was taken from the function's counter.
+pub(super) fn add_version(
+    contents: &mut NamespaceContents,
+    version: FunctionVersion,
+    record: NameRecord,
+    changes: &mut Vec<Change>,
+) -> Outcome {
+    let (namespace, name) = (&version.namespace, &version.name);
+    put(changes, keys::name(namespace, name), &record)?;
+    put(
+        changes,
+        keys::version(namespace, name, version.version),
+        &version,
+    )?;
+    let options = version.spec.options.text();
+    if !options.is_empty() {
+        let key = keys::options(namespace, name, version.version);
+        put(changes, key, &options)?;
+    }
+    let function = contents
+        .functions
+        .entry(name.clone())
+        .or_insert_with(|| Function {
+            record: record.clone(),
+            versions: BTreeMap::new(),
+        });
+    function.record = record;
+    function
+        .versions
+        .insert(version.version, Arc::new(version.clone()));
+    let pinned = contents.settings.keys().filter_map(pins::pinned);
+    let pinned =
+        pinned.filter_map(|(function_name, number)| (function_name == *name).then_some(number));
+    prune(function, &pinned.collect::<Vec<_>>(), changes);
+    Ok(MetaResponse::Version(Box::new(version)))
+}
+
+fn take_version_number(record: &NameRecord) -> (u64, NameRecord) {
+    let next = NameRecord {
+        function_id: record.function_id.clone(),
+        next_version: record.next_version.saturating_add(1),
+    };
+    (record.next_version, next)
+}

@@ -1,0 +1,303 @@
+//! Reads of functions, namespaces, API keys, secrets and triggers from the catalog in local memory.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use orama_proto::api::NamespaceInfo;
+use orama_proto::command::ApiKeyRecord;
+use orama_proto::function::{FunctionStatus, FunctionVersion};
+use orama_proto::sealed::{SealedValue, WrappedKey};
+use orama_proto::trigger::TriggerSource;
+use orama_proto::{ContentId, FunctionName, Namespace, SecretName, Timestamp, Topic};
+
+use super::catalog::{Function, Trigger};
+use super::{MetaStore, NamespaceEntry};
+
+impl MetaStore {
+    fn read_function<T>(
+        &self,
+        namespace: &Namespace,
+        name: &FunctionName,
+        read: impl FnOnce(&Function) -> Option<T>,
+    ) -> Option<T> {
+        self.read(|c| {
+            c.namespaces
+                .get(namespace)
+                .and_then(|s| s.functions.get(name))
+                .and_then(read)
+        })
+    }
+
+    /// The version to run: the given version, or by default the highest active version. Returns `None` if the given
+    /// version is not active.
+    pub fn resolve(
+        &self,
+        namespace: &Namespace,
+        name: &FunctionName,
+        version: Option<u64>,
+    ) -> Option<Arc<FunctionVersion>> {
+        self.read_function(namespace, name, |f| match version {
+            None => f.latest_active().cloned(),
+            Some(v) => f
+                .versions
+                .get(&v)
+                .filter(|v| v.status == FunctionStatus::Active)
+                .cloned(),
+        })
+    }
+
+    /// The given version, or by default the highest version, whether it is active or not.
+    pub fn function(
+        &self,
+        namespace: &Namespace,
+        name: &FunctionName,
+        version: Option<u64>,
+    ) -> Option<Arc<FunctionVersion>> {
+        self.read_function(namespace, name, |f| match version {
+            None => f.latest().cloned(),
+            Some(v) => f.versions.get(&v).cloned(),
+        })
+    }
+
+    /// The versions that are not deleted, newest first; `None` when there is no such function.
+    pub fn versions(
+        &self,
+        namespace: &Namespace,
+        name: &FunctionName,
+    ) -> Option<Vec<Arc<FunctionVersion>>> {
+        self.read_function(namespace, name, |f| {
+            let versions: Vec<_> = f.versions.values().rev().cloned().collect();
+            (!versions.is_empty()).then_some(versions)
+        })
+    }
+
+    /// The highest version of each function, by name.
+    pub fn functions(&self, namespace: &Namespace) -> Vec<Arc<FunctionVersion>> {
+        self.read(|c| {
+            let contents = c.namespaces.get(namespace);
+            let functions = contents.into_iter().flat_map(|s| s.functions.values());
+            functions.filter_map(|f| f.latest().cloned()).collect()
+        })
+    }
+
+    /// The function that serves a namespace's own host. If there are several, the most recently deployed function wins.
+    pub fn site(&self, namespace: &Namespace) -> Option<FunctionName> {
+        self.read(|c| {
+            let functions = c.namespaces.get(namespace)?.functions.values();
+            let active = functions.filter_map(|function| function.latest_active());
+            let sites = active.filter(|version| version.spec.options.site);
+            let last = sites.max_by_key(|version| version.created_at)?;
+            Some(last.name.clone())
+        })
+    }
+
+    /// The disabled functions of a namespace whose events wait.
+    pub fn paused_functions(&self, namespace: &Namespace) -> Vec<FunctionName> {
+        self.read(|c| {
+            let contents = c.namespaces.get(namespace);
+            let functions = contents.into_iter().flat_map(|s| &s.functions);
+            let paused = functions.filter(|(_, function)| function.is_paused());
+            paused.map(|(name, _)| name.clone()).collect()
+        })
+    }
+
+    /// Every active version of every namespace, for warming up.
+    pub fn active_functions(&self) -> Vec<Arc<FunctionVersion>> {
+        self.read(|c| {
+            c.namespaces
+                .values()
+                .flat_map(|s| s.functions.values())
+                .flat_map(|f| f.versions.values())
+                .filter(|v| v.status == FunctionStatus::Active)
+                .cloned()
+                .collect()
+        })
+    }
+
+    pub fn namespace(&self, namespace: &Namespace) -> Option<Arc<NamespaceEntry>> {
+        self.read(|c| c.namespaces.get(namespace).map(|s| Arc::clone(&s.entry)))
+    }
+
+    /// All namespaces with counts, by name.
+    pub fn namespaces(&self) -> Vec<NamespaceInfo> {
+        self.read(|c| {
+            c.namespaces
+                .values()
+                .map(|contents| NamespaceInfo {
+                    name: contents.entry.name.to_string(),
+                    created_at: contents.entry.created_at,
+                    functions: contents.deployed_functions().count() as u64,
+                    secrets: contents.secrets.len() as u64,
+                    api_keys: contents.keys.len() as u64,
+                    state: contents.state(),
+                    suspended: contents.is_suspended(),
+                    data_group: Some(c.group_of(contents).0),
+                })
+                .collect()
+        })
+    }
+
+    /// All namespaces' entries, by name.
+    pub fn namespace_entries(&self) -> Vec<Arc<NamespaceEntry>> {
+        self.read(|c| {
+            c.namespaces
+                .values()
+                .map(|s| Arc::clone(&s.entry))
+                .collect()
+        })
+    }
+
+    /// The latest creation time of a deleted namespace, and how many namespaces are not newer than that. New
+    /// namespaces are always newer, so the pair changes with every deletion and with nothing else.
+    pub(crate) fn deleted_up_to(&self) -> (Timestamp, usize) {
+        self.read(|c| {
+            let created_at = c.namespaces.values().map(|s| s.entry.created_at);
+            let older = created_at.filter(|at| *at <= c.newest_deleted);
+            (c.newest_deleted, older.count())
+        })
+    }
+
+    /// The API key with this hash.
+    pub fn api_key(&self, hash: &[u8; 32]) -> Option<Arc<ApiKeyRecord>> {
+        self.read(|c| c.keys_by_hash.get(hash).cloned())
+    }
+
+    /// Whether a namespace has an API key with this id.
+    pub fn has_api_key(&self, namespace: &Namespace, id: &str) -> bool {
+        self.read(|c| {
+            c.namespaces
+                .get(namespace)
+                .is_some_and(|s| s.keys.contains_key(id))
+        })
+    }
+
+    /// The label of an API key.
+    pub fn api_key_label(&self, namespace: &Namespace, id: &str) -> Option<String> {
+        self.read(|c| Some(c.namespaces.get(namespace)?.keys.get(id)?.label.clone()))
+    }
+
+    /// A namespace's API keys, oldest first.
+    pub fn api_keys(&self, namespace: &Namespace) -> Vec<Arc<ApiKeyRecord>> {
+        let mut keys: Vec<_> = self.read(|c| {
+            let contents = c.namespaces.get(namespace);
+            contents
+                .into_iter()
+                .flat_map(|s| s.keys.values().cloned())
+                .collect()
+        });
+        keys.sort_by(|a, b| (a.created_at, &a.id).cmp(&(b.created_at, &b.id)));
+        keys
+    }
+
+    pub fn secret(&self, namespace: &Namespace, name: &SecretName) -> Option<Arc<SealedValue>> {
+        self.read(|c| c.namespaces.get(namespace)?.secrets.get(name).cloned())
+    }
+
+    /// A setting that the platform keeps for a namespace.
+    pub fn setting(&self, namespace: &Namespace, name: &SecretName) -> Option<Arc<SealedValue>> {
+        self.read(|c| c.namespaces.get(namespace)?.settings.get(name).cloned())
+    }
+
+    /// The settings of a namespace whose names begin with a prefix.
+    pub fn settings_with_prefix(
+        &self,
+        namespace: &Namespace,
+        prefix: &str,
+    ) -> Vec<Arc<SealedValue>> {
+        self.read(|c| {
+            let contents = c.namespaces.get(namespace);
+            let all = contents.into_iter().flat_map(|s| &s.settings);
+            let wanted = all.filter(|(name, _)| name.as_str().starts_with(prefix));
+            wanted.map(|(_, value)| Arc::clone(value)).collect()
+        })
+    }
+
+    /// The triggers of a namespace, or of one of its functions, oldest first.
+    pub fn triggers(
+        &self,
+        namespace: &Namespace,
+        function: Option<&FunctionName>,
+    ) -> Vec<Arc<Trigger>> {
+        let mut found = self.read(|c| {
+            let contents = c.namespaces.get(namespace);
+            let all = contents.into_iter().flat_map(|s| s.triggers.values());
+            let wanted = all.filter(|t| function.is_none_or(|f| t.record.function == *f));
+            wanted.cloned().collect::<Vec<_>>()
+        });
+        found.sort_by(|a, b| {
+            let order = |t: &Trigger| (t.record.created_at, t.record.id.clone());
+            order(a).cmp(&order(b))
+        });
+        found
+    }
+
+    /// The triggers whose pattern matches a topic.
+    pub fn triggers_on(&self, namespace: &Namespace, topic: &Topic) -> Vec<Arc<Trigger>> {
+        self.read(|c| {
+            let contents = c.namespaces.get(namespace);
+            let all = contents.into_iter().flat_map(|s| s.triggers.values());
+            let matches = |t: &&Arc<Trigger>| {
+                let topics = t.topics.as_ref();
+                topics.is_some_and(|pattern| pattern.matches(topic.as_str()))
+            };
+            all.filter(matches).cloned().collect()
+        })
+    }
+
+    /// The cron triggers of all namespaces.
+    pub fn schedules(&self) -> Vec<Arc<Trigger>> {
+        self.read(|c| {
+            let all = c.namespaces.values().flat_map(|s| s.triggers.values());
+            let is_schedule =
+                |t: &&Arc<Trigger>| matches!(t.record.source, TriggerSource::Schedule(_));
+            all.filter(is_schedule).cloned().collect()
+        })
+    }
+
+    /// Names of a namespace's secrets, sorted.
+    pub fn secrets(&self, namespace: &Namespace) -> Vec<SecretName> {
+        self.read(|c| {
+            let contents = c.namespaces.get(namespace);
+            contents
+                .into_iter()
+                .flat_map(|s| s.secrets.keys().cloned())
+                .collect()
+        })
+    }
+
+    /// A number that changes when a secret of the namespace is set or deleted: each value has a random version.
+    pub fn secrets_version(&self, namespace: &Namespace) -> u64 {
+        self.read(|c| {
+            let contents = c.namespaces.get(namespace);
+            let secrets = contents.into_iter().flat_map(|s| s.secrets.values());
+            secrets.fold(0, |all, secret| all ^ secret.version)
+        })
+    }
+
+    /// The cluster's own sealed keys.
+    pub fn platform_keys(&self) -> Option<Arc<WrappedKey>> {
+        self.read(|c| c.platform.clone())
+    }
+
+    /// Whether any function version of a namespace uses this module or archive of static assets.
+    pub fn has_module(&self, namespace: &Namespace, module: ContentId) -> bool {
+        self.read(|c| {
+            let contents = c.namespaces.get(namespace);
+            let mut functions = contents.into_iter().flat_map(|s| s.functions.values());
+            let has = |v: &Arc<FunctionVersion>| v.blobs().any(|(cid, _)| cid == module);
+            functions.any(|f| f.versions.values().any(has))
+        })
+    }
+
+    /// Every blob a version refers to.
+    pub fn referenced_blobs(&self) -> HashSet<ContentId> {
+        self.read(|c| {
+            c.namespaces
+                .values()
+                .flat_map(|s| s.functions.values())
+                .flat_map(|f| f.versions.values())
+                .flat_map(|v| v.blobs().map(|(cid, _)| cid))
+                .collect()
+        })
+    }
+}
