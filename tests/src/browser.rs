@@ -23,14 +23,14 @@ const FLAGS: &[&str] = &[
     "--disable-gpu",
     "--disable-dev-shm-usage",
     "--no-first-run",
-    // It reaches this machine and nothing else.
+    // The browser can reach only this machine.
     "--host-resolver-rules=MAP *.localhost 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
     "--no-proxy-server",
     "--disable-quic",
     "--disable-background-networking",
     "--disable-component-update",
     "--disable-sync",
-    // All tabs work as the one in front does.
+    // Background tabs run at full speed.
     "--disable-background-timer-throttling",
     "--disable-renderer-backgrounding",
 ];
@@ -45,10 +45,10 @@ fn program() -> &'static str {
     }
 }
 
-/// A running browser. It ends with the value.
+/// A running browser, which is killed on drop.
 pub struct Browser {
     process: Child,
-    /// Where it takes commands.
+    /// The address of the DevTools endpoint.
     address: String,
     _profile: TempDir,
 }
@@ -59,7 +59,7 @@ impl Browser {
         let profile = tempfile::tempdir().expect("a temporary directory");
         let process = Command::new(program())
             .args(FLAGS)
-            // It does not start as root with its sandbox.
+            // Chromium's sandbox does not work as root.
             .args(geteuid().is_root().then_some("--no-sandbox"))
             .arg(format!("--user-data-dir={}", profile.path().display()))
             .env("HOME", profile.path())
@@ -91,21 +91,21 @@ impl Browser {
 
     /// Opens a page in a new tab.
     pub async fn open(&self, url: &str) -> Tab {
-        let made = http_client().put(format!("http://{}/json/new", self.address));
-        let made = made.send().await.expect("a new tab");
-        let made: Value = made.json().await.expect("the tab's description");
-        let commands = made["webSocketDebuggerUrl"]
+        let target = http_client().put(format!("http://{}/json/new", self.address));
+        let target = target.send().await.expect("a new tab");
+        let target: Value = target.json().await.expect("the tab's description");
+        let debugger_url = target["webSocketDebuggerUrl"]
             .as_str()
             .expect("the tab's address");
         let stream = TcpStream::connect(&self.address)
             .await
             .expect("a connection");
-        let (socket, _) = client_async(commands, stream)
+        let (socket, _) = client_async(debugger_url, stream)
             .await
             .expect("the tab's socket");
         let mut tab = Tab {
             socket,
-            asked: 0,
+            last_id: 0,
             errors: Vec::new(),
         };
         tab.go(url).await;
@@ -123,27 +123,27 @@ impl Drop for Browser {
 /// A tab of the browser.
 pub struct Tab {
     socket: WebSocketStream<TcpStream>,
-    asked: u64,
+    last_id: u64,
     errors: Vec<String>,
 }
 
 impl Tab {
-    /// The result of a command; null when it failed, as while a page is loaded.
-    pub async fn ask(&mut self, method: &str, params: Value) -> Value {
-        self.asked += 1;
-        let command = json!({"id": self.asked, "method": method, "params": params});
+    /// Sends a DevTools command and returns its result. Returns null if it fails, for example while a page loads.
+    pub async fn command(&mut self, method: &str, params: Value) -> Value {
+        self.last_id += 1;
+        let command = json!({"id": self.last_id, "method": method, "params": params});
         let sent = self.socket.send(Message::text(command.to_string())).await;
-        sent.expect("the browser takes a command");
+        sent.expect("sending a command");
         loop {
             let frame = tokio::time::timeout(PATIENCE, self.socket.next()).await;
-            let frame = frame.expect("an answer in time").expect("an open socket");
-            let answer = serde_json::from_slice(&frame.expect("a frame").into_data());
-            let mut answer: Value = answer.unwrap_or_default();
-            if answer["id"] == self.asked {
-                return answer["result"].take();
+            let frame = frame.expect("a response in time").expect("an open socket");
+            let response = serde_json::from_slice(&frame.expect("a frame").into_data());
+            let mut response: Value = response.unwrap_or_default();
+            if response["id"] == self.last_id {
+                return response["result"].take();
             }
-            let event = &answer["params"];
-            let error = match answer["method"].as_str() {
+            let event = &response["params"];
+            let error = match response["method"].as_str() {
                 Some("Runtime.exceptionThrown") => &event["exceptionDetails"],
                 Some("Runtime.consoleAPICalled") if event["type"] == "error" => &event["args"],
                 Some("Log.entryAdded") if event["entry"]["level"] == "error" => &event["entry"],
@@ -163,8 +163,8 @@ impl Tab {
     /// Starts to collect what the browser's console shows as an error, which includes failed requests and violations
     /// of the Content Security Policy.
     pub async fn watch_errors(&mut self) {
-        self.ask("Runtime.enable", json!({})).await;
-        self.ask("Log.enable", json!({})).await;
+        self.command("Runtime.enable", json!({})).await;
+        self.command("Log.enable", json!({})).await;
     }
 
     /// The errors that arrived before the result of the last command.
@@ -172,40 +172,40 @@ impl Tab {
         std::mem::take(&mut self.errors)
     }
 
-    /// Goes to a page.
+    /// Navigates to a URL.
     pub async fn go(&mut self, url: &str) {
-        let gone = self.ask("Page.navigate", json!({ "url": url })).await;
-        assert!(gone["errorText"].is_null(), "{url}: {gone}");
+        let result = self.command("Page.navigate", json!({ "url": url })).await;
+        assert!(result["errorText"].is_null(), "{url}: {result}");
     }
 
-    /// The value of an expression of JavaScript; null when it throws.
+    /// Evaluates a JavaScript expression. Returns null if it throws.
     pub async fn value(&mut self, expression: &str) -> Value {
-        let asked = json!({"expression": expression, "returnByValue": true});
-        let mut answer = self.ask("Runtime.evaluate", asked).await;
-        match answer["exceptionDetails"].is_null() {
-            true => answer["result"]["value"].take(),
+        let params = json!({"expression": expression, "returnByValue": true});
+        let mut response = self.command("Runtime.evaluate", params).await;
+        match response["exceptionDetails"].is_null() {
+            true => response["result"]["value"].take(),
             false => Value::Null,
         }
     }
 
     /// Waits until an expression has this value.
-    pub async fn until(&mut self, expression: &str, wanted: Value) {
+    pub async fn until(&mut self, expression: &str, expected: Value) {
         let began = Instant::now();
         loop {
             let found = self.value(expression).await;
-            if found == wanted {
+            if found == expected {
                 return;
             }
             if began.elapsed() > PATIENCE {
                 let page = self.value("document.body.innerText").await;
-                panic!("{expression} is {found} and not {wanted}; the page says {page}");
+                panic!("{expression} is {found} and not {expected}; the page says {page}");
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Waits until an element can be seen, and runs a statement with it as `element`.
-    async fn with(&mut self, selector: &str, statement: &str) {
+    /// Waits until an element is visible, and runs a statement that refers to it as `element`.
+    async fn with_element(&mut self, selector: &str, statement: &str) {
         let script = format!(
             "(element => {{ if (!element.checkVisibility()) return false; {statement}; return true }})\
              (document.querySelector({}))",
@@ -216,23 +216,23 @@ impl Tab {
 
     /// Clicks on an element.
     pub async fn click(&mut self, selector: &str) {
-        self.with(selector, "element.click()").await;
+        self.with_element(selector, "element.click()").await;
     }
 
-    /// Puts a text into a field.
+    /// Sets the value of a field.
     pub async fn fill(&mut self, selector: &str, text: &str) {
-        self.with(selector, &format!("element.value = {}", json!(text)))
+        self.with_element(selector, &format!("element.value = {}", json!(text)))
             .await;
     }
 
-    /// Chooses a file for a field that takes one.
+    /// Selects a file in a file input.
     pub async fn choose(&mut self, selector: &str, file: &Path) {
         let expression = format!("document.querySelector({})", json!(selector));
         let found = self
-            .ask("Runtime.evaluate", json!({ "expression": expression }))
+            .command("Runtime.evaluate", json!({ "expression": expression }))
             .await;
         let files = json!({"objectId": found["result"]["objectId"], "files": [file]});
-        let chosen = self.ask("DOM.setFileInputFiles", files).await;
+        let chosen = self.command("DOM.setFileInputFiles", files).await;
         assert!(!chosen.is_null(), "{selector} takes no file: {found}");
     }
 }

@@ -1,4 +1,4 @@
-//! What every invocation must leave behind, checked in one place.
+//! Assertions on the response and the journal record of an invocation.
 
 use std::time::Duration;
 
@@ -7,10 +7,10 @@ use orama_proto::invocation::{InvocationRecord, InvocationStatus, Trigger};
 
 use crate::client::{Reply, Tenant};
 
-/// How long the journal may lag behind the answer.
+/// How long a record may take to reach the journal after the response.
 const JOURNAL_LAG: Duration = Duration::from_secs(10);
 
-/// The records of this request, oldest first, once there are `count`.
+/// Waits until the request has `count` records, and returns them oldest first.
 pub async fn await_records(
     tenant: &Tenant,
     function: &str,
@@ -40,7 +40,7 @@ pub async fn await_records(
     }
 }
 
-/// The one record of this request.
+/// Waits for the only record of this request.
 pub async fn await_record(tenant: &Tenant, function: &str, request_id: &str) -> InvocationRecord {
     await_records(tenant, function, request_id, 1)
         .await
@@ -63,7 +63,7 @@ fn check_common(record: &InvocationRecord, tenant: &Tenant, function: &str, inpu
     assert!(uuid::Uuid::parse_str(&record.id).is_ok(), "{record:?}");
 }
 
-/// Invokes; the call must succeed and leave a record that says so.
+/// Invokes a function, and asserts that both the response and the record report success.
 pub async fn expect_success(
     tenant: &Tenant,
     function: &str,
@@ -89,8 +89,7 @@ pub async fn expect_success(
     (reply, record)
 }
 
-/// Invokes; the call must fail with this code and these words, in the answer
-/// and in the record.
+/// Invokes a function, and asserts that it fails with `code`. Both the response and the record must contain `words`.
 pub async fn expect_failure(
     tenant: &Tenant,
     function: &str,
@@ -114,7 +113,7 @@ pub async fn expect_failure(
     for word in words {
         assert!(
             message.contains(&word.to_lowercase()),
-            "the record should say {word:?}: {record:?}"
+            "the record should contain {word:?}: {record:?}"
         );
     }
     (error, record)

@@ -1,4 +1,4 @@
-//! The command line, in a home of its own.
+//! Runs the CLI in an isolated home directory.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -16,10 +16,10 @@ pub struct Orama {
     env: Vec<(String, String)>,
 }
 
-/// How a command ended and what it said.
+/// The exit code and output of a command.
 #[derive(Debug)]
-pub struct Said {
-    /// The exit code; -1 when a signal ended it.
+pub struct CliOutput {
+    /// The exit code, or -1 if a signal killed the process.
     pub code: i32,
     /// Its stdout.
     pub stdout: String,
@@ -34,7 +34,7 @@ impl Default for Orama {
 }
 
 impl Orama {
-    /// A home with nothing in it.
+    /// Creates an empty home directory.
     pub fn new() -> Self {
         let home = tempfile::Builder::new()
             .prefix("orama-home-")
@@ -56,24 +56,24 @@ impl Orama {
         Self { home, env }
     }
     /// Talks to this tenant's node with its credential.
-    pub fn of(tenant: &Tenant) -> Self {
+    pub fn for_tenant(tenant: &Tenant) -> Self {
         Self::new()
             .env("ORAMA_API_URL", tenant.url())
             .env("ORAMA_TOKEN", &tenant.credential)
     }
-    /// Finds Rust's toolchains, which are in the home of whoever runs the test.
+    /// Makes the current user's Rust toolchains available to commands.
     pub fn with_rust(self) -> Self {
         let home = std::env::home_dir().expect("a home");
-        let places = [("RUSTUP_HOME", ".rustup"), ("CARGO_HOME", ".cargo")];
+        let dirs = [("RUSTUP_HOME", ".rustup"), ("CARGO_HOME", ".cargo")];
         let mut orama = self;
         if size(true, false) {
             // Optimising a function takes longer than its test.
             orama = orama.env("CARGO_PROFILE_RELEASE_LTO", "off");
             orama = orama.env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0");
         }
-        places.into_iter().fold(orama, |orama, (name, place)| {
-            let place = std::env::var_os(name).map_or_else(|| home.join(place), Into::into);
-            orama.env(name, place.to_string_lossy())
+        dirs.into_iter().fold(orama, |orama, (name, dir)| {
+            let dir = std::env::var_os(name).map_or_else(|| home.join(dir), Into::into);
+            orama.env(name, dir.to_string_lossy())
         })
     }
     /// Sets an environment variable.
@@ -81,11 +81,11 @@ impl Orama {
         self.env.push((name.into(), value.into()));
         self
     }
-    /// The home, in which commands run unless they are told otherwise.
+    /// The home directory, which is also the default working directory.
     pub fn home(&self) -> &Path {
         self.home.path()
     }
-    /// A command that is not started yet.
+    /// Builds a command without starting it.
     pub fn command(&self, dir: &Path, args: &[&str]) -> tokio::process::Command {
         let mut command = tokio::process::Command::new(orama_binary());
         // The S3 client must use neither the machine's AWS settings nor its instance metadata.
@@ -111,59 +111,59 @@ impl Orama {
         command
     }
     /// Runs a command in this directory.
-    pub async fn run_in(&self, dir: impl Into<PathBuf>, args: &[&str]) -> Said {
+    pub async fn run_in(&self, dir: impl Into<PathBuf>, args: &[&str]) -> CliOutput {
         let output = self.command(&dir.into(), args).output();
         let output = tokio::time::timeout(DEPLOY_TIMEOUT, output)
             .await
             .unwrap_or_else(|_| panic!("orama {args:?} did not end"))
             .expect("running orama");
-        let said = Said {
+        let result = CliOutput {
             code: output.status.code().unwrap_or(-1),
             stdout: String::from_utf8_lossy(&output.stdout).into_owned(),
             stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
         };
         assert!(
-            !said.stderr.contains("panicked at"),
-            "orama {args:?} panicked: {said:?}"
+            !result.stderr.contains("panicked at"),
+            "orama {args:?} panicked: {result:?}"
         );
-        said
+        result
     }
-    /// Runs a command in the home.
-    pub async fn run(&self, args: &[&str]) -> Said {
+    /// Runs a command in the home directory.
+    pub async fn run(&self, args: &[&str]) -> CliOutput {
         self.run_in(self.home(), args).await
     }
-    /// Runs a command that must succeed; answers its stdout.
+    /// Runs a command that must succeed, and returns its stdout.
     pub async fn ok(&self, args: &[&str]) -> String {
         self.ok_in(self.home(), args).await
     }
-    /// Runs a command in this directory that must succeed; answers its stdout.
+    /// Like [`Self::ok`], in the given directory.
     pub async fn ok_in(&self, dir: impl Into<PathBuf>, args: &[&str]) -> String {
-        let said = self.run_in(dir, args).await;
-        assert_eq!(said.code, 0, "orama {args:?}: {said:?}");
-        said.stdout
+        let result = self.run_in(dir, args).await;
+        assert_eq!(result.code, 0, "orama {args:?}: {result:?}");
+        result.stdout
     }
-    /// Runs a command with `--json` that must succeed; answers what it printed.
+    /// Runs a command with `--json`, asserts success and parses the output.
     pub async fn json(&self, args: &[&str]) -> Value {
         let args: Vec<&str> = args.iter().copied().chain(["--json"]).collect();
-        let said = self.ok(&args).await;
-        serde_json::from_str(&said).unwrap_or_else(|e| panic!("orama {args:?} ({e}): {said}"))
+        let result = self.ok(&args).await;
+        serde_json::from_str(&result).unwrap_or_else(|e| panic!("orama {args:?} ({e}): {result}"))
     }
 }
 
-impl Said {
-    /// Fails the test unless the exit code is this one and something was said on stderr.
+impl CliOutput {
+    /// Asserts the exit code. A failed command must also have written to stderr.
     #[track_caller]
     pub fn expect_code(self, code: i32) -> Self {
         assert_eq!(self.code, code, "{self:?}");
         if code != 0 {
             assert!(
                 !self.stderr.trim().is_empty(),
-                "a failure says why: {self:?}"
+                "a failed command must print an error: {self:?}"
             );
         }
         self
     }
-    /// Both streams.
+    /// Stdout followed by stderr.
     pub fn all(&self) -> String {
         format!("{}{}", self.stdout, self.stderr)
     }

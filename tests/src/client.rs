@@ -1,4 +1,4 @@
-//! What a tenant does over HTTP, with every answer's common rules checked.
+//! A tenant's HTTP client, which checks the rules that apply to every response.
 
 use std::fmt;
 use std::sync::Arc;
@@ -16,12 +16,12 @@ use reqwest::multipart::{Form, Part};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-/// How long a deploy may take, as for the command line. A compiler gets a small part of a busy machine.
+/// The same timeout as the CLI's. It is long because the compiler gets little CPU time on a busy machine.
 pub(crate) const DEPLOY_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// A client without proxies and without redirects, for plain HTTP.
 pub fn http_client() -> reqwest::Client {
-    // reqwest is built without a crypto provider of its own and refuses to be made without one.
+    // reqwest is built without a crypto provider, and cannot create a client until one is installed.
     #[expect(deprecated, reason = "ring lacks post-quantum algorithms")]
     let _ = rustls::crypto::ring::default_provider().install_default();
     reqwest::Client::builder()
@@ -31,29 +31,29 @@ pub fn http_client() -> reqwest::Client {
         .redirect(reqwest::redirect::Policy::none())
         .pool_max_idle_per_host(256)
         .timeout(Duration::from_secs(120))
-        // Else an upload has a second limit: reqwest lets the kernel end it when nothing was read for 30 seconds.
+        // By default, the kernel would abort an upload that the server has not read for 30 seconds.
         .tcp_user_timeout(None)
         .build()
         .expect("an HTTP client")
 }
 
-/// Sends and collects; a transport failure fails the test.
+/// Sends a request and reads the whole response. A transport error fails the test.
 pub(crate) async fn send(request: reqwest::RequestBuilder) -> Reply {
     try_send(request)
         .await
-        .unwrap_or_else(|e| panic!("no answer: {e:?}"))
+        .unwrap_or_else(|e| panic!("no response: {e:?}"))
 }
 
 pub(crate) async fn try_send(request: reqwest::RequestBuilder) -> Result<Reply, reqwest::Error> {
-    let answer = request.send().await?;
+    let response = request.send().await?;
     Ok(Reply {
-        status: answer.status().as_u16(),
-        headers: answer.headers().clone(),
-        body: answer.bytes().await?.to_vec(),
+        status: response.status().as_u16(),
+        headers: response.headers().clone(),
+        body: response.bytes().await?.to_vec(),
     })
 }
 
-/// An HTTP answer.
+/// An HTTP response.
 #[derive(Clone)]
 pub struct Reply {
     /// Its status.
@@ -73,13 +73,13 @@ impl fmt::Debug for Reply {
 }
 
 impl Reply {
-    /// Fails the test unless the status is this one.
+    /// Asserts the status code.
     #[track_caller]
     pub fn expect(self, status: u16) -> Self {
         assert_eq!(self.status, status, "{self:?}");
         self
     }
-    /// A header's text, or the empty text.
+    /// A header's value, or an empty string if it is missing.
     pub fn header(&self, name: &str) -> &str {
         self.headers
             .get(name)
@@ -101,7 +101,7 @@ impl Reply {
     pub fn text(&self) -> &str {
         std::str::from_utf8(&self.body).expect("a body of UTF-8")
     }
-    /// The `X-Request-ID`, which every answer of the API carries as a UUID.
+    /// The `X-Request-ID` header, which is a UUID in every API response.
     #[track_caller]
     pub fn request_id(&self) -> String {
         let id = self.header("x-request-id");
@@ -112,7 +112,7 @@ impl Reply {
         id.to_owned()
     }
 
-    /// Checks a successful invocation's head; answers the guest's bytes.
+    /// Checks the status and headers of a successful invocation, and returns the guest's output.
     #[track_caller]
     pub fn output(&self) -> Vec<u8> {
         assert_eq!(self.status, 200, "{self:?}");
@@ -126,8 +126,7 @@ impl Reply {
         self.body.clone()
     }
 
-    /// Checks that this is an error of this kind in the one envelope,
-    /// whose message contains every one of `words`.
+    /// Asserts that the body is the standard error envelope with this code, and that the message contains all `words`.
     #[track_caller]
     pub fn expect_error(&self, code: ErrorCode, words: &[&str]) -> ApiError {
         assert_eq!(self.status, code.status(), "expected {code}, got {self:?}");
@@ -155,7 +154,7 @@ impl Reply {
         for word in words {
             assert!(
                 message.contains(&word.to_lowercase()),
-                "the message should say {word:?}: {}",
+                "the message should contain {word:?}: {}",
                 error.message
             );
         }
@@ -173,7 +172,7 @@ pub struct Deploy {
 }
 
 impl Deploy {
-    /// Of these bytes under this name, with default settings.
+    /// Creates a form with default settings.
     pub fn new(name: &str, wasm: &[u8]) -> Self {
         Self {
             name: name.into(),
@@ -192,15 +191,15 @@ impl Deploy {
         self.metadata.insert(key.into(), value);
         self
     }
-    /// Seconds.
+    /// Sets the timeout.
     pub fn timeout(self, seconds: u32) -> Self {
         self.field("timeout_seconds", seconds)
     }
-    /// MiB.
+    /// Sets the memory limit.
     pub fn memory(self, mib: u32) -> Self {
         self.field("memory_limit_mb", mib)
     }
-    /// Anyone may invoke it.
+    /// Allows invocations without a credential.
     pub fn public(self) -> Self {
         self.field("is_public", true)
     }
@@ -211,7 +210,7 @@ impl Deploy {
         self
     }
 
-    /// The form, its parts in the order in which Orama's own command line sends them.
+    /// Builds the multipart form, with the parts in the same order as the CLI sends them.
     fn form(self) -> Form {
         let mut form = Form::new().text("name", self.name);
         for (name, value) in self.fields {
@@ -228,14 +227,14 @@ impl Deploy {
     }
 }
 
-/// A namespace and a credential of it. Follows the node over restarts.
+/// A client for one namespace and credential. It keeps working when the node restarts on another port.
 #[derive(Clone)]
 pub struct Tenant {
     /// The namespace.
     pub namespace: String,
     /// The API key or token.
     pub credential: String,
-    /// The namespace's own key, with which logs are read for any of its users.
+    /// The namespace's API key. It is used to read logs, even if `credential` belongs to an end user.
     owner: String,
     base: Arc<Mutex<String>>,
     http: reqwest::Client,
@@ -263,14 +262,14 @@ impl Tenant {
             ..self.clone()
         }
     }
-    /// The same tenant with connections of its own.
+    /// The same tenant with a separate connection pool.
     pub fn with_own_connections(&self) -> Self {
         Self {
             http: http_client(),
             ..self.clone()
         }
     }
-    /// The gateway's URL, as it is now.
+    /// The gateway's current URL.
     pub fn url(&self) -> String {
         self.base.lock().clone()
     }
@@ -297,29 +296,30 @@ impl Tenant {
         let request = self.request(Method::POST, "/v1/functions");
         request.multipart(deploy.form()).timeout(DEPLOY_TIMEOUT)
     }
-    /// Deploys; any answer.
+    /// Deploys a function without checking the response.
     pub async fn try_deploy(&self, deploy: Deploy) -> Reply {
         send(self.deploy_request(deploy)).await
     }
-    /// Deploys; `None` when the node was gone before it answered.
-    pub async fn deploy_or_die(&self, deploy: Deploy) -> Option<Reply> {
+    /// Deploys a function. Returns `None` if the node died before it responded.
+    pub async fn deploy_if_alive(&self, deploy: Deploy) -> Option<Reply> {
         try_send(self.deploy_request(deploy)).await.ok()
     }
-    /// Deploys; must succeed.
+    /// Deploys a function and asserts success.
     pub async fn deploy(&self, deploy: Deploy) -> FunctionInfo {
         let reply = self.try_deploy(deploy).await.expect(201);
-        let answer: DeployResponse = reply.parse();
-        assert_eq!(answer.message, "Function deployed successfully");
-        assert_eq!(answer.function.namespace, self.namespace);
-        answer.function
+        let response: DeployResponse = reply.parse();
+        assert_eq!(response.message, "Function deployed successfully");
+        assert_eq!(response.function.namespace, self.namespace);
+        response.function
     }
 
-    /// Invokes; any answer.
+    /// Invokes a function without checking the response.
     pub async fn invoke(&self, name: &str, input: impl Into<Vec<u8>>) -> Reply {
         self.call(Method::POST, &format!("/v1/functions/{name}/invoke"), input)
             .await
     }
-    /// Invokes; `None` when the node was gone before it answered.
+    /// Invokes a function. Returns `None` if the node died before it responded.
+    // RENAME invoke_or_die invoke_if_alive
     pub async fn invoke_or_die(&self, name: &str, input: impl Into<Vec<u8>>) -> Option<Reply> {
         let path = format!("/v1/functions/{name}/invoke");
         try_send(self.request(Method::POST, &path).body(input.into()))
@@ -346,7 +346,7 @@ impl Tenant {
         );
         list.versions
     }
-    /// The newest records of a function, as many as the API gives.
+    /// The newest records of a function, up to the API's limit.
     pub async fn logs(&self, name: &str) -> LogsResponse {
         let owner = self.with_credential(&self.owner);
         let reply = owner
@@ -358,7 +358,8 @@ impl Tenant {
         logs
     }
 
-    /// Sets a secret; any answer, `None` when the node was gone before it answered.
+    /// Sets a secret without checking the response. Returns `None` if the node died before it responded.
+    // RENAME set_secret_or_die set_secret_if_alive
     pub async fn set_secret_or_die(&self, name: &str, value: &str) -> Option<Reply> {
         let body = json!({ "name": name, "value": value });
         try_send(
@@ -368,20 +369,20 @@ impl Tenant {
         .await
         .ok()
     }
-    /// Sets a secret; must succeed.
+    /// Sets a secret and asserts success.
     pub async fn set_secret(&self, name: &str, value: &str) {
         let reply = self
             .set_secret_or_die(name, value)
             .await
-            .expect("an answer")
+            .expect("a response")
             .expect(200);
         assert_eq!(
             reply.json(),
             json!({ "message": "Secret set", "name": name, "namespace": self.namespace })
         );
     }
-    /// Deletes a secret; any answer, `None` when the node was gone before it answered.
-    pub async fn delete_secret_or_die(&self, name: &str) -> Option<Reply> {
+    /// Deletes a secret without checking the response. Returns `None` if the node died before it responded.
+    pub async fn delete_secret_if_alive(&self, name: &str) -> Option<Reply> {
         let path = format!("/v1/functions/secrets/{name}");
         try_send(self.request(Method::DELETE, &path)).await.ok()
     }
@@ -391,7 +392,7 @@ impl Tenant {
         assert_eq!(list.count, list.secrets.len());
         list.secrets
     }
-    /// Who this credential is.
+    /// The identity of this credential.
     pub async fn whoami(&self) -> WhoAmI {
         self.get("/v1/auth/whoami").await.expect(200).parse()
     }

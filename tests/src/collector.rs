@@ -11,7 +11,7 @@ use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
 use prost::Message;
 
 use crate::PATIENCE;
-use crate::{Asked, Upstream};
+use crate::{RecordedRequest, Upstream};
 
 /// A span. Ids are hexadecimal, and the parent of a root is empty.
 #[derive(Debug, Clone)]
@@ -40,7 +40,7 @@ pub struct Log {
 pub struct Collector {
     server: Upstream,
     /// The requests so far, with uncompressed bodies.
-    pub requests: Vec<Asked>,
+    pub requests: Vec<RecordedRequest>,
     pub spans: Vec<Span>,
     pub logs: Vec<Log>,
 }
@@ -60,13 +60,13 @@ impl Collector {
     }
 
     /// Decodes requests until the condition holds.
-    pub async fn until(&mut self, holds: impl Fn(&Self) -> bool) {
+    pub async fn until(&mut self, condition: impl Fn(&Self) -> bool) {
         let deadline = Instant::now() + PATIENCE;
         loop {
             for request in self.server.take() {
                 self.decode(request);
             }
-            if holds(self) {
+            if condition(self) {
                 return;
             }
             if Instant::now() > deadline {
@@ -82,8 +82,8 @@ impl Collector {
 
     /// The spans of a trace with this name.
     pub fn named(&self, trace: &str, name: &str) -> Vec<&Span> {
-        let is_it = |span: &&Span| span.trace == trace && span.name == name;
-        self.spans.iter().filter(is_it).collect()
+        let matches = |span: &&Span| span.trace == trace && span.name == name;
+        self.spans.iter().filter(matches).collect()
     }
 
     /// The sorted paths from the root of a trace to each span, such as `a > b`. Waits are left out, because they depend
@@ -104,7 +104,7 @@ impl Collector {
         }
     }
 
-    fn decode(&mut self, mut request: Asked) {
+    fn decode(&mut self, mut request: RecordedRequest) {
         assert_eq!(request.header("content-type"), "application/x-protobuf");
         if request.header("content-encoding") == "gzip" {
             let packed = std::mem::take(&mut request.bytes);

@@ -57,7 +57,8 @@ impl Console {
     /// Sets the width of the window.
     pub async fn resize(&mut self, width: u32) {
         let size = json!({"width": width, "height": 900, "deviceScaleFactor": 1, "mobile": false});
-        self.ask("Emulation.setDeviceMetricsOverride", size).await;
+        self.command("Emulation.setDeviceMetricsOverride", size)
+            .await;
     }
 
     /// Waits until the page and all its parts have loaded.
@@ -100,9 +101,9 @@ impl Console {
         self.shows(text, false).await;
     }
 
-    async fn shows(&mut self, text: &str, wanted: bool) {
+    async fn shows(&mut self, text: &str, expected: bool) {
         let shown = format!("document.body.innerText.includes({})", json!(text));
-        self.until(&shown, json!(wanted)).await;
+        self.until(&shown, json!(expected)).await;
     }
 
     /// Clicks the first visible button or link with this label or text. The page's content precedes the sidebar.
@@ -143,7 +144,7 @@ impl Console {
                 "type": kind, "key": key, "text": text,
                 "windowsVirtualKeyCode": code, "modifiers": u8::from(control) * 2,
             });
-            self.ask("Input.dispatchKeyEvent", event).await;
+            self.command("Input.dispatchKeyEvent", event).await;
         }
     }
 
@@ -151,7 +152,7 @@ impl Console {
     pub async fn download(&mut self, label: &str) -> Vec<u8> {
         let folder = tempfile::tempdir().expect("a temporary directory");
         let allow = json!({"behavior": "allow", "downloadPath": folder.path()});
-        self.ask("Browser.setDownloadBehavior", allow).await;
+        self.command("Browser.setDownloadBehavior", allow).await;
         self.press(label).await;
         let began = Instant::now();
         loop {
@@ -184,7 +185,7 @@ impl Console {
             self.value(&format!("{axe}; null")).await;
         }
         let run = json!({"expression": RUN_AXE, "returnByValue": true, "awaitPromise": true});
-        let result: Value = self.ask("Runtime.evaluate", run).await;
+        let result: Value = self.command("Runtime.evaluate", run).await;
         let mut problems: Vec<String> = serde_json::from_value(result["result"]["value"].clone())
             .unwrap_or_else(|_| panic!("axe-core failed: {result}"));
         let overflows = "document.documentElement.scrollWidth > innerWidth";

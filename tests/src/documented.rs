@@ -1,10 +1,10 @@
-//! The commands that the documents print, run as a reader would type them.
+//! Runs the commands in the documentation as a reader would type them.
 //!
-//! Every fenced block of `bash` is taken as it is, with these exceptions:
+//! Every fenced `bash` block runs unchanged, with these exceptions:
 //!
-//! - What is marked ```` ```bash kubernetes ```` needs such a cluster and is left out.
-//! - `orama dev` at the end of a block keeps its terminal; what follows runs in another one.
-//! - Lines that call one of [`ELSEWHERE`] are left out.
+//! - Blocks marked ```` ```bash kubernetes ```` need a Kubernetes cluster, and are skipped.
+//! - A block that ends with `orama dev` runs in the background, as if in a second terminal.
+//! - Lines that call one of [`SKIPPED_COMMANDS`] are skipped.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -17,8 +17,8 @@ use tokio::time::{Instant, timeout_at};
 use crate::guests;
 use crate::node::{COMPILER_VARIABLE, orama_binary, shared_compiler};
 
-/// Commands with tests of their own, and such that would change the machine.
-const ELSEWHERE: &[&str] = &[
+/// Commands that have their own tests, or that would change the machine.
+const SKIPPED_COMMANDS: &[&str] = &[
     "./quickstart",
     "./check",
     "deploy/three-nodes",
@@ -26,9 +26,9 @@ const ELSEWHERE: &[&str] = &[
     "cargo",
     "sudo",
 ];
-/// For one block of commands; building functions takes most of it.
+/// The time limit for one block. Building functions takes most of it.
 const LIMIT: Duration = Duration::from_secs(300);
-/// The line that a script prints before each block begins with this.
+/// The prefix of the line that a script prints before each block.
 const NEXT_BLOCK: &str = "== ";
 
 /// The commands of a part of a document.
@@ -36,12 +36,11 @@ const NEXT_BLOCK: &str = "== ";
 pub struct Commands {
     /// The document and its section, for failure messages.
     pub name: String,
-    /// For [`run`]; it says on which line it is.
+    /// The script for [`run`]. It prints the line number of each block.
     pub script: String,
 }
 
-/// The commands of a document of this repository, by its headings of the second level; parts
-/// without any are left out.
+/// Returns a document's commands, grouped by second-level heading. Sections without commands are omitted.
 pub fn commands(document: &str) -> Vec<Commands> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("..")
@@ -49,7 +48,7 @@ pub fn commands(document: &str) -> Vec<Commands> {
     let text = std::fs::read_to_string(&path).unwrap_or_else(|e| panic!("{document}: {e}"));
     let mut parts = vec![Commands::new(document)];
     let mut block: Option<(bool, Vec<&str>)> = None;
-    let mut left_out = false;
+    let mut skipping = false;
     for (number, line) in (1..).zip(text.lines()) {
         let fence = line.trim_start().strip_prefix("```");
         match (&mut block, fence) {
@@ -71,17 +70,17 @@ pub fn commands(document: &str) -> Vec<Commands> {
                         script,
                         "echo \"{NEXT_BLOCK}{document}, the block before line {number} ($SECONDS s)\""
                     );
-                    script.push_str(&in_its_terminal(lines));
+                    script.push_str(&block_script(lines));
                 }
                 block = None;
             }
             (Some((_, lines)), None) => {
-                // A line that ends in a backslash goes on in the next one.
-                left_out = is_elsewhere(line) || left_out;
-                if !left_out {
+                // A trailing backslash continues the command on the next line.
+                skipping = is_skipped(line) || skipping;
+                if !skipping {
                     lines.push(line);
                 }
-                left_out = left_out && line.ends_with('\\');
+                skipping = skipping && line.ends_with('\\');
             }
         }
     }
@@ -98,17 +97,17 @@ impl Commands {
     }
 }
 
-/// Without its comment.
+/// Strips the comment from a line.
 fn command(line: &str) -> &str {
     line.split(" #").next().unwrap_or_default().trim()
 }
 
-fn is_elsewhere(line: &str) -> bool {
+fn is_skipped(line: &str) -> bool {
     let mut words = command(line).split(|c: char| c.is_whitespace() || "\"'$();&|".contains(c));
-    words.any(|word| ELSEWHERE.contains(&word))
+    words.any(|word| SKIPPED_COMMANDS.contains(&word))
 }
 
-fn in_its_terminal(lines: &[&str]) -> String {
+fn block_script(lines: &[&str]) -> String {
     let text = lines.join("\n");
     if lines.last().is_none_or(|line| command(line) != "orama dev") {
         return text + "\n";
@@ -119,47 +118,50 @@ fn in_its_terminal(lines: &[&str]) -> String {
     )
 }
 
-/// Runs a script of bash in an empty directory, with an empty home and this program as `orama`.
-/// Its network is its own, so that all ports are free. What it leaves running ends with it. Answers
-/// what was printed; nothing, with a notice, where namespaces are not permitted.
+/// Runs a bash script in an empty directory, with an empty home and the given binary as `orama`, and returns its
+/// output.
+///
+/// The script has its own network and PID namespaces, so all ports are free and its background processes exit with it.
+/// If namespaces are not permitted, prints a notice and returns `None`.
 ///
 /// # Panics
 /// When a command fails.
 pub async fn run(name: &str, orama: &Path, script: &str) -> Option<String> {
-    const BEGIN: &str = "exec 2>&1; set -eEo pipefail; ip link set lo up\n";
+    const PRELUDE: &str = "exec 2>&1; set -eEo pipefail; ip link set lo up\n";
     let dir = tempfile::tempdir().expect("a temporary directory");
-    for made in ["bin", "home", "work", "tmp"] {
-        std::fs::create_dir(dir.path().join(made)).expect("a directory");
+    for subdir in ["bin", "home", "work", "tmp"] {
+        std::fs::create_dir(dir.path().join(subdir)).expect("a directory");
     }
     std::os::unix::fs::symlink(orama, dir.path().join("bin/orama")).expect("a link");
-    let permitted = bash(dir.path(), BEGIN).output().await;
+    let permitted = bash(dir.path(), PRELUDE).output().await;
     if !permitted.is_ok_and(|output| output.status.success()) {
         println!("NOTICE: no namespaces here: the commands of {name} are not covered");
         return None;
     }
     let on_failure = r#"trap 'echo "FAILED: $BASH_COMMAND"; tail -n 20 *.log 2>/dev/null' ERR"#;
-    let script = format!("{BEGIN}{on_failure}\n{script}");
+    let script = format!("{PRELUDE}{on_failure}\n{script}");
     let mut running = bash(dir.path(), &script).spawn().expect("running bash");
     let mut lines = BufReader::new(running.stdout.take().expect("a pipe")).split(b'\n');
-    let (mut said, mut deadline) = (String::new(), Instant::now() + LIMIT);
+    let (mut transcript, mut deadline) = (String::new(), Instant::now() + LIMIT);
     loop {
         let line = timeout_at(deadline, lines.next_segment()).await;
-        let line = line.unwrap_or_else(|_| panic!("{said}\n{name}: the last block does not end"));
+        let line =
+            line.unwrap_or_else(|_| panic!("{transcript}\n{name}: the last block does not end"));
         let Some(line) = line.expect("the output of bash") else {
             break;
         };
         if line.starts_with(NEXT_BLOCK.as_bytes()) {
             deadline = Instant::now() + LIMIT;
         }
-        let _ = writeln!(said, "{}", String::from_utf8_lossy(&line));
+        let _ = writeln!(transcript, "{}", String::from_utf8_lossy(&line));
     }
     let status = running.wait().await.expect("the end of bash");
-    assert!(status.success(), "{said}\n{name}: {status}");
-    println!("{said}");
-    Some(said)
+    assert!(status.success(), "{transcript}\n{name}: {status}");
+    println!("{transcript}");
+    Some(transcript)
 }
 
-/// Bash in namespaces of its own for network and processes.
+/// Builds a bash command that runs in new network and PID namespaces.
 fn bash(dir: &Path, script: &str) -> tokio::process::Command {
     let go = guests::go_toolchain();
     let mut path: Vec<PathBuf> = vec![dir.join("bin")];

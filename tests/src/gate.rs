@@ -1,8 +1,7 @@
-//! Keeps guests running, with their place and their memory, until the test lets them go.
+//! Keeps guests running, so that they hold their concurrency slots and memory, until the test releases them.
 //!
-//! A guest that sleeps for a fixed time instead ends too early or too late on a slow machine. The gate is two numbers
-//! in the cache of the guest's namespace: a guest draws the next one of `arrived`, and waits until `released` has
-//! reached it.
+//! A guest that sleeps for a fixed time would finish too early or too late on a slow machine. The gate is two counters
+//! in the namespace's cache. A guest increments `arrived` to get a ticket, and waits until `released` reaches it.
 
 use std::time::{Duration, Instant};
 
@@ -12,10 +11,10 @@ use serde_json::json;
 use crate::PATIENCE;
 use crate::{Deploy, Tenant, guests};
 
-/// A function that waits at the gate and then answers `1`.
+/// A function that waits at the gate and then returns `1`.
 ///
-/// Before that it runs `work`: instructions in text form, which may call `$read` (`fd_read`) and use the locals `$at`
-/// and `$end`, the memory below 16 and that from 1024 on.
+/// It first runs the WAT instructions in `work`. They may call `$read` (`fd_read`), and use the locals `$at` and `$end`
+/// and the memory below address 16 or from 1024 up.
 pub fn function(name: &str, work: &str) -> Deploy {
     let module = guests::wat(&format!(
         r#"(module
@@ -51,7 +50,7 @@ pub async fn await_guests(tenant: &Tenant, count: i64) {
     }
 }
 
-/// Lets those go who wait now. Later ones wait again.
+/// Releases the guests that are waiting now. Guests that arrive later still wait.
 pub async fn release(tenant: &Tenant) {
     add(tenant, "released", waiting(tenant).await).await;
 }

@@ -1,5 +1,5 @@
-//! Guests made by real compilers, once per source: the result is kept in
-//! `TARGET/guests` under a hash of source, flags and compiler.
+//! Builds guests with real compilers. Modules are cached in `TARGET/guests`, keyed by a hash of the source, flags and
+//! compiler version.
 //!
 //! A missing compiler fails the test and names the command that installs it.
 
@@ -19,7 +19,7 @@ const C_FLAGS: &[&str] = &[
     "-Wno-infinite-recursion",
     "-Wl,--export=malloc",
     "-Wl,--export=free",
-    // The stack grows towards address 0, so that its overflow traps instead of eating the data.
+    // The stack grows towards address 0, so an overflow traps instead of overwriting data.
     "-Wl,--stack-first",
     "-Wl,-z,stack-size=131072",
     "-Wl,--strip-all",
@@ -36,7 +36,7 @@ fn repository() -> PathBuf {
         .to_owned()
 }
 
-/// The Go toolchain: `$ORAMA_GO`, the repository's own, or the one in PATH, which may be too old if there are both.
+/// Finds Go in `$ORAMA_GO`, the repository's `.build`, or PATH. PATH comes last because its Go may be too old.
 pub fn go_toolchain() -> PathBuf {
     if let Some(given) = std::env::var_os("ORAMA_GO") {
         let given = PathBuf::from(given);
@@ -75,8 +75,8 @@ pub fn go_environment() -> Vec<(&'static str, String)> {
     ]
 }
 
-/// Has Go compile `net/http` for WebAssembly, with all that it needs. This takes minutes on a busy machine whose cache
-/// is empty, so a test does it before it gives a command a limit of time.
+/// Precompiles Go's `net/http` for WebAssembly. With an empty cache this takes minutes on a busy machine, so tests call
+/// it before they run a command with a timeout.
 pub fn prepare_go_for_http() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
@@ -144,8 +144,8 @@ pub fn c(name: &str) -> Vec<u8> {
 
 /// A function in JavaScript or TypeScript that is one file, `function.ts`.
 pub fn script(source: &str) -> Vec<u8> {
-    struct One<'a>(&'a str);
-    impl orama_js::Files for One<'_> {
+    struct SingleFile<'a>(&'a str);
+    impl orama_js::Files for SingleFile<'_> {
         fn has(&self, _: &str) -> bool {
             false
         }
@@ -153,7 +153,8 @@ pub fn script(source: &str) -> Vec<u8> {
             Ok(self.0.to_owned())
         }
     }
-    let script = orama_js::Script::read(&One(source), "function.ts").expect("a valid script");
+    let script =
+        orama_js::Script::read(&SingleFile(source), "function.ts").expect("a valid script");
     script
         .module(None)
         .expect("clang with wasi-libc at the build")
@@ -164,7 +165,7 @@ pub fn wat(text: &str) -> Vec<u8> {
     wat::parse_str(text).unwrap_or_else(|e| panic!("{e}"))
 }
 
-/// A small module that answers these bytes; each text makes another module.
+/// A small module that returns `text`. Different texts give different modules.
 pub fn constant(text: &str) -> Vec<u8> {
     let escaped: String = text.bytes().map(|b| format!("\\{b:02x}")).collect();
     wat(&format!(
@@ -180,7 +181,7 @@ pub fn constant(text: &str) -> Vec<u8> {
     ))
 }
 
-/// A small module that answers its input, up to 32 KiB of it.
+/// A small module that echoes up to 32 KiB of input.
 pub fn echo() -> Vec<u8> {
     wat(r#"(module
         (import "wasi_snapshot_preview1" "fd_read" (func $read (param i32 i32 i32 i32) (result i32)))
@@ -199,9 +200,9 @@ pub fn echo() -> Vec<u8> {
             (drop (call $write (i32.const 1) (i32.const 0) (i32.const 1) (i32.const 8)))))"#)
 }
 
-/// A small module that waits this long and answers `1`.
+/// A small module that sleeps and then returns `1`.
 pub fn sleeper(millis: u64) -> Vec<u8> {
-    // A subscription of preview 1: the clock's tag at 8, its id at 16, the time at 24, relative.
+    // A WASI preview 1 subscription has the clock tag at offset 8, the clock id at 16 and the relative time at 24.
     wat(&format!(
         r#"(module
             (import "wasi_snapshot_preview1" "poll_oneoff" (func $poll (param i32 i32 i32 i32) (result i32)))
@@ -219,7 +220,7 @@ pub fn sleeper(millis: u64) -> Vec<u8> {
     ))
 }
 
-/// A small module that computes before it answers this digit, and so starts from a snapshot.
+/// A small module that returns `digit`. It computes for long enough at startup to get a snapshot.
 pub fn slow_to_start(digit: u8) -> Vec<u8> {
     wat(&format!(
         r#"(module
@@ -237,7 +238,7 @@ pub fn slow_to_start(digit: u8) -> Vec<u8> {
     ))
 }
 
-/// A small module that reads its input, computes for so many rounds of about a nanosecond, waits, and returns `1`.
+/// A small module that reads its input, computes for `rounds` of about a nanosecond each, sleeps, and returns `1`.
 pub fn computes(rounds: u32, wait_millis: u64) -> Vec<u8> {
     // Reading the input comes first, because a snapshot would include whatever is computed before it.
     wat(&format!(
@@ -272,9 +273,9 @@ pub fn endless() -> Vec<u8> {
     wat(r#"(module (memory (export "memory") 1) (func (export "_start") (loop $l (br $l))))"#)
 }
 
-/// A module that answers the secret its input names; `exports` decides which allocators it has.
+/// A module that returns the secret named by its input. `exports` selects its allocators.
 ///
-/// `malloc` hands out 8192, `orama_alloc` 16384, so the answer's last line tells which was used.
+/// `malloc` returns 8192 and `orama_alloc` 16384. The output starts with `m` or `o` to show which was used.
 pub fn secret_reader(exports: &[&str]) -> Vec<u8> {
     let allocator = |name: &str, at: u32| {
         if exports.contains(&name) {

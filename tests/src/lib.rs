@@ -1,19 +1,18 @@
-//! The harness of the black-box tests: starts the real `orama` binary, talks
-//! to it as a client would, and checks every answer.
+//! The harness of the black-box tests. It starts the real `orama` binary, acts as a client, and checks every response.
 //!
-//! - [`Node`]: a process of `orama node run` with a data directory of its own.
-//! - [`Tenant`]: a namespace on it, with typed calls that answer a [`Reply`].
-//! - [`guests`]: WebAssembly modules made by real compilers, once per source.
-//! - [`Orama`]: the command line in an isolated home.
-//! - [`documented`]: the commands that the documents print, run as they are printed.
-//! - [`sql`]: namespaces' databases over HTTP, workloads for them, what replicas say of them.
-//! - [`Subscriber`]: a WebSocket that hears a topic.
+//! - [`Node`]: an `orama node run` process with its own data directory.
+//! - [`Tenant`]: an HTTP client for one namespace, whose calls return a [`Reply`].
+//! - [`guests`]: WebAssembly modules, built by real compilers and cached.
+//! - [`Orama`]: the CLI in an isolated home directory.
+//! - [`documented`]: runs the commands in the documentation.
+//! - [`sql`]: a database client, SQL workloads, and replica comparison.
+//! - [`Subscriber`]: a WebSocket that subscribes to a topic.
 //! - [`Socket`]: a WebSocket to a function.
-//! - [`Upstream`]: a server of the outside world.
+//! - [`Upstream`]: a mock of an external HTTP server.
 //! - [`collector`]: an OpenTelemetry collector.
 //! - [`browser`]: a headless Chromium.
 //! - [`console`]: the web console in that browser.
-//! - [`raw`]: requests no decent client would send.
+//! - [`raw`]: malformed and truncated HTTP requests.
 
 pub mod browser;
 mod check;
@@ -41,13 +40,13 @@ pub use check::{await_record, await_records, expect_failure, expect_success};
 pub use cli::Orama;
 pub use client::{Deploy, Reply, Tenant, http_client};
 pub use node::{
-    COMPILER_VARIABLE, Gateway, HeldCompiler, Node, NodeBuilder, Refusal, master_key,
+    COMPILER_VARIABLE, Gateway, HeldCompiler, Node, NodeBuilder, StartFailure, master_key,
     older_release, orama_binary, shared_compiler, target_dir,
 };
 pub use rng::Rng;
 pub use socket::Socket;
-pub use subscriber::{Heard, Subscriber};
-pub use upstream::{Asked, Upstream};
+pub use subscriber::{Subscriber, SubscriberEvent};
+pub use upstream::{RecordedRequest, Upstream};
 
 /// How long a test waits for a condition, such as an election or a compilation. It only ends a test that would hang, so
 /// it is far longer than a busy machine needs, and shorter than the five minutes of a node's periodic sweeps.
@@ -62,8 +61,8 @@ pub fn size<T>(quick: T, full: T) -> T {
     }
 }
 
-/// Seed of a randomised test: `ORAMA_TEST_SEED`, else drawn and printed, so
-/// that a failure can be played again.
+/// The seed of a randomised test: `ORAMA_TEST_SEED`, or a random number. It is printed, so that a failure can be
+/// replayed.
 pub fn seed() -> u64 {
     let seed = std::env::var("ORAMA_TEST_SEED")
         .ok()
@@ -88,9 +87,9 @@ pub fn setting(name: &str, default: u64) -> u64 {
 pub fn raise_open_files() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let limit = getrlimit(Resource::Nofile);
-    let wanted = Rlimit {
+    let expected = Rlimit {
         current: limit.maximum,
         maximum: limit.maximum,
     };
-    setrlimit(Resource::Nofile, wanted).expect("raising the limit of open files");
+    setrlimit(Resource::Nofile, expected).expect("raising the limit of open files");
 }

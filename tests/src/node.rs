@@ -1,5 +1,4 @@
-//! A node process: started from the real binary, stopped gently or by SIGKILL,
-//! restarted on the same directory, its log read at the end.
+//! A node process that a test can stop, kill and restart on the same data directory. Its log is checked on drop.
 
 mod binary;
 mod builder;
@@ -19,16 +18,16 @@ use parking_lot::Mutex;
 use tempfile::TempDir;
 
 pub use binary::{older_release, orama_binary, target_dir};
-pub use builder::{NodeBuilder, Refusal, master_key};
+pub use builder::{NodeBuilder, StartFailure, master_key};
 pub use held_compiler::HeldCompiler;
 pub use requests::Gateway;
 pub use shared_compiler::{COMPILER_VARIABLE, shared_compiler};
 
-/// The administrator's token of every test node; also a marker to search for.
+/// The admin token of every test node. Tests search for it to detect leaks.
 const ADMIN_TOKEN: &str = "admin-token-of-the-tests-8c1f";
 
-/// A running node. Dropping it kills the process and fails the test when the
-/// node's log holds a panic or an ERROR line that the test did not announce.
+/// A running node. Dropping it kills the process, and fails the test if the log contains a panic or an unexpected ERROR
+/// line.
 pub struct Node {
     builder: NodeBuilder,
     home: TempDir,
@@ -39,8 +38,8 @@ pub struct Node {
     base: Arc<Mutex<String>>,
     metrics: String,
     allowed: Mutex<Vec<String>>,
-    /// Starts that were refused: the ERROR that says why belongs there.
-    refused: Vec<usize>,
+    /// The starts that failed. ERROR lines are expected in their logs.
+    failed_starts: Vec<usize>,
     http: reqwest::Client,
 }
 
@@ -54,7 +53,7 @@ impl Node {
         Self::builder().start().await
     }
 
-    /// Announces lines of level ERROR that contain this text.
+    /// Allows ERROR log lines that contain this text.
     pub fn allow_error(&self, text: &str) {
         self.allowed.lock().push(text.into());
     }
@@ -66,7 +65,7 @@ impl Node {
     pub fn scratch(&self) -> &Path {
         self.home.path()
     }
-    /// `http://ADDRESS` of the gateway, as it is now.
+    /// The gateway's current URL.
     pub fn url(&self) -> String {
         self.base.lock().clone()
     }
@@ -81,7 +80,7 @@ impl Node {
     pub fn admin_token(&self) -> &str {
         ADMIN_TOKEN
     }
-    /// The process.
+    /// The process id.
     pub fn pid(&self) -> u32 {
         self.child.as_ref().expect("the node runs").id()
     }
@@ -93,11 +92,11 @@ impl Node {
         let bytes = std::fs::read(self.log_file(start, "stderr")).unwrap_or_default();
         String::from_utf8_lossy(&bytes).into_owned()
     }
-    /// Everything the node has said on stderr, over all its starts.
+    /// The node's stderr, across all restarts.
     pub fn log(&self) -> String {
         (1..=self.starts).map(|n| self.log_of(n)).collect()
     }
-    /// Everything the node has said on stdout, over all its starts.
+    /// The node's stdout, across all restarts.
     pub fn stdout(&self) -> String {
         (1..=self.starts)
             .map(|n| std::fs::read_to_string(self.log_file(n, "stdout")).unwrap_or_default())
@@ -115,11 +114,11 @@ impl Drop for Node {
             eprintln!("--- the end of the node's log\n{}", self.log_tail());
             return;
         }
-        let alarming = self.alarming_lines();
+        let unexpected = self.unexpected_log_lines();
         assert!(
-            alarming.is_empty(),
-            "the node's log holds lines that this test did not announce:\n{}",
-            alarming.join("\n")
+            unexpected.is_empty(),
+            "the node's log has unexpected errors:\n{}",
+            unexpected.join("\n")
         );
     }
 }

@@ -32,33 +32,33 @@ pub fn multipart(parts: &[(&str, Option<&str>, &[u8])]) -> Vec<u8> {
     body
 }
 
-/// The head of a request; `announced` is its Content-Length.
+/// Builds a request line and headers.
 pub fn head(
     method: &str,
     path: &str,
     credential: &str,
     content_type: &str,
-    announced: usize,
+    content_length: usize,
 ) -> Vec<u8> {
     format!(
         "{method} {path} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {credential}\r\n\
-         Content-Type: {content_type}\r\nContent-Length: {announced}\r\nConnection: close\r\n\r\n"
+         Content-Type: {content_type}\r\nContent-Length: {content_length}\r\nConnection: close\r\n\r\n"
     )
     .into_bytes()
 }
 
-/// Sends these bytes on a connection of their own and reads the answer to its
-/// end; `None` when the server closed without one.
+/// Sends bytes on a new connection and reads the whole response. Returns `None` if the server closes without
+/// responding.
 pub async fn exchange(to: SocketAddr, bytes: &[u8]) -> Option<Reply> {
     let mut stream = TcpStream::connect(to).await.expect("a connection");
-    // The server may answer and close before it has read everything; that is its right.
+    // The server may respond and close before it has read the whole request.
     let _ = stream.write_all(bytes).await;
-    let mut answer = Vec::new();
-    let read = stream.read_to_end(&mut answer);
+    let mut response = Vec::new();
+    let read = stream.read_to_end(&mut response);
     let _ = tokio::time::timeout(Duration::from_secs(30), read)
         .await
-        .expect("an answer or a close in 30 s");
-    parse(&answer)
+        .expect("a response or a close in 30 s");
+    parse(&response)
 }
 
 /// Sends these bytes and hangs up at once.
@@ -68,9 +68,9 @@ pub async fn send_and_hang_up(to: SocketAddr, bytes: &[u8]) {
     let _ = stream.flush().await;
 }
 
-fn parse(answer: &[u8]) -> Option<Reply> {
-    let end = answer.windows(4).position(|w| w == b"\r\n\r\n")?;
-    let head = String::from_utf8_lossy(&answer[..end]).into_owned();
+fn parse(response: &[u8]) -> Option<Reply> {
+    let end = response.windows(4).position(|w| w == b"\r\n\r\n")?;
+    let head = String::from_utf8_lossy(&response[..end]).into_owned();
     let mut lines = head.split("\r\n");
     let status = lines.next()?.split(' ').nth(1)?.parse().ok()?;
     let mut headers = HeaderMap::new();
@@ -81,7 +81,7 @@ fn parse(answer: &[u8]) -> Option<Reply> {
             HeaderValue::from_str(value.trim()).ok()?,
         );
     }
-    let mut body = answer[end + 4..].to_vec();
+    let mut body = response[end + 4..].to_vec();
     if headers
         .get("transfer-encoding")
         .is_some_and(|v| v == "chunked")

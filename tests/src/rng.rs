@@ -25,7 +25,7 @@ impl Rng {
     pub fn between(&mut self, low: u64, high: u64) -> u64 {
         low + self.below(high - low + 1)
     }
-    /// A generator of its own for a part of the test.
+    /// Derives an independent generator.
     pub fn fork(&mut self) -> Self {
         Self(self.draw())
     }

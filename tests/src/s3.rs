@@ -1,4 +1,4 @@
-//! An S3 service on this machine: SeaweedFS, where its program `weed` is installed.
+//! A local S3 service, provided by SeaweedFS if its `weed` binary is installed.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -16,7 +16,7 @@ const SECRET_KEY: &str = "secret-key-of-the-tests";
 /// Ports that the service listens on: four for HTTP, and one for gRPC beside each.
 const PORTS: usize = 8;
 
-/// A running service. It ends with this value.
+/// A running service, which is killed on drop.
 pub struct S3 {
     service: Child,
     url: String,
@@ -103,10 +103,10 @@ impl S3 {
         );
         let began = Instant::now();
         loop {
-            let answers = http_client().get(&s3.url).send().await.is_ok();
-            let made = answers.then(|| Command::new("sh").args(["-c", &create]).output());
-            if let Some(Ok(made)) = made
-                && String::from_utf8_lossy(&made.stdout).contains("created bucket")
+            let is_up = http_client().get(&s3.url).send().await.is_ok();
+            let output = is_up.then(|| Command::new("sh").args(["-c", &create]).output());
+            if let Some(Ok(output)) = output
+                && String::from_utf8_lossy(&output.stdout).contains("created bucket")
             {
                 return Some(s3);
             }

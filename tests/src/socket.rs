@@ -1,4 +1,4 @@
-//! A client's WebSocket to a function, or to anything else.
+//! A WebSocket client for functions and other endpoints.
 
 use futures::{SinkExt, StreamExt};
 use serde_json::Value;
@@ -19,17 +19,17 @@ impl Socket {
     pub async fn open(tenant: &Tenant, function: &str) -> Self {
         let path = format!("/v1/functions/{function}/ws?api_key={}", tenant.credential);
         let opened = Self::at(&tenant.url(), &path).await;
-        opened.unwrap_or_else(|status| panic!("the socket is refused: {status}"))
+        opened.unwrap_or_else(|status| panic!("the socket was rejected: {status}"))
     }
 
-    /// Opens a socket at a path, or answers the status of the refusal.
+    /// Opens a socket at a path. Returns the HTTP status if the handshake is rejected.
     pub async fn at(url: &str, path: &str) -> Result<Self, u16> {
-        let opened = Self::speaking(url, path, None).await;
+        let opened = Self::with_protocols(url, path, None).await;
         opened.map(|(socket, _)| socket)
     }
 
-    /// Opens a socket with subprotocols, as a browser does, and answers the one that the node has chosen.
-    pub async fn speaking(
+    /// Offers subprotocols as a browser does, and returns the socket with the subprotocol that the node selected.
+    pub async fn with_protocols(
         url: &str,
         path: &str,
         protocols: Option<&str>,
@@ -37,22 +37,22 @@ impl Socket {
         let at = url.strip_prefix("http://").expect("a plain URL");
         let stream = TcpStream::connect(at).await.expect("the gateway listens");
         stream.set_nodelay(true).expect("an option of the socket");
-        let asked = format!("ws://{at}{path}").into_client_request();
-        let mut asked = asked.expect("an address");
+        let request = format!("ws://{at}{path}").into_client_request();
+        let mut request = request.expect("an address");
         if let Some(protocols) = protocols {
             let protocols = protocols.parse().expect("a header");
-            asked
+            request
                 .headers_mut()
                 .insert("sec-websocket-protocol", protocols);
         }
-        let opened = timeout(PATIENCE, client_async(asked, stream)).await;
-        match opened.expect("an answer in time") {
-            Ok((socket, answer)) => {
-                let chosen = answer.headers().get("sec-websocket-protocol");
+        let opened = timeout(PATIENCE, client_async(request, stream)).await;
+        match opened.expect("a response in time") {
+            Ok((socket, response)) => {
+                let chosen = response.headers().get("sec-websocket-protocol");
                 let chosen = chosen.and_then(|name| name.to_str().ok().map(str::to_owned));
                 Ok((Self(socket), chosen))
             }
-            Err(Error::Http(answer)) => Err(answer.status().as_u16()),
+            Err(Error::Http(response)) => Err(response.status().as_u16()),
             Err(error) => panic!("the socket cannot be opened: {error}"),
         }
     }
@@ -60,17 +60,17 @@ impl Socket {
     /// Sends a text.
     pub async fn send(&mut self, text: impl Into<String>) {
         let sent = self.0.send(Message::text(text.into())).await;
-        sent.expect("the socket takes a frame");
+        sent.expect("sending a frame");
     }
 
     /// Sends a binary frame.
     pub async fn send_binary(&mut self, frame: &[u8]) {
         let sent = self.0.send(Message::binary(frame.to_vec())).await;
-        sent.expect("the socket takes a frame");
+        sent.expect("sending a frame");
     }
 
     /// Sends a binary frame, and waits for the next one of either kind.
-    pub async fn ask_binary(&mut self, frame: &[u8]) -> Message {
+    pub async fn exchange_binary(&mut self, frame: &[u8]) -> Message {
         self.send_binary(frame).await;
         self.next_message().await
     }
@@ -78,15 +78,15 @@ impl Socket {
     /// Waits for the next frame with its kind.
     pub async fn next_message(&mut self) -> Message {
         let next = timeout(PATIENCE, self.0.next()).await;
-        let message = next.expect("something comes in time");
+        let message = next.expect("a frame in time");
         message.expect("an open socket").expect("a whole frame")
     }
 
-    /// Waits for the next frame; the code with which the node closes the socket is none.
+    /// Waits for the next text frame. Returns the close code as an error if the node closes the socket.
     pub async fn next(&mut self) -> Result<String, Option<u16>> {
         loop {
             let next = timeout(PATIENCE, self.0.next()).await;
-            match next.expect("something comes in time") {
+            match next.expect("a frame in time") {
                 Some(Ok(Message::Text(text))) => return Ok(text.to_string()),
                 Some(Ok(Message::Close(reason))) => {
                     println!("the node closes a socket: {reason:?}");
@@ -105,7 +105,7 @@ impl Socket {
     }
 
     /// Sends a text and waits for the next frame.
-    pub async fn ask(&mut self, text: impl Into<String>) -> String {
+    pub async fn exchange(&mut self, text: impl Into<String>) -> String {
         self.send(text).await;
         self.next().await.expect("an open socket")
     }

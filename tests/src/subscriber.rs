@@ -12,70 +12,72 @@ use tokio_tungstenite::{WebSocketStream, client_async};
 use crate::PATIENCE;
 use crate::Tenant;
 
-/// Hears a topic, and can publish to it.
+/// Subscribes to a topic, and can publish to it.
 pub struct Subscriber(WebSocketStream<TcpStream>);
 
-/// What came.
+/// An event on a subscriber's socket.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Heard {
+pub enum SubscriberEvent {
     /// A message.
     Message(Vec<u8>),
-    /// So many are missing here.
+    /// This many messages were dropped at this point.
     Dropped(u64),
-    /// The publisher's message was refused with this code.
-    Refused(String),
+    /// A published message was rejected with this error code.
+    Rejected(String),
     /// The node closed the socket with this code.
     Closed(Option<u16>),
 }
 
 impl Subscriber {
-    /// Subscribes as browsers do, with the credential in the query. What is published from now
-    /// on comes.
+    /// Subscribes as browsers do, with the credential in the query. All messages published afterwards are delivered.
     pub async fn open(tenant: &Tenant, topic: &str) -> Self {
         let query = format!("topic={topic}&api_key={}", tenant.credential);
         let opened = Self::try_open(&tenant.url(), &query).await;
-        opened.unwrap_or_else(|status| panic!("the socket is refused: {status}"))
+        opened.unwrap_or_else(|status| panic!("the socket was rejected: {status}"))
     }
 
-    /// Opens a socket with any query, or answers the status of the refusal.
+    /// Opens a socket with any query. Returns the HTTP status if the handshake is rejected.
     pub async fn try_open(url: &str, query: &str) -> Result<Self, u16> {
         let at = url.strip_prefix("http://").expect("a plain URL");
         let stream = TcpStream::connect(at).await.expect("the gateway listens");
         stream.set_nodelay(true).expect("an option of the socket");
-        let asked = client_async(format!("ws://{at}/v1/pubsub/ws?{query}"), stream);
-        match timeout(PATIENCE, asked).await.expect("a response in time") {
+        let handshake = client_async(format!("ws://{at}/v1/pubsub/ws?{query}"), stream);
+        match timeout(PATIENCE, handshake)
+            .await
+            .expect("a response in time")
+        {
             Ok((socket, _)) => Ok(Self(socket)),
-            Err(tokio_tungstenite::tungstenite::Error::Http(answer)) => {
-                Err(answer.status().as_u16())
+            Err(tokio_tungstenite::tungstenite::Error::Http(response)) => {
+                Err(response.status().as_u16())
             }
             Err(error) => panic!("the socket cannot be opened: {error}"),
         }
     }
 
-    /// Publishes.
+    /// Publishes a message.
     pub async fn send(&mut self, data: impl Into<Vec<u8>>) {
         let sent = self.0.send(Message::binary(data.into())).await;
-        sent.expect("the socket takes a message");
+        sent.expect("sending a message");
     }
 
-    /// Sends texts in one go.
+    /// Sends several text frames with one flush.
     pub async fn send_batch(&mut self, texts: &[&str]) {
         for text in texts {
-            let taken = self.0.feed(Message::text(*text)).await;
-            taken.expect("the socket takes a message");
+            let queued = self.0.feed(Message::text(*text)).await;
+            queued.expect("sending a message");
         }
-        self.0.flush().await.expect("the socket takes all");
+        self.0.flush().await.expect("flushing the socket");
     }
 
-    /// Waits for what comes next.
-    pub async fn next(&mut self) -> Heard {
+    /// Waits for the next event.
+    pub async fn next(&mut self) -> SubscriberEvent {
         loop {
             let next = timeout(PATIENCE, self.0.next()).await;
-            let next = next.expect("something comes in time");
+            let next = next.expect("a frame in time");
             match next.expect("the socket is open").expect("a whole frame") {
-                Message::Text(frame) => return heard(&frame),
+                Message::Text(frame) => return parse_frame(&frame),
                 Message::Close(reason) => {
-                    return Heard::Closed(reason.map(|reason| reason.code.into()));
+                    return SubscriberEvent::Closed(reason.map(|reason| reason.code.into()));
                 }
                 _ => {}
             }
@@ -83,18 +85,20 @@ impl Subscriber {
     }
 }
 
-fn heard(frame: &str) -> Heard {
+fn parse_frame(frame: &str) -> SubscriberEvent {
     let frame: Value = serde_json::from_str(frame).expect("JSON");
     match frame["_orama"].as_str() {
         None => {
             let data = frame["data"].as_str().expect("data");
             assert!(frame["timestamp"].is_u64() && frame["topic"].is_string());
-            Heard::Message(STANDARD.decode(data).expect("base64"))
+            SubscriberEvent::Message(STANDARD.decode(data).expect("base64"))
         }
-        Some("pubsub.dropped") => Heard::Dropped(frame["count"].as_u64().expect("a count")),
+        Some("pubsub.dropped") => {
+            SubscriberEvent::Dropped(frame["count"].as_u64().expect("a count"))
+        }
         Some("pubsub.refused") => {
             let code = frame["error"]["code"].as_str().expect("a code");
-            Heard::Refused(code.to_owned())
+            SubscriberEvent::Rejected(code.to_owned())
         }
         Some(other) => panic!("an unknown notice: {other}"),
     }

@@ -1,4 +1,4 @@
-//! A server of the outside world, on loopback: it answers as the test says and remembers what it was asked.
+//! A mock of an external HTTP server on loopback. It records requests, and responds through the test's handler.
 
 use std::sync::Arc;
 
@@ -7,21 +7,21 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 
-/// A request that came.
+/// A recorded request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Asked {
+pub struct RecordedRequest {
     /// Such as `POST /path`.
     pub line: String,
     /// Names in lower case.
     pub headers: Vec<(String, String)>,
     /// The body.
     pub body: String,
-    /// The body, also if it is not text.
+    /// The raw body.
     pub bytes: Vec<u8>,
 }
 
-impl Asked {
-    /// A header's value, or the empty text.
+impl RecordedRequest {
+    /// A header's value, or an empty string if it is missing.
     pub fn header(&self, name: &str) -> &str {
         let found = self.headers.iter().find(|(known, _)| known == name);
         found.map_or("", |(_, value)| value)
@@ -43,40 +43,42 @@ impl Asked {
     }
 }
 
-/// The server. It ends with the value.
+/// The server, which stops on drop.
 pub struct Upstream {
     /// `http://ADDRESS`.
     pub url: String,
-    asked: Arc<Mutex<Vec<Asked>>>,
+    requests: Arc<Mutex<Vec<RecordedRequest>>>,
     task: JoinHandle<()>,
 }
 
 impl Upstream {
-    /// Answers each request with the status and the body that `answer` gives for it.
-    pub async fn start(answer: impl Fn(&Asked) -> (u16, String) + Send + Sync + 'static) -> Self {
+    /// Starts a server that responds with the status and body that `handler` returns.
+    pub async fn start(
+        handler: impl Fn(&RecordedRequest) -> (u16, String) + Send + Sync + 'static,
+    ) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("its address");
-        let asked = Arc::new(Mutex::new(Vec::new()));
-        let (seen, answer) = (Arc::clone(&asked), Arc::new(answer));
+        let requests = Arc::new(Mutex::new(Vec::new()));
+        let (seen, handler) = (Arc::clone(&requests), Arc::new(handler));
         let task = tokio::spawn(async move {
             while let Ok((socket, _)) = listener.accept().await {
-                let (seen, answer) = (Arc::clone(&seen), Arc::clone(&answer));
+                let (seen, handler) = (Arc::clone(&seen), Arc::clone(&handler));
                 tokio::spawn(async move {
-                    // A client that leaves is no failure of the server.
-                    let _ = serve(socket, &seen, &*answer).await;
+                    // Clients may disconnect early.
+                    let _ = serve(socket, &seen, &*handler).await;
                 });
             }
         });
         Self {
             url: format!("http://{address}"),
-            asked,
+            requests,
             task,
         }
     }
 
-    /// What came so far; forgotten with that.
-    pub fn take(&self) -> Vec<Asked> {
-        std::mem::take(&mut self.asked.lock())
+    /// Returns and clears the recorded requests.
+    pub fn take(&self) -> Vec<RecordedRequest> {
+        std::mem::take(&mut self.requests.lock())
     }
 }
 
@@ -86,11 +88,11 @@ impl Drop for Upstream {
     }
 }
 
-/// One request, then the connection is closed.
+/// Serves one request and closes the connection.
 async fn serve(
     mut socket: TcpStream,
-    seen: &Mutex<Vec<Asked>>,
-    answer: &(dyn Fn(&Asked) -> (u16, String) + Send + Sync),
+    seen: &Mutex<Vec<RecordedRequest>>,
+    handler: &(dyn Fn(&RecordedRequest) -> (u16, String) + Send + Sync),
 ) -> std::io::Result<()> {
     let mut bytes = Vec::new();
     let head = loop {
@@ -101,20 +103,20 @@ async fn serve(
             return Ok(());
         }
     };
-    let mut asked = Asked::parse(&String::from_utf8_lossy(&bytes[..head]));
-    let length: usize = asked.header("content-length").parse().unwrap_or(0);
+    let mut request = RecordedRequest::parse(&String::from_utf8_lossy(&bytes[..head]));
+    let length: usize = request.header("content-length").parse().unwrap_or(0);
     while bytes.len() < head + 4 + length {
         if socket.read_buf(&mut bytes).await? == 0 {
             return Ok(());
         }
     }
-    asked.bytes = bytes.split_off(head + 4);
-    asked.body = String::from_utf8_lossy(&asked.bytes).into_owned();
-    let (status, body) = answer(&asked);
-    seen.lock().push(asked);
+    request.bytes = bytes.split_off(head + 4);
+    request.body = String::from_utf8_lossy(&request.bytes).into_owned();
+    let (status, body) = handler(&request);
+    seen.lock().push(request);
     let length = body.len();
-    let answer = format!(
+    let response = format!(
         "HTTP/1.1 {status} X\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{body}"
     );
-    socket.write_all(answer.as_bytes()).await
+    socket.write_all(response.as_bytes()).await
 }

@@ -1,4 +1,4 @@
-/* Answers in the way that its input names: with failures, in parts, or with the address of a file. */
+/* The input selects the response: a failure, a stream, or the URL of a file. */
 
 #include <stdint.h>
 #include <stdio.h>
@@ -12,7 +12,7 @@ HOST(stream_http_response) int stream_http_response(const char *, int);
 HOST(cache_get) uint64_t cache_get(const char *, int);
 HOST(storage_url) uint64_t storage_url(const char *, int, const char *, int, int64_t);
 
-static char input[256], piece[100000];
+static char input[256], chunk[100000];
 
 static int is(const char *word) { return strcmp(input, word) == 0; }
 
@@ -30,15 +30,15 @@ int main(void) {
     const char *headers = "{\"Content-Type\":\"text/event-stream\"}";
     set_http_response(200, headers, strlen(headers), "one ", 4);
     stream_http_response("two ", 4);
-    /* It goes on when the test has seen the beginning. */
+    /* Continue once the test has received the first chunks. */
     if (strncmp(input, "wait", 4) == 0)
         while (!cache_get(input, length))
             usleep(20000);
     if (is("wait and fail"))
         return 1;
     for (int left = is("long") ? 120 : is("endless") ? 10000000 : 0; left > 0; left--)
-        stream_http_response(piece, sizeof piece);
-    /* The answer has begun, so where it was sent this is refused. */
+        stream_http_response(chunk, sizeof chunk);
+    /* This is rejected if the response has already started to stream. */
     if (is("wait"))
         set_http_response(500, "", 0, "", 0);
     stream_http_response("three", 5);

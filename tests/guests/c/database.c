@@ -1,5 +1,5 @@
-// Makes every call to the database once, in a fixed order, and writes each
-// answer on a line: "none" for 0.
+// Calls every database host function once, in a fixed order.
+// Prints each result on a line, or "none" for 0.
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
@@ -44,7 +44,7 @@ int main(void) {
     line(db_transaction(ops, len(ops)));
     line(db_query_v2(select, len(select), "[]", 2));
     line(db_query_batch(batch, len(batch)));
-    // Failures: 0 from the old ones, an envelope from the others.
+    // On failure, the old functions return 0 and the others an error envelope.
     printf("%u\n", db_execute(insert, len(insert), "[\"one\"]", 7));
     line(db_query("SELECT * FROM nowhere", 21, 0, 0));
     line(db_execute_v2(insert, len(insert), "[\"two\"]", 7));

@@ -1,4 +1,4 @@
-/* Answers its input. */
+/* Echoes its input. */
 
 #include <unistd.h>
 

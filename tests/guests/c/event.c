@@ -1,4 +1,4 @@
-// Notes the event it is given: its number, its id and its depth, in the table `seen`.
+// Records its event's number, id and depth in the table `seen`.
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,7 +9,7 @@
 IMPORT("env", "db_execute")
 uint32_t db_execute(const char *sql, uint32_t sql_len, const char *args, uint32_t args_len);
 
-// The value behind a name of the event, up to the next comma or brace.
+// The value of a field of the event, up to the next comma or brace.
 static const char *value(const char *event, const char *name) {
     static char found[3][64];
     static int next;
@@ -32,6 +32,6 @@ int main(void) {
     int len = snprintf(args, sizeof args, "[%s,%s,%s]", value(event, "\"n\":"),
                        value(event, "\"event_id\":"), value(event, "\"trigger_depth\":"));
     const char *sql = "INSERT INTO seen (n, event, depth) VALUES (?, ?, ?)";
-    // Whoever is not told that it was noted must have it again.
+    // Fail unless the write was acknowledged, so that the event is retried.
     return db_execute(sql, (uint32_t)strlen(sql), args, (uint32_t)len) == 1 ? 0 : 1;
 }

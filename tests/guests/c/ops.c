@@ -1,6 +1,6 @@
-// One thing per invocation, chosen by the first word of the input; the rest,
-// split at spaces, are its arguments. Deployed under the name "nostdin" it
-// never reads its input.
+// The first word of the input selects an operation.
+// The remaining words are its arguments.
+// Deployed under the name "nostdin", it never reads its input.
 #include <assert.h>
 #include <errno.h>
 #include <stdint.h>
@@ -98,7 +98,7 @@ static void hostcalls(char **arg) {
            wallet, subject, request_id, claim, env, secret, arg[4]);
 }
 
-// What a TinyGo program does that panics: its runtime writes to stdout, in lines of at most 120 bytes, and traps.
+// Imitates a TinyGo panic, which writes lines of at most 120 bytes to stdout and traps.
 static void tinygo_panic(const char *message) {
     char buffer[120];
     size_t at = 0;
@@ -161,7 +161,7 @@ int main(int argc, char **argv) {
     } else if (!strcmp(op, "recurse")) {
         printf("%d\n", recurse(1));
     } else if (!strcmp(op, "alloc")) {
-        // Answers how many MiB it got before the first refusal.
+        // Prints how many MiB it got before an allocation failed.
         long mib = 0, want = atol(arg[0]);
         while (mib < want) {
             // volatile: the compiler may not conclude that the block is never needed.
@@ -224,7 +224,7 @@ int main(int argc, char **argv) {
         for (long i = 0; i < count; i++) orama_info(line, (uint32_t)length);
         printf("{\"logged\":%ld}", count);
     } else if (!strcmp(op, "out_of_bounds")) {
-        // Host calls with pointers outside memory answer 0 and harm nothing.
+        // Host calls return 0 for pointers outside memory.
         uint64_t a = env_secret((char *)0xfffffff0u, 64), b = env_env((char *)0x7fffffffu, 0xffffffffu);
         env_info((char *)0xfffffff0u, 64);
         printf("{\"secret\":%llu,\"env\":%llu}", (unsigned long long)a, (unsigned long long)b);

@@ -1,6 +1,6 @@
-// Does what a text tells it: `word argument argument …`, the last argument being the rest. With an
-// instance for each connection it answers by `ws_send`, else on stdout. `count` counts what the
-// instance was told so far.
+// Runs commands of the form `word argument argument …`. The last argument is the rest of the text.
+// A persistent instance responds with `ws_send`, and any other on stdout.
+// `count` returns the number of commands that the instance has received.
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -42,8 +42,8 @@ static char *number(uint32_t value) {
     return text;
 }
 
-// The answer; NULL to end the conversation.
-static const char *told(char *text) {
+// Returns the response, or NULL to close the connection.
+static const char *run_command(char *text) {
     char *word = strsep(&text, " ");
     count++;
 #define WORD(name) (strcmp(word, name) == 0)
@@ -93,8 +93,8 @@ EXPORT(ws_open) int32_t ws_open(char *hello, uint32_t len) {
 }
 
 EXPORT(ws_frame) int32_t ws_frame(char *frame, uint32_t len) {
-    const char *answer = told(taken(frame, len));
-    return answer == NULL || ws_send("", 0, TEXT(answer)) == 0;
+    const char *response = run_command(taken(frame, len));
+    return response == NULL || ws_send("", 0, TEXT(response)) == 0;
 }
 
 EXPORT(ws_close) void ws_close(char *reason, uint32_t len) {
@@ -105,6 +105,6 @@ EXPORT(ws_close) void ws_close(char *reason, uint32_t len) {
 int main(void) {
     static char input[65536];
     size_t len = fread(input, 1, sizeof input - 1, stdin);
-    const char *answer = len ? told(input) : "";
-    return answer == NULL || printf("%s", answer) < 0;
+    const char *response = len ? run_command(input) : "";
+    return response == NULL || printf("%s", response) < 0;
 }

@@ -1,5 +1,5 @@
-// A shop. As `order` it takes the number of a customer and publishes the order; as `mailer` it gets that message and
-// cannot reach customer 4711.
+// Deployed as `order`, it publishes an order for a customer number.
+// Deployed as `mailer`, it receives that message, and fails for customer 4711.
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>

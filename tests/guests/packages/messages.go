@@ -1,4 +1,4 @@
-// Publishes on topics and calls functions, itself among them, and writes down what comes. Deployed without
+// Publishes messages, invokes functions including itself, and records its events. Deployed without
 // PLACE, it is a workflow.
 package main
 
@@ -52,15 +52,15 @@ func flow(in input, step fn.Step) (any, error) {
 	if err := step.Transaction("record", fn.SQL("INSERT INTO orders VALUES (?)", in.N)); err != nil {
 		return nil, err
 	}
-	refused := step.Transaction("wrong", fn.SQL("INSERT INTO orders VALUES (0)"), fn.SQL("nonsense"))
+	rejected := step.Transaction("wrong", fn.SQL("INSERT INTO orders VALUES (0)"), fn.SQL("nonsense"))
 	step.Sleep("nap", 20*time.Millisecond)
 	step.SleepUntil("past", time.Unix(1, 0))
 	var parcel string
 	if _, err := step.WaitFor("parcel", fn.Wait{Signal: "shipped"}, &parcel); err != nil {
 		return nil, err
 	}
-	came, err := step.WaitFor("never", fn.Wait{Timeout: time.Millisecond}, nil)
-	return []any{step.ID, attempt, declined.Error(), fn.Code(refused), parcel, came}, err
+	received, err := step.WaitFor("never", fn.Wait{Timeout: time.Millisecond}, nil)
+	return []any{step.ID, attempt, declined.Error(), fn.Code(rejected), parcel, received}, err
 }
 
 func durable() (any, error) {

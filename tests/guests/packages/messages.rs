@@ -1,4 +1,4 @@
-//! Publishes on topics and calls functions, itself among them, and writes down what comes. Deployed without
+//! Publishes messages, invokes functions including itself, and records its events. Deployed without
 //! PLACE, it is a workflow.
 
 use std::time::Duration;
@@ -40,7 +40,7 @@ fn flow(input: Json, step: &Step) -> Outcome {
     });
     let insert = "INSERT INTO orders VALUES (?)";
     step.transaction("record", &[(insert, args![input["n"].as_i64()])])?;
-    let refused = step.transaction("wrong", &[(insert, args![0]), ("nonsense", args![])]);
+    let rejected = step.transaction("wrong", &[(insert, args![0]), ("nonsense", args![])]);
     step.sleep("nap", 20 * moment)?;
     step.sleep_until("past", "2001-01-01T00:00:00Z")?;
     let (signal, timeout) = ("shipped", None);
@@ -51,7 +51,7 @@ fn flow(input: Json, step: &Step) -> Outcome {
         step.id.as_str().into(),
         attempt,
         declined.unwrap_err().to_string().into(),
-        refused.unwrap_err().code.into(),
+        rejected.unwrap_err().code.into(),
         parcel.into(),
         came.is_some().into(),
     ]))

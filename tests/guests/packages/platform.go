@@ -1,4 +1,4 @@
-// Uses what the package fn offers of the namespace: its database and secrets, and who calls.
+// Uses the Go SDK's database, secrets and caller functions.
 package main
 
 import (
@@ -23,7 +23,7 @@ type person struct {
 
 func main() { fn.Handle(use) }
 
-// lost asks from several goroutines for so much that Go collects garbage meanwhile. It counts what they did not get.
+// lost makes enough host calls from several goroutines to trigger garbage collection, and counts the lost results.
 func lost() int64 {
 	content := make([]byte, 800_000)
 	if err := fn.CacheSet("large", content, time.Minute); err != nil {

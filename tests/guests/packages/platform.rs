@@ -1,4 +1,4 @@
-//! Uses what the package orama_fn offers of the namespace: its database and secrets, and who calls.
+//! Uses the Rust SDK's database, secrets and caller functions.
 
 use std::io::{BufRead, BufReader, Read};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-// Uses all that the module "orama" offers. The path of the request says what.
+// Uses every API of the module "orama". The request's path selects the case.
 import * as orama from "orama";
 import { cache, db, sql, storage, type Handlers, type OramaError } from "orama";
 
@@ -103,8 +103,8 @@ export default {
     const input = request.body ? await request.json() : {};
     if (input.double) return Response.json(input.double * 2);
     if (input.later) return Response.json(await db.exec("INSERT INTO heard VALUES ('later', 1)"));
-    const answer = await uses[new URL(request.url).pathname.slice(1)](input, request);
-    return Response.json(answer, {
+    const result = await uses[new URL(request.url).pathname.slice(1)](input, request);
+    return Response.json(result, {
       status: 201,
       headers: [
         ["set-cookie", `a=${env.PLACE}`],

@@ -1,4 +1,4 @@
-// Counts the frames of its client, and does what they say.
+// Counts its client's frames, and runs them as commands.
 import { bridge, broadcast, cache, clearState, setState, socketClient, states, unbridge } from "orama";
 
 let frames = 0;

@@ -1,20 +1,20 @@
-//! A small file system of its own, that can be filled.
+//! A small, separate file system that a test can fill.
 
 use std::fs::File;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-/// A tmpfs, unmounted at the end, also when this process is killed.
+/// A tmpfs that is unmounted on drop, or when this process is killed.
 #[derive(Debug)]
 pub struct SmallDisk {
     path: PathBuf,
-    /// Unmounts when its stdin closes, which it does with this process.
-    guardian: Child,
+    /// Unmounts the tmpfs when its stdin closes, which also happens if this process dies.
+    unmounter: Child,
 }
 
 impl SmallDisk {
-    /// Of this many MiB; needs root.
+    /// Mounts a tmpfs of `mib` MiB. Requires root.
     pub fn new(path: PathBuf, mib: u64) -> Self {
         std::fs::create_dir_all(&path).expect("the mount point");
         let output = Command::new("mount")
@@ -27,13 +27,13 @@ impl SmallDisk {
             "this test mounts a small tmpfs and so needs root with CAP_SYS_ADMIN: {}",
             String::from_utf8_lossy(&output.stderr)
         );
-        let guardian = Command::new("sh")
+        let unmounter = Command::new("sh")
             .args(["-c", r#"read -r _; exec umount -l "$1""#, "sh"])
             .arg(&path)
             .stdin(Stdio::piped())
             .spawn()
-            .expect("the guardian of the mount");
-        Self { path, guardian }
+            .expect("starting the unmount process");
+        Self { path, unmounter }
     }
     /// Whether this process may mount.
     pub fn is_permitted() -> bool {
@@ -48,14 +48,14 @@ impl SmallDisk {
         }
         mounted
     }
-    /// Where it is.
+    /// The mount point.
     pub fn path(&self) -> &Path {
         &self.path
     }
-    /// Leaves this many MiB free.
+    /// Fills the disk until only `leave_mib` MiB are free.
     pub fn fill(&self, leave_mib: u64) {
-        let found = rustix::fs::statvfs(&self.path).expect("the file system's size");
-        let free = found.f_bavail * found.f_frsize;
+        let stats = rustix::fs::statvfs(&self.path).expect("the file system's size");
+        let free = stats.f_bavail * stats.f_frsize;
         let mut left = free.saturating_sub(leave_mib << 20);
         let mut file = File::create(self.path.join("ballast")).expect("the ballast");
         let chunk = vec![0xaau8; 1 << 20];
@@ -67,7 +67,7 @@ impl SmallDisk {
             left -= next as u64;
         }
     }
-    /// Frees what [`Self::fill`] took.
+    /// Frees the space that [`Self::fill`] used.
     pub fn free(&self) {
         let _ = std::fs::remove_file(self.path.join("ballast"));
     }
@@ -75,7 +75,7 @@ impl SmallDisk {
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        drop(self.guardian.stdin.take());
-        let _ = self.guardian.wait();
+        drop(self.unmounter.stdin.take());
+        let _ = self.unmounter.wait();
     }
 }

@@ -1,5 +1,4 @@
-//! What is wrong with the links now. Only traffic between nodes is touched:
-//! clients reach every node over links of their own.
+//! Network faults. They affect only traffic between nodes, because clients use separate links.
 
 use std::collections::BTreeSet;
 use std::sync::mpsc;
@@ -25,33 +24,33 @@ impl Drop for Flapping {
 pub(super) struct Faults {
     /// Packets from the first to the second are dropped.
     pub cut: BTreeSet<(usize, usize)>,
-    /// Packets that reach any node are dropped with this chance, percent.
+    /// The percentage of incoming packets that every node drops.
     pub loss: u32,
     /// Packets from and to these nodes are dropped if they match an nftables expression.
     pub dropped: Vec<(usize, String)>,
-    /// What these nodes send is limited to so many kbit/s.
+    /// Nodes with a limit on outgoing bandwidth, in kbit/s.
     pub slow: Vec<(usize, u32)>,
 }
 
 impl Cluster {
-    /// No packet passes between the two.
+    /// Drops all packets between two nodes.
     pub fn cut(&mut self, a: usize, b: usize) {
         self.faults.cut.extend([(a, b), (b, a)]);
         self.apply_faults();
     }
-    /// What `from` sends does not reach `to`; the other way is open.
+    /// Drops the packets that `from` sends to `to`. The other direction still works.
     pub fn cut_one_way(&mut self, from: usize, to: usize) {
         self.faults.cut.insert((from, to));
         self.apply_faults();
     }
-    /// Nothing passes between this node and any other.
+    /// Partitions a node from all others.
     pub fn isolate(&mut self, i: usize) {
         for other in (0..self.len()).filter(|other| *other != i) {
             self.faults.cut.extend([(i, other), (other, i)]);
         }
         self.apply_faults();
     }
-    /// Every node loses this many percent of what reaches it.
+    /// Makes every node drop this percentage of incoming packets.
     pub fn loss(&mut self, percent: u32) {
         self.faults.loss = percent;
         self.apply_faults();
@@ -68,26 +67,27 @@ impl Cluster {
         self.faults.dropped.push((i, "meta length > 1000".into()));
         self.apply_faults();
     }
-    /// Cuts a node off and reconnects it in turns, until the result is dropped.
+    /// Repeatedly disconnects and reconnects a node, until the returned guard is dropped.
     pub fn flap(&self, i: usize, down: Duration, up: Duration) -> Flapping {
         let (stop, stopped) = mpsc::channel::<()>();
         let thread = std::thread::spawn(move || {
-            let goes_on = |time| stopped.recv_timeout(time) == Err(mpsc::RecvTimeoutError::Timeout);
-            while goes_on(Duration::ZERO) {
+            let sleep_unless_stopped =
+                |time| stopped.recv_timeout(time) == Err(mpsc::RecvTimeoutError::Timeout);
+            while sleep_unless_stopped(Duration::ZERO) {
                 network::attach(i, false);
-                goes_on(down);
+                sleep_unless_stopped(down);
                 network::attach(i, true);
-                goes_on(up);
+                sleep_unless_stopped(up);
             }
         });
         Flapping(Some((stop, thread)))
     }
-    /// A node sends no faster than this.
+    /// Limits a node's outgoing bandwidth.
     pub fn slow(&mut self, i: usize, kbit: u32) {
         self.faults.slow.push((i, kbit));
         self.apply_faults();
     }
-    /// All links are whole again.
+    /// Removes all network faults.
     pub fn heal(&mut self) {
         self.faults = Faults::default();
         self.apply_faults();
@@ -100,7 +100,7 @@ impl Cluster {
             assert_eq!(
                 self.faults,
                 Faults::default(),
-                "links cannot be cut here: ask can_cut first"
+                "links cannot be cut here: check can_cut first"
             );
         }
     }

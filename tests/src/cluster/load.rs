@@ -10,18 +10,18 @@ use tokio::task::JoinSet;
 use crate::Tenant;
 use crate::client::try_send;
 
-/// How invocations ended.
+/// The results of the invocations.
 #[derive(Debug, Clone, Default)]
 pub struct Outcomes {
-    /// With the right output.
+    /// Invocations that returned the expected output.
     pub done: u64,
-    /// With any other answer, or without one: node, what, when after the start.
+    /// Invocations with a wrong or missing response: the node, the error, and the time since the load started.
     pub failed: Vec<(String, String, Duration)>,
-    /// Without an answer from a node that was announced to stop.
+    /// Invocations that got no response from a node that was marked as stopping.
     pub stopped: u64,
 }
 
-/// One node of the load.
+/// A node that receives load.
 #[derive(Clone)]
 struct Target {
     tenant: Tenant,
@@ -37,7 +37,7 @@ pub struct Invocations {
 }
 
 impl Invocations {
-    /// Starts `clients` clients that invoke `function`, which answers its input.
+    /// Starts `clients` clients that invoke `function`, which must echo its input.
     pub fn start(function: &str, clients: usize, pause: Duration) -> Self {
         let mut load = Self {
             targets: Arc::default(),
@@ -63,22 +63,22 @@ impl Invocations {
                     };
                     let body = format!(r#"{{"turn":{turn},"client":{client}}}"#);
                     let request = target.tenant.request(reqwest::Method::POST, &path);
-                    let answer = try_send(request.body(body.clone())).await;
-                    // Whoever is told to stop while the request is under way may cut it.
+                    let response = try_send(request.body(body.clone())).await;
+                    // A node that starts to shut down during the request may close the connection.
                     let stopping = targets.lock().get(&name).is_none_or(|t| t.stopping);
                     let mut outcomes = outcomes.lock();
-                    match answer {
+                    match response {
                         Ok(reply) if reply.status == 200 && reply.body == body.as_bytes() => {
                             outcomes.done += 1;
                         }
                         Err(_) if stopping => outcomes.stopped += 1,
                         Ok(reply) => {
-                            let what = format!("{reply:?}");
-                            outcomes.failed.push((name, what, began.elapsed()));
+                            let details = format!("{reply:?}");
+                            outcomes.failed.push((name, details, began.elapsed()));
                         }
                         Err(error) => {
-                            let what = format!("{error:?}");
-                            outcomes.failed.push((name, what, began.elapsed()));
+                            let details = format!("{error:?}");
+                            outcomes.failed.push((name, details, began.elapsed()));
                         }
                     }
                 }
@@ -86,7 +86,7 @@ impl Invocations {
         }
         load
     }
-    /// Invokes through this node too from now on.
+    /// Adds a node to the rotation.
     pub fn add(&self, name: &str, tenant: Tenant) {
         let target = Target {
             tenant,
@@ -94,27 +94,27 @@ impl Invocations {
         };
         self.targets.lock().insert(name.into(), target);
     }
-    /// The node is about to stop: connections to it may break, answers may not be wrong.
+    /// Marks a node as stopping. Broken connections to it are tolerated, but wrong responses are not.
     pub fn stopping(&self, name: &str) {
         if let Some(target) = self.targets.lock().get_mut(name) {
             target.stopping = true;
         }
     }
-    /// Nothing is sent to this node any more.
+    /// Removes a node from the rotation.
     pub fn remove(&self, name: &str) {
         self.targets.lock().remove(name);
     }
-    /// What happened so far.
+    /// The outcomes so far.
     pub fn outcomes(&self) -> Outcomes {
         self.outcomes.lock().clone()
     }
-    /// Ends the load once `more` further invocations have succeeded; answers all outcomes.
+    /// Waits for `more` successful invocations, stops the load, and returns all outcomes.
     pub async fn finish(mut self, more: u64) -> Outcomes {
-        let (began, wanted) = (Instant::now(), self.outcomes().done + more);
-        while self.outcomes().done < wanted {
+        let (began, expected) = (Instant::now(), self.outcomes().done + more);
+        while self.outcomes().done < expected {
             assert!(
                 began.elapsed() < crate::PATIENCE,
-                "the load stands still: {:?}",
+                "the load makes no progress: {:?}",
                 self.outcomes()
             );
             tokio::time::sleep(Duration::from_millis(20)).await;

@@ -1,15 +1,13 @@
-//! Clusters of real node processes, and everything that can happen to them:
-//! kill -9, a pause, a restart at other addresses, cut and lossy links, a full
-//! disk, an empty disk.
+//! Clusters of real node processes, with fault injection: kill -9, pauses, restarts at new addresses, partitions,
+//! packet loss, and full or wiped disks.
 //!
-//! A cluster ends with the value, also when the test panics; when the test
-//! process itself is killed, the kernel kills the nodes.
+//! Dropping a cluster kills its nodes, even if the test panics. If the test process is killed, the kernel kills them.
 
 mod chaos;
 mod disk;
 mod faults;
-mod grow;
 mod latency;
+mod lifecycle;
 mod load;
 mod network;
 mod registers;
@@ -32,13 +30,13 @@ use tempfile::TempDir;
 use crate::node::{Node, master_key};
 use network::Links;
 
-/// The secret of every test cluster; also a marker to search for.
+/// The secret of every test cluster. Tests search for it to detect leaks.
 pub const SECRET: &str = "cluster-secret-of-the-tests-41d7";
 
 /// Settings of a cluster.
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// What the links are made of.
+    /// The kind of network between the nodes.
     pub net: Net,
     /// Arguments of every node.
     pub args: Vec<String>,
@@ -48,11 +46,11 @@ pub struct Options {
     pub allowed: Vec<String>,
     /// The longest time from start to ready.
     pub ready_within: Duration,
-    /// The nodes' program; `None` for the one that is tested.
+    /// The binary to run, or `None` for the binary under test.
     pub program: Option<PathBuf>,
-    /// Nodes whose data directory lies on a file system of its own, of this many MiB.
+    /// Nodes whose data directory is on a separate file system, with its size in MiB.
     pub small_disks: Vec<(usize, u64)>,
-    /// For the first nodes, a command that each is started through.
+    /// Wrapper commands that start the nodes, by node index.
     pub wrappers: Vec<Vec<String>>,
     /// Nodes reach each other through proxies with this delay.
     pub latency: Option<Latency>,
@@ -75,36 +73,36 @@ impl Default for Options {
 }
 
 impl Options {
-    /// The cluster has the default of four data groups, also where tests get only one.
+    /// Uses the production default of four data groups. Quick test runs otherwise use one.
     pub fn several_data_groups(mut self) -> Self {
         self.env.push(("ORAMA_DATA_GROUPS".into(), "4".into()));
         self
     }
 }
 
-/// How a node comes into its cluster.
+/// How a node enters its cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Entry {
-    /// Forms a new one with so many.
+enum JoinMode {
+    /// Forms a new cluster of this many nodes.
     Bootstrap(usize),
-    /// Finds members.
+    /// Joins an existing cluster.
     Join,
-    /// Finds members, and holds no data.
-    Work,
+    /// Joins an existing cluster as a worker, which holds no data.
+    Worker,
 }
 
 /// One node of a cluster.
 struct Slot {
     node: Node,
-    entry: Entry,
+    join_mode: JoinMode,
     disk: Option<SmallDisk>,
     /// The multiaddress of its proxy.
     proxy: Option<String>,
 }
 
-/// A running cluster. Nodes are named by their place from 0 on; their names are `n1` and so on.
+/// A running cluster. Nodes are indexed from 0, and named `n1`, `n2` and so on.
 pub struct Cluster {
-    // Before the links: a node is gone before its network is.
+    // Declared before `links`, so that the nodes are dropped before their network.
     slots: Vec<Slot>,
     links: Links,
     options: Options,
@@ -114,37 +112,36 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// `count` nodes that form one cluster with `--bootstrap-expect count`, all ready.
+    /// Starts `count` nodes with `--bootstrap-expect count`, and waits until all are ready.
     pub async fn start(count: usize, options: Options) -> Self {
-        let mut cluster = Self::begin_all(count, options);
+        let mut cluster = Self::spawn_all(count, options);
         for i in 0..count {
             cluster.await_ready(i).await;
         }
         cluster
     }
-    /// Three nodes with one place for invocations each: the second that one of them is asked for
-    /// runs on another.
-    pub async fn with_one_place_each() -> Self {
+    /// Starts three nodes with one concurrency slot each, so that a node forwards a second concurrent invocation.
+    pub async fn with_one_slot_each() -> Self {
         let options = Options {
             args: vec!["--max-running".into(), "1".into()],
             ..Options::default()
         };
         let cluster = Self::start(3, options).await;
-        let wanted = Convergence {
+        let expected = Convergence {
             members: 3,
             voters: 3,
         };
-        cluster.converged(wanted).await;
+        cluster.converged(expected).await;
         cluster
     }
-    /// As [`Self::start`], and none is awaited.
-    pub fn begin_all(count: usize, options: Options) -> Self {
+    /// Like [`Self::start`], without waiting for the nodes.
+    pub fn spawn_all(count: usize, options: Options) -> Self {
         let mut cluster = Self::empty(options);
         for _ in 0..count {
-            cluster.prepare(Entry::Bootstrap(count));
+            cluster.prepare(JoinMode::Bootstrap(count));
         }
         for i in 0..count {
-            cluster.begin(i);
+            cluster.spawn(i);
         }
         cluster
     }
@@ -169,7 +166,7 @@ impl Cluster {
     pub fn len(&self) -> usize {
         self.slots.len()
     }
-    /// Whether there are none.
+    /// Whether the cluster has no nodes.
     pub fn is_empty(&self) -> bool {
         self.slots.is_empty()
     }
@@ -177,7 +174,7 @@ impl Cluster {
     pub fn node(&self, i: usize) -> &Node {
         &self.slots[i].node
     }
-    /// A node, to be changed.
+    /// Mutable access to a node.
     pub fn node_mut(&mut self, i: usize) -> &mut Node {
         &mut self.slots[i].node
     }
@@ -185,23 +182,23 @@ impl Cluster {
     pub fn name(&self, i: usize) -> String {
         format!("n{}", i + 1)
     }
-    /// The place of the node with this name.
+    /// The index of the node with this name.
     pub fn index(&self, name: &str) -> usize {
         (0..self.len())
             .find(|i| self.name(*i) == name)
             .unwrap_or_else(|| panic!("no node is named {name:?}"))
     }
-    /// The places of the nodes that run.
+    /// The indexes of the running nodes.
     pub fn running(&self) -> Vec<usize> {
         (0..self.len())
             .filter(|i| self.slots[*i].node.is_running())
             .collect()
     }
-    /// The mesh address of a node, as others are to reach it.
+    /// The mesh address at which peers reach a node.
     pub fn mesh_multiaddr(&self, i: usize) -> String {
         self.links.multiaddr(i)
     }
-    /// The mesh address of a node for a plain socket of the test's own.
+    /// The mesh address of a node, for a plain TCP connection from the test.
     pub fn mesh_socket(&self, i: usize) -> std::net::SocketAddr {
         self.links.socket(i)
     }
@@ -214,7 +211,7 @@ impl Cluster {
         let disk = self.slots[i].disk.as_ref();
         disk.expect("a node with a small disk")
     }
-    /// Announces lines of level ERROR on every node.
+    /// Allows ERROR log lines that contain this text, on every node.
     pub fn allow_error(&mut self, text: &str) {
         self.options.allowed.push(text.into());
         for slot in &self.slots {
@@ -225,7 +222,7 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        // All of them first, so that none complains about the end of the others.
+        // Kill all nodes before checking any log, so that no node logs an error about a lost peer.
         for slot in &mut self.slots {
             if slot.node.is_running() && !std::thread::panicking() {
                 slot.node.kill();

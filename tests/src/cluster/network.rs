@@ -1,10 +1,8 @@
-//! What links are made of: loopback, or a network namespace for each node,
-//! joined by bridges in a namespace of the test's own.
+//! The network between nodes: either loopback, or one network namespace per node, joined by bridges in the test's
+//! namespace.
 //!
-//! Addresses come from 198.18.0.0/24, set aside for such purposes (RFC 2544):
-//! the lower half for the mesh, the upper half for clients. Every namespace
-//! belongs to a process that the kernel ends with the test, so nothing is left
-//! behind, whatever happens.
+//! Addresses come from 198.18.0.0/24, which RFC 2544 reserves for testing. The mesh uses the lower half, and clients
+//! the upper half. Each namespace is held by a process that the kernel kills when the test exits, so none can leak.
 
 use std::fmt::Write as _;
 use std::fs::File;
@@ -19,10 +17,10 @@ use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use super::faults::Faults;
 
-/// What links are made of.
+/// The kind of network between the nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Net {
-    /// Ports of 127.0.0.1. Processes can be hurt, links cannot.
+    /// Ports on 127.0.0.1. Supports process faults, but no network faults.
     Loopback,
     /// A network namespace for each node. Only inside [`in_private_network`].
     Namespaces,
@@ -31,13 +29,13 @@ pub enum Net {
 /// The port of the mesh inside a namespace.
 const MESH_PORT: u16 = 4001;
 
-/// Runs a test in a network namespace of its own, on a runtime of its own; in
-/// the machine's network, with a notice, where namespaces are not permitted.
+/// Runs a test in its own network namespace and runtime. If namespaces are not permitted, prints a notice and uses
+/// loopback.
 pub fn in_private_network<F: Future<Output = ()>>(test: impl FnOnce(Net) -> F + Send) {
     std::thread::scope(|scope| {
         let thread = scope.spawn(|| {
             let net = enter_private_network();
-            // Its threads are made by this one, and so are in the same namespace.
+            // The runtime's threads inherit this thread's namespace.
             tokio::runtime::Builder::new_multi_thread()
                 .enable_all()
                 .build()
@@ -53,11 +51,11 @@ pub fn in_private_network<F: Future<Output = ()>>(test: impl FnOnce(Net) -> F + 
 fn enter_private_network() -> Net {
     let entered = (|| {
         for tool in ["ip", "nft", "tc", "nsenter", "unshare", "setpriv"] {
-            if !runs(Command::new(tool).arg("--help")) {
+            if !can_run(Command::new(tool).arg("--help")) {
                 return Err(format!("{tool} is missing"));
             }
         }
-        // The namespace lives as long as somebody is in it: soon this thread.
+        // A namespace exists only while it is in use, so a process holds it until this thread has entered it.
         let mut holder = hold_namespace()?;
         let link = File::open(format!("/proc/{}/ns/net", holder.id()));
         let moved = link.map_err(|e| e.to_string()).and_then(|link| {
@@ -74,23 +72,23 @@ fn enter_private_network() -> Net {
         }
         run("ip", &["address", "add", "198.18.0.1/25", "dev", "mesh"])?;
         run("ip", &["address", "add", "198.18.0.129/25", "dev", "api"])?;
-        // The rule sets of a fault, tried once where they do no harm.
+        // Check that nftables supports the fault rules, using an address that no node has.
         nft_here(
             "add table inet probe\nadd chain inet probe c { type filter hook input priority 0; }\nadd rule inet probe c ip saddr 198.18.0.99 numgen random mod 100 < 20 drop\ndelete table inet probe\n",
         )
     })();
     match entered {
         Ok(()) => Net::Namespaces,
-        Err(why) => {
+        Err(reason) => {
             println!(
-                "NOTICE: no network namespaces here ({why}): cut, slow and lossy links are not covered"
+                "NOTICE: no network namespaces here ({reason}): cut, slow and lossy links are not covered"
             );
             Net::Loopback
         }
     }
 }
 
-fn runs(command: &mut Command) -> bool {
+fn can_run(command: &mut Command) -> bool {
     command
         .stdin(Stdio::null())
         .stdout(Stdio::null())
@@ -112,13 +110,13 @@ fn run(program: &str, args: &[&str]) -> Result<(), String> {
     }
 }
 
-fn must(program: &str, args: &[&str]) {
-    if let Err(why) = run(program, args) {
-        panic!("{why}");
+fn run_or_panic(program: &str, args: &[&str]) {
+    if let Err(reason) = run(program, args) {
+        panic!("{reason}");
     }
 }
 
-fn feed(mut command: Command, input: &str) -> Result<(), String> {
+fn run_with_stdin(mut command: Command, input: &str) -> Result<(), String> {
     let mut child = command
         .stdin(Stdio::piped())
         .stdout(Stdio::null())
@@ -144,10 +142,10 @@ fn feed(mut command: Command, input: &str) -> Result<(), String> {
 fn nft_here(rules: &str) -> Result<(), String> {
     let mut command = Command::new("nft");
     command.args(["-f", "-"]);
-    feed(command, rules)
+    run_with_stdin(command, rules)
 }
 
-/// A process in a new network namespace, there before this answers.
+/// Starts a process in a new network namespace, and waits until the namespace exists.
 fn hold_namespace() -> Result<Child, String> {
     let mut child = Command::new("setpriv")
         .args(["--pdeathsig", "KILL", "unshare", "--net"])
@@ -157,11 +155,11 @@ fn hold_namespace() -> Result<Child, String> {
         .stderr(Stdio::null())
         .spawn()
         .map_err(|e| format!("setpriv: {e}"))?;
-    let mut said = [0u8; 3];
+    let mut greeting = [0u8; 3];
     let read = child
         .stdout
         .take()
-        .map(|mut out| std::io::Read::read_exact(&mut out, &mut said));
+        .map(|mut out| std::io::Read::read_exact(&mut out, &mut greeting));
     match read {
         Some(Ok(())) => Ok(child),
         _ => {
@@ -172,9 +170,9 @@ fn hold_namespace() -> Result<Child, String> {
     }
 }
 
-/// Where one node is.
-struct Place {
-    /// Its namespace's holder.
+/// A node's network location.
+struct Endpoint {
+    /// The process that keeps the node's namespace alive.
     holder: Option<Child>,
     /// Its address on the mesh.
     mesh: SocketAddr,
@@ -183,28 +181,28 @@ struct Place {
 /// The links of a cluster.
 pub(super) struct Links {
     net: Net,
-    places: Vec<Place>,
-    /// Addresses given out; none is used twice.
-    given: u8,
+    endpoints: Vec<Endpoint>,
+    /// The number of addresses assigned so far. Addresses are never reused.
+    assigned: u8,
 }
 
 impl Links {
     pub(super) fn new(net: Net) -> Self {
         Self {
             net,
-            places: Vec::new(),
-            given: 0,
+            endpoints: Vec::new(),
+            assigned: 0,
         }
     }
     pub(super) fn can_cut(&self) -> bool {
         self.net == Net::Namespaces
     }
     pub(super) fn multiaddr(&self, i: usize) -> String {
-        let mesh = self.places[i].mesh;
+        let mesh = self.endpoints[i].mesh;
         format!("/ip4/{}/tcp/{}", mesh.ip(), mesh.port())
     }
     pub(super) fn socket(&self, i: usize) -> SocketAddr {
-        self.places[i].mesh
+        self.endpoints[i].mesh
     }
     /// The test's own address on the mesh.
     pub(super) fn own_address(&self) -> std::net::IpAddr {
@@ -220,10 +218,10 @@ impl Links {
             Net::Namespaces => format!("198.18.0.{}", 130 + i),
         }
     }
-    /// What a node is started with: it ends with the test, and is in its namespace.
+    /// The wrapper command that runs a node in its namespace, and kills it when the test exits.
     pub(super) fn wrapper(&self, i: usize) -> Vec<String> {
         let mut words: Vec<String> = ["setpriv", "--pdeathsig", "KILL"].map(String::from).into();
-        if let Some(holder) = &self.places[i].holder {
+        if let Some(holder) = &self.endpoints[i].holder {
             words.push("nsenter".into());
             words.push(format!("--net=/proc/{}/ns/net", holder.id()));
         }
@@ -234,16 +232,16 @@ impl Links {
         match self.net {
             Net::Loopback => free_port(),
             Net::Namespaces => {
-                self.given += 1;
-                assert!(self.given < 120, "no more addresses for this test");
-                (Ipv4Addr::new(198, 18, 0, 2 + self.given), MESH_PORT).into()
+                self.assigned += 1;
+                assert!(self.assigned < 120, "no more addresses for this test");
+                (Ipv4Addr::new(198, 18, 0, 2 + self.assigned), MESH_PORT).into()
             }
         }
     }
 
-    /// A place for the next node.
+    /// Sets up the network for the next node.
     pub(super) fn add(&mut self) {
-        let (i, mesh) = (self.places.len(), self.next_mesh());
+        let (i, mesh) = (self.endpoints.len(), self.next_mesh());
         let holder = (self.net == Net::Namespaces).then(|| {
             let holder = hold_namespace().unwrap_or_else(|e| panic!("{e}"));
             let pid = holder.id().to_string();
@@ -251,41 +249,41 @@ impl Links {
                 ("mesh", "mesh0", format!("{}/25", mesh.ip())),
                 ("api", "api0", format!("{}/25", self.host(i))),
             ];
-            within(&pid, "ip", &["link", "set", "lo", "up"]);
+            run_in_namespace(&pid, "ip", &["link", "set", "lo", "up"]);
             for (bridge, inside, address) in links {
                 let outside = format!("{bridge}{i}");
-                must(
+                run_or_panic(
                     "ip",
                     &[
                         "link", "add", &outside, "type", "veth", "peer", "name", inside, "netns",
                         &pid,
                     ],
                 );
-                must("ip", &["link", "set", &outside, "master", bridge, "up"]);
-                within(&pid, "ip", &["address", "add", &address, "dev", inside]);
-                within(&pid, "ip", &["link", "set", inside, "up"]);
+                run_or_panic("ip", &["link", "set", &outside, "master", bridge, "up"]);
+                run_in_namespace(&pid, "ip", &["address", "add", &address, "dev", inside]);
+                run_in_namespace(&pid, "ip", &["link", "set", inside, "up"]);
             }
             holder
         });
-        self.places.push(Place { holder, mesh });
+        self.endpoints.push(Endpoint { holder, mesh });
     }
 
-    /// Another mesh address for a node.
-    pub(super) fn move_away(&mut self, i: usize) {
+    /// Assigns a new mesh address to a node.
+    pub(super) fn change_address(&mut self, i: usize) {
         let mesh = self.next_mesh();
-        if let Some(holder) = &self.places[i].holder {
+        if let Some(holder) = &self.endpoints[i].holder {
             let pid = holder.id().to_string();
-            within(&pid, "ip", &["address", "flush", "dev", "mesh0"]);
+            run_in_namespace(&pid, "ip", &["address", "flush", "dev", "mesh0"]);
             let address = format!("{}/25", mesh.ip());
-            within(&pid, "ip", &["address", "add", &address, "dev", "mesh0"]);
+            run_in_namespace(&pid, "ip", &["address", "add", &address, "dev", "mesh0"]);
         }
-        self.places[i].mesh = mesh;
+        self.endpoints[i].mesh = mesh;
     }
 
-    /// Makes the links as faulty as this.
+    /// Replaces the current network faults with `faults`.
     pub(super) fn apply(&self, faults: &Faults) {
-        for (i, place) in self.places.iter().enumerate() {
-            let Some(holder) = &place.holder else {
+        for (i, endpoint) in self.endpoints.iter().enumerate() {
+            let Some(holder) = &endpoint.holder else {
                 continue;
             };
             let mut rules = String::from(
@@ -299,14 +297,14 @@ impl Links {
                 );
             };
             for (from, _) in faults.cut.iter().filter(|(_, to)| *to == i) {
-                rule(format!("ip saddr {}", self.places[*from].mesh.ip()));
+                rule(format!("ip saddr {}", self.endpoints[*from].mesh.ip()));
             }
             for (node, matching) in &faults.dropped {
                 match *node == i {
                     true => rule(matching.clone()),
                     false => rule(format!(
                         "ip saddr {} {matching}",
-                        self.places[*node].mesh.ip()
+                        self.endpoints[*node].mesh.ip()
                     )),
                 }
             }
@@ -314,16 +312,16 @@ impl Links {
                 rule(format!("numgen random mod 100 < {}", faults.loss));
             }
             let pid = holder.id().to_string();
-            let mut command = entering(&pid, "nft");
+            let mut command = namespace_command(&pid, "nft");
             command.args(["-f", "-"]);
-            feed(command, &rules).unwrap_or_else(|e| panic!("nft: {e}"));
-            let _ = entering(&pid, "tc")
+            run_with_stdin(command, &rules).unwrap_or_else(|e| panic!("nft: {e}"));
+            let _ = namespace_command(&pid, "tc")
                 .args(["qdisc", "del", "dev", "mesh0", "root"])
                 .stderr(Stdio::null())
                 .status();
             for (_, kbit) in faults.slow.iter().filter(|(node, _)| *node == i) {
                 let rate = format!("{kbit}kbit");
-                within(
+                run_in_namespace(
                     &pid,
                     "tc",
                     &[
@@ -338,11 +336,11 @@ impl Links {
 
 impl Drop for Links {
     fn drop(&mut self) {
-        for (i, place) in self.places.iter_mut().enumerate() {
-            if let Some(holder) = &mut place.holder {
+        for (i, endpoint) in self.endpoints.iter_mut().enumerate() {
+            if let Some(holder) = &mut endpoint.holder {
                 let _ = holder.kill();
                 let _ = holder.wait();
-                // Another cluster of this test may want the names.
+                // Another cluster in this test may reuse the interface names.
                 let _ = run("ip", &["link", "del", &format!("mesh{i}")]);
                 let _ = run("ip", &["link", "del", &format!("api{i}")]);
             }
@@ -357,29 +355,28 @@ pub(super) fn attach(i: usize, is_attached: bool) {
     } else {
         &["nomaster"]
     };
-    must(
+    run_or_panic(
         "ip",
         &[&["link", "set", &format!("mesh{i}")], bridge].concat(),
     );
 }
 
-fn entering(pid: &str, program: &str) -> Command {
+fn namespace_command(pid: &str, program: &str) -> Command {
     let mut command = Command::new("nsenter");
     command.args([&format!("--net=/proc/{pid}/ns/net"), program]);
     command
 }
 
-fn within(pid: &str, program: &str, args: &[&str]) {
+fn run_in_namespace(pid: &str, program: &str, args: &[&str]) {
     let link = format!("--net=/proc/{pid}/ns/net");
     let words: Vec<&str> = [link.as_str(), program]
         .into_iter()
         .chain(args.iter().copied())
         .collect();
-    must("nsenter", &words);
+    run_or_panic("nsenter", &words);
 }
 
-/// A port of loopback that nobody listens on, below those the system gives to
-/// outgoing connections.
+/// Returns an unused loopback port below the ephemeral range.
 pub fn free_port() -> SocketAddr {
     for _ in 0..1_000 {
         let port = 10_000 + (getrandom::u32().expect("the system's random source") % 22_000) as u16;

@@ -1,4 +1,4 @@
-//! Clients of the data groups' registers, whose every operation is recorded.
+//! Clients that use the data groups' registers and record every operation.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::history::clients::{self, Rotation, Subject};
 use crate::history::{Action, Event, Outcome, Recorder};
 use crate::node::Gateway;
 
-/// How long a client waits for an answer.
+/// How long a client waits for a response.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// The registers that a test uses. Cheap to clone.
@@ -20,25 +20,25 @@ const PATIENCE: Duration = Duration::from_secs(5);
 pub struct Registers {
     recorder: Recorder,
     gateways: Arc<Vec<Gateway>>,
-    /// A few at a time in each group.
+    /// The keys in use. Each group has a few at a time.
     keys: Arc<Mutex<Rotation<u32>>>,
 }
 
 impl Registers {
-    /// `width` keys at a time in each of these groups, through these nodes.
+    /// Uses `width` keys at a time in each group, through the given nodes.
     pub fn new(gateways: Vec<Gateway>, groups: &[u32], width: usize) -> Self {
         assert!(!gateways.is_empty());
-        let places = groups
+        let locations = groups
             .iter()
             .flat_map(|group| std::iter::repeat_n(*group, width));
-        let keys = Rotation::new(places);
+        let keys = Rotation::new(locations);
         Self {
             recorder: Recorder::default(),
             gateways: Arc::new(gateways),
             keys: Arc::new(Mutex::new(keys)),
         }
     }
-    /// What happened so far.
+    /// The recorded history.
     pub fn recorder(&self) -> &Recorder {
         &self.recorder
     }
@@ -47,7 +47,7 @@ impl Registers {
         self.keys.lock().all().iter().map(name).collect()
     }
 
-    /// One client, until `stop` is true.
+    /// Runs one client until `stop` is true.
     pub async fn client(
         self,
         name: String,
@@ -98,16 +98,16 @@ impl Subject for Registers {
                 })
             }
         };
-        let answer = crate::client::try_send(request.timeout(PATIENCE)).await;
-        let reads = action == Action::Read;
-        let outcome = match answer {
+        let response = crate::client::try_send(request.timeout(PATIENCE)).await;
+        let is_read = action == Action::Read;
+        let outcome = match response {
             Ok(reply) => match reply.status {
-                200 if reads => Outcome::Saw(reply.parse::<RegisterValue>().value),
+                200 if is_read => Outcome::Value(reply.parse::<RegisterValue>().value),
                 200 | 201 | 204 => Outcome::Done,
-                409 if !reads => Outcome::Differed,
-                // Refused before anything was tried.
+                409 if !is_read => Outcome::Mismatch,
+                // The request was rejected before it could take effect.
                 400..500 => Outcome::Failed,
-                // Whatever else it says, it does not prove that nothing happened.
+                // Any other status leaves open whether the operation took effect.
                 _ => Outcome::Unknown,
             },
             // Nothing was sent.

@@ -1,4 +1,4 @@
-//! What the cluster says about itself, and waiting for it to say something.
+//! Reads the cluster's status, and waits for conditions on it.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -12,7 +12,7 @@ use super::Cluster;
 use crate::PATIENCE;
 use crate::client::{Reply, send, try_send};
 
-/// What a converged cluster looks like.
+/// The expected size of a converged cluster.
 #[derive(Debug, Clone, Copy)]
 pub struct Convergence {
     /// Members.
@@ -22,7 +22,7 @@ pub struct Convergence {
 }
 
 impl Cluster {
-    /// The cluster as one of its nodes sees it; `None` when it does not say.
+    /// The cluster's status as node `i` sees it, or `None` if the request fails.
     pub async fn try_status(&self, i: usize) -> Option<ClusterStatus> {
         let request = self.node(i).admin_request(Method::GET, "/v1/admin/cluster");
         let reply = try_send(request.timeout(Duration::from_secs(10))).await;
@@ -33,77 +33,78 @@ impl Cluster {
         let request = self.node(i).admin_request(Method::GET, "/v1/admin/cluster");
         send(request).await.expect(200).parse()
     }
-    /// An operation of the administrator through a node; any answer.
+    /// Sends a cluster admin request to a node, without checking the response.
     pub async fn operate(&self, i: usize, path: &str, body: serde_json::Value) -> Reply {
         let path = format!("/v1/admin/cluster{path}");
         send(self.node(i).admin_request(Method::POST, &path).json(&body)).await
     }
     /// The id of a member, by its name.
     pub async fn id_of(&self, i: usize) -> String {
-        let ask = *self.running().first().expect("a node that runs");
+        let via = *self.running().first().expect("a node that runs");
         let name = self.name(i);
-        let status = self.status(ask).await;
+        let status = self.status(via).await;
         let node = status.nodes.into_iter().find(|n| n.name == name);
-        node.unwrap_or_else(|| panic!("{name} is no member")).id
+        node.unwrap_or_else(|| panic!("{name} is not a member")).id
     }
-    /// The place of the node that leads a group, as node `ask` sees it.
-    pub async fn leader(&self, ask: usize, group: u32) -> Option<usize> {
-        let status = self.try_status(ask).await?;
+    /// The index of a group's leader, as node `via` sees it.
+    pub async fn leader(&self, via: usize, group: u32) -> Option<usize> {
+        let status = self.try_status(via).await?;
         let leader = group_of(&status, group)?.leader.clone()?;
         let node = status.nodes.iter().find(|n| n.id == leader)?;
         Some(self.index(&node.name))
     }
     /// Makes a node lead a group, and waits until it does.
-    pub async fn make_leader(&self, ask: usize, group: u32, node: usize) {
+    pub async fn make_leader(&self, via: usize, group: u32, node: usize) {
         let path = format!("/groups/{group}/transfer");
         let body = json!({ "node": self.name(node) });
         let began = Instant::now();
-        while self.leader(ask, group).await != Some(node) {
+        while self.leader(via, group).await != Some(node) {
             assert!(
                 began.elapsed() < PATIENCE,
-                "{} does not come to lead group {group}",
+                "{} did not become the leader of group {group}",
                 self.name(node)
             );
-            let _ = self.operate(ask, &path, body.clone()).await;
+            let _ = self.operate(via, &path, body.clone()).await;
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     }
     /// The data groups, by id.
-    pub async fn data_groups(&self, ask: usize) -> Vec<u32> {
-        let status = self.status(ask).await;
+    pub async fn data_groups(&self, via: usize) -> Vec<u32> {
+        let status = self.status(via).await;
         let ids = status.groups.iter().map(|g| g.id).filter(|id| *id > 0);
         ids.collect()
     }
 
-    /// Waits until a node's view of the cluster is as wanted: `wanted` answers what is missing.
+    /// Waits until the status on node `via` meets a condition. `condition` describes the mismatch, or returns
+    /// `None`.
     pub async fn wait_until(
         &self,
-        ask: usize,
-        wanted: impl Fn(&ClusterStatus) -> Option<String>,
+        via: usize,
+        condition: impl Fn(&ClusterStatus) -> Option<String>,
     ) -> ClusterStatus {
-        self.wait_at_most(PATIENCE, ask, wanted).await
+        self.wait_at_most(PATIENCE, via, condition).await
     }
 
     /// As [`Self::wait_until`], for a state that a timer of the node would also bring about, but later.
     pub async fn wait_at_most(
         &self,
         limit: Duration,
-        ask: usize,
-        wanted: impl Fn(&ClusterStatus) -> Option<String>,
+        via: usize,
+        condition: impl Fn(&ClusterStatus) -> Option<String>,
     ) -> ClusterStatus {
         let began = Instant::now();
         loop {
-            let status = self.try_status(ask).await;
+            let status = self.try_status(via).await;
             let missing = match &status {
-                Some(status) => wanted(status),
-                None => Some("it does not answer".into()),
+                Some(status) => condition(status),
+                None => Some("it does not respond".into()),
             };
             match (missing, status) {
                 (None, Some(status)) => return status,
                 (missing, status) => assert!(
                     began.elapsed() < limit,
                     "{} after {limit:?}: {}; status: {status:#?}",
-                    self.name(ask),
+                    self.name(via),
                     missing.unwrap_or_default()
                 ),
             }
@@ -111,20 +112,21 @@ impl Cluster {
         }
     }
 
-    /// Waits until every running node sees all members, every group has one
-    /// leader and the wanted voters, and has applied of every group what its log had when it was first
-    /// asked: clients may go on meanwhile.
-    pub async fn converged(&self, wanted: Convergence) {
+    /// Waits until every running node sees all members, and every group has one leader and the expected voters.
+    ///
+    /// Each group must also have applied the entries that its log had at the first check. Later entries do not count,
+    /// so clients may keep writing.
+    pub async fn converged(&self, expected: Convergence) {
         for i in self.running() {
             let logs = Mutex::new(BTreeMap::new());
-            self.wait_until(i, |status| missing(status, wanted, &mut logs.lock()))
+            self.wait_until(i, |status| missing(status, expected, &mut logs.lock()))
                 .await;
         }
-        self.agree().await;
+        self.await_same_leaders().await;
     }
 
     /// Waits until all running nodes name the same leaders and terms.
-    async fn agree(&self) {
+    async fn await_same_leaders(&self) {
         let began = Instant::now();
         loop {
             let mut views = Vec::new();
@@ -157,13 +159,13 @@ pub(super) fn group_of(status: &ClusterStatus, id: u32) -> Option<&ClusterGroup>
     status.groups.iter().find(|g| g.id == id)
 }
 
-/// `logs` are the groups' last entries as they were first seen.
+/// Describes why the cluster has not converged. `logs` holds each group's last index at the first check.
 fn missing(
     status: &ClusterStatus,
-    wanted: Convergence,
+    expected: Convergence,
     logs: &mut BTreeMap<u32, u64>,
 ) -> Option<String> {
-    if status.nodes.len() != wanted.members {
+    if status.nodes.len() != expected.members {
         return Some(format!("{} members", status.nodes.len()));
     }
     if !status.silent.is_empty() {
@@ -175,20 +177,20 @@ fn missing(
     let Some(meta) = group_of(status, 0) else {
         return Some("no meta".into());
     };
-    if meta.voters.len() != wanted.voters {
+    if meta.voters.len() != expected.voters {
         return Some(format!("{} voters of meta", meta.voters.len()));
     }
     if status.groups.len() < 2 {
         return Some("no data groups".into());
     }
     for group in &status.groups {
-        let stranger = group
+        let non_member = group
             .voters
             .iter()
             .chain(&group.learners)
             .find(|id| status.nodes.iter().all(|n| n.id != **id));
-        if let Some(id) = stranger {
-            return Some(format!("{} still counts on {id}", group.name));
+        if let Some(id) = non_member {
+            return Some(format!("{} still includes {id}", group.name));
         }
         if group.leader.is_none() {
             return Some(format!("{} has no leader", group.name));
@@ -200,7 +202,7 @@ fn missing(
                 group.name, group.applied
             ));
         }
-        if group.id > 0 && group.voters.len() != wanted.members.min(3) {
+        if group.id > 0 && group.voters.len() != expected.members.min(3) {
             return Some(format!("{} has {} voters", group.name, group.voters.len()));
         }
     }

@@ -1,57 +1,58 @@
-//! Lists that only grow: appends of unique elements and reads of the whole list.
+//! A linearizability checker for append-only lists, with unique elements and reads of the whole list.
 //!
-//! The longest list that anybody saw names every place, so there is one order
-//! that the history must have had: each append at its element's place, each read
-//! behind the last element it saw. The history is linearizable if and only if no operation had
-//! ended before one began that comes earlier in that order.
+//! The longest list that was read gives each element's position, which fixes the order of operations: an append is at
+//! its element's position, and a read follows the last element it saw. The history is linearizable if and only if this
+//! order agrees with real time.
 
 use std::collections::{BTreeMap, HashMap};
 
-/// What a client did to a list.
+/// An operation on a list.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Act {
+pub enum ListAction {
     /// Appended this element, acknowledged.
     Appended(String),
     /// Tried to append this element; whether it happened is unknown.
     Tried(String),
-    /// Was told that this element was not appended.
-    Refused(String),
+    /// The append of this element was rejected.
+    Rejected(String),
     /// Read the list.
     Read(Vec<String>),
 }
 
 /// One operation. Times are nanoseconds of one clock.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Listed {
+pub struct ListEvent {
     /// The list.
     pub key: String,
     /// The client's name, for failure messages.
     pub client: String,
-    /// What happened.
-    pub act: Act,
+    /// The operation and its result.
+    pub action: ListAction,
     /// When it was sent.
     pub start: u64,
-    /// When the answer, or the lack of one, was known.
+    /// When the response arrived, or the client gave up.
     pub end: u64,
 }
 
-/// What no list could have shown, with the list's name; empty when there is nothing.
-pub fn check(history: &[Listed]) -> Vec<String> {
-    let mut keys: BTreeMap<&str, Vec<&Listed>> = BTreeMap::new();
+/// Returns the violations of linearizability, each prefixed with its list's key.
+pub fn check(history: &[ListEvent]) -> Vec<String> {
+    let mut keys: BTreeMap<&str, Vec<&ListEvent>> = BTreeMap::new();
     for op in history {
         keys.entry(&op.key).or_default().push(op);
     }
     let found = keys.into_iter().flat_map(|(key, ops)| {
-        let wrong = check_key(&ops);
-        wrong.into_iter().map(move |text| format!("{key}: {text}"))
+        let violations = check_key(&ops);
+        violations
+            .into_iter()
+            .map(move |text| format!("{key}: {text}"))
     });
     found.collect()
 }
 
-/// An operation without the elements a long read saw.
-fn line(op: &Listed) -> String {
-    let act = match &op.act {
-        Act::Read(list) => format!(
+/// Formats an operation, abbreviating the result of a read.
+fn describe(op: &ListEvent) -> String {
+    let action = match &op.action {
+        ListAction::Read(list) => format!(
             "read {} elements, the last {:?}",
             list.len(),
             list.last().map_or("", String::as_str)
@@ -59,84 +60,86 @@ fn line(op: &Listed) -> String {
         other => format!("{other:?}"),
     };
     format!(
-        "[{:.3} ms .. {:.3} ms] {}: {act}",
+        "[{:.3} ms .. {:.3} ms] {}: {action}",
         op.start as f64 / 1e6,
         op.end as f64 / 1e6,
         op.client
     )
 }
 
-fn check_key(ops: &[&Listed]) -> Vec<String> {
-    let mut wrong = Vec::new();
-    let mut writers: HashMap<&str, &Listed> = HashMap::new();
+fn check_key(ops: &[&ListEvent]) -> Vec<String> {
+    let mut violations = Vec::new();
+    let mut writers: HashMap<&str, &ListEvent> = HashMap::new();
     let mut longest: &[String] = &[];
     for op in ops {
-        match &op.act {
-            Act::Appended(element) | Act::Tried(element) | Act::Refused(element) => {
+        match &op.action {
+            ListAction::Appended(element)
+            | ListAction::Tried(element)
+            | ListAction::Rejected(element) => {
                 if writers.insert(element, op).is_some() {
                     return vec![format!("{element} was appended twice: the test is wrong")];
                 }
             }
-            Act::Read(list) if list.len() > longest.len() => longest = list,
-            Act::Read(_) => {}
+            ListAction::Read(list) if list.len() > longest.len() => longest = list,
+            ListAction::Read(_) => {}
         }
     }
-    let mut places: HashMap<&str, usize> = HashMap::new();
-    for (place, element) in longest.iter().enumerate() {
-        if places.insert(element, place).is_some() {
-            wrong.push(format!("{element} is in the list twice"));
+    let mut positions: HashMap<&str, usize> = HashMap::new();
+    for (position, element) in longest.iter().enumerate() {
+        if positions.insert(element, position).is_some() {
+            violations.push(format!("{element} is in the list twice"));
         }
         match writers.get(element.as_str()) {
-            None => wrong.push(format!("{element} was seen and nobody appended it")),
-            Some(op) if matches!(op.act, Act::Refused(_)) => {
-                wrong.push(format!("seen, though its writer was refused: {}", line(op)));
+            None => violations.push(format!("{element} was seen but never appended")),
+            Some(op) if matches!(op.action, ListAction::Rejected(_)) => {
+                violations.push(format!(
+                    "seen, though its writer was rejected: {}",
+                    describe(op)
+                ));
             }
             Some(_) => {}
         }
     }
     for op in ops {
-        if let Act::Read(list) = &op.act
+        if let ListAction::Read(list) = &op.action
             && list.iter().zip(longest).any(|(a, b)| a != b)
         {
-            wrong.push(format!(
-                "two reads saw lists of which none begins the other: {}",
-                line(op)
-            ));
+            violations.push(format!("two reads saw diverging lists: {}", describe(op)));
         }
     }
-    if !wrong.is_empty() {
-        return wrong;
+    if !violations.is_empty() {
+        return violations;
     }
-    // Twice the place, so that reads lie between appends; acknowledged elements
-    // that nobody saw come after everything. An attempt that nobody saw may never happen.
-    let rank = |op: &Listed| match &op.act {
-        Act::Read(list) => Some(2 * list.len()),
-        Act::Appended(element) => Some(
-            places
+    // Positions are doubled, so that reads rank between appends. Acknowledged elements that were never read rank last.
+    // An unacknowledged append that was never read may not have happened, so it has no rank.
+    let rank = |op: &ListEvent| match &op.action {
+        ListAction::Read(list) => Some(2 * list.len()),
+        ListAction::Appended(element) => Some(
+            positions
                 .get(element.as_str())
                 .map_or(usize::MAX, |p| 2 * p + 1),
         ),
-        Act::Tried(element) => places.get(element.as_str()).map(|p| 2 * p + 1),
-        Act::Refused(_) => None,
+        ListAction::Tried(element) => positions.get(element.as_str()).map(|p| 2 * p + 1),
+        ListAction::Rejected(_) => None,
     };
-    let mut order: Vec<(usize, &Listed)> = ops
+    let mut order: Vec<(usize, &ListEvent)> = ops
         .iter()
         .filter_map(|op| rank(op).map(|rank| (rank, *op)))
         .collect();
     order.sort_by_key(|(rank, _)| *rank);
-    let mut latest: Option<&Listed> = None;
+    let mut latest: Option<&ListEvent> = None;
     for group in order.chunk_by(|a, b| a.0 == b.0) {
         for (_, op) in group {
-            // An attempt without an answer may have happened long after it was given up.
-            let ended = !matches!(op.act, Act::Tried(_));
+            // An append without a response may take effect long after the client gave up.
+            let ended = !matches!(op.action, ListAction::Tried(_));
             if let Some(before) = latest
                 && ended
                 && op.end < before.start
             {
-                wrong.push(format!(
+                violations.push(format!(
                     "the first had ended before the second began, and yet it comes later in the list: {} | {}",
-                    line(op),
-                    line(before)
+                    describe(op),
+                    describe(before)
                 ));
             }
         }
@@ -146,40 +149,40 @@ fn check_key(ops: &[&Listed]) -> Vec<String> {
             }
         }
     }
-    wrong
+    violations
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn op(act: Act, start: u64, end: u64) -> Listed {
-        Listed {
+    fn op(action: ListAction, start: u64, end: u64) -> ListEvent {
+        ListEvent {
             key: "k".into(),
             client: "c".into(),
-            act,
+            action,
             start,
             end,
         }
     }
-    fn add(element: &str, start: u64, end: u64) -> Listed {
-        op(Act::Appended(element.into()), start, end)
+    fn add(element: &str, start: u64, end: u64) -> ListEvent {
+        op(ListAction::Appended(element.into()), start, end)
     }
-    fn tried(element: &str, start: u64, end: u64) -> Listed {
-        op(Act::Tried(element.into()), start, end)
+    fn tried(element: &str, start: u64, end: u64) -> ListEvent {
+        op(ListAction::Tried(element.into()), start, end)
     }
-    fn read(list: &str, start: u64, end: u64) -> Listed {
+    fn read(list: &str, start: u64, end: u64) -> ListEvent {
         let list = list.split_whitespace().map(str::to_owned).collect();
-        op(Act::Read(list), start, end)
+        op(ListAction::Read(list), start, end)
     }
 
     #[test]
     fn possible_histories_are_accepted() {
-        let histories: &[&[Listed]] = &[
+        let histories: &[&[ListEvent]] = &[
             &[],
             &[read("", 0, 1)],
             &[add("a", 0, 1), read("a", 2, 3)],
-            // Concurrent with the append: either is right.
+            // A read that is concurrent with the append may or may not see it.
             &[add("a", 0, 10), read("", 1, 2), read("a", 3, 4)],
             &[
                 add("a", 0, 10),
@@ -187,7 +190,7 @@ mod tests {
                 read("b", 1, 5),
                 read("b a", 11, 12),
             ],
-            // Unknown ones appear late, or never.
+            // Appends with an unknown outcome may appear late, or never.
             &[
                 tried("a", 0, 1),
                 read("", 2, 3),
@@ -197,7 +200,7 @@ mod tests {
             &[tried("a", 0, 1), add("b", 2, 3), read("b", 4, 5)],
             // Acknowledged and not read since.
             &[read("", 0, 1), add("a", 2, 3), add("b", 4, 5)],
-            &[op(Act::Refused("a".into()), 0, 1), read("", 2, 3)],
+            &[op(ListAction::Rejected("a".into()), 0, 1), read("", 2, 3)],
         ];
         for history in histories {
             assert_eq!(check(history), Vec::<String>::new(), "{history:?}");
@@ -206,16 +209,16 @@ mod tests {
 
     #[test]
     fn planted_anomalies_are_found() {
-        let wrong: &[(&str, &[Listed])] = &[
-            ("nobody", &[read("x", 0, 1)]),
+        let violations: &[(&str, &[ListEvent])] = &[
+            ("never appended", &[read("x", 0, 1)]),
             ("twice", &[add("a", 0, 1), read("a a", 2, 3)]),
             (
-                "refused",
-                &[op(Act::Refused("a".into()), 0, 1), read("a", 2, 3)],
+                "rejected",
+                &[op(ListAction::Rejected("a".into()), 0, 1), read("a", 2, 3)],
             ),
             // Two branches.
             (
-                "none begins the other",
+                "diverging lists",
                 &[
                     add("a", 0, 9),
                     add("b", 0, 9),
@@ -223,7 +226,7 @@ mod tests {
                     read("b", 1, 2),
                 ],
             ),
-            // A lost append, seen by a later read; and one seen by nobody at all.
+            // An acknowledged append is missing from a later read, with and without another append after it.
             (
                 "comes later",
                 &[add("a", 0, 1), add("b", 2, 3), read("b", 4, 5)],
@@ -239,21 +242,21 @@ mod tests {
                     read("a", 6, 7),
                 ],
             ),
-            // Appended in the wrong order of real time.
+            // The list's order contradicts real time.
             (
                 "comes later",
                 &[add("a", 0, 1), add("b", 2, 3), read("b a", 4, 5)],
             ),
             // Seen before it was sent.
             ("comes later", &[read("a", 0, 1), tried("a", 2, 3)]),
-            // What was seen of an unknown one cannot be unseen.
+            // Once it has been read, an append with an unknown outcome must not disappear.
             (
                 "comes later",
                 &[tried("a", 0, 1), read("a", 2, 3), read("", 4, 5)],
             ),
-            // Torn in the middle: an element disappears and others follow.
+            // An element disappears from the middle of the list.
             (
-                "none begins the other",
+                "diverging lists",
                 &[
                     add("a", 0, 1),
                     add("b", 2, 3),
@@ -265,7 +268,7 @@ mod tests {
                 ],
             ),
         ];
-        for (word, history) in wrong {
+        for (word, history) in violations {
             let found = check(history);
             assert!(
                 found.iter().any(|text| text.contains(word)),
@@ -275,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_are_checked_by_themselves() {
+    fn keys_are_checked_independently() {
         let mut other = read("b", 0, 9);
         other.key = "other".into();
         let mut writer = add("b", 0, 9);

@@ -1,12 +1,8 @@
-//! What clients saw of a cluster, and whether one machine could have shown it
-//! to them: recorded histories and their checkers.
+//! Records the operations of clients, and checks that the history is linearizable.
 //!
-//! - [`Recorder`] collects [`Event`]s of registers from many tasks;
-//!   [`check`] decides for each key by itself whether the history is linearizable.
-//!   [`clients`] are who makes such histories.
-//! - [`versions`] does the same for a counter that every acknowledged change
-//!   raises: the versions of a function.
-//! - [`lists`] does it for lists that only grow, whose order readers see.
+//! - [`clients`] operate on registers, [`Recorder`] collects their [`Event`]s, and [`check`] checks each key.
+//! - [`versions`] checks a counter, such as the version number of a function.
+//! - [`lists`] checks append-only lists.
 
 pub mod clients;
 pub mod lists;
@@ -24,34 +20,34 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 
-/// What a client asked of a register.
+/// An operation on a register.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Action {
-    /// Its value.
+    /// Reads the value.
     Read,
-    /// To be this value, whatever it was.
+    /// Sets the value unconditionally.
     Write(String),
-    /// To be `new` if it was `expected`; `None` is no value.
+    /// Compare-and-swap.
     Swap {
-        /// What it must have been.
+        /// The required current value, or `None` if the register must be empty.
         expected: Option<String>,
-        /// What it is to be.
+        /// The value to write.
         new: String,
     },
 }
 
-/// What the client learned.
+/// The result of an operation, as the client saw it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
-    /// A read's answer.
-    Saw(Option<String>),
+    /// A read returned this value.
+    Value(Option<String>),
     /// The change happened.
     Done,
-    /// The swap found another value than the expected one.
-    Differed,
-    /// Certainly without effect.
+    /// The swap did not find the expected value.
+    Mismatch,
+    /// The operation certainly had no effect.
     Failed,
-    /// It took effect at some moment after its start, or will, or never.
+    /// The operation may take effect at any time after its start, or never.
     Unknown,
 }
 
@@ -62,13 +58,13 @@ pub struct Event {
     pub key: String,
     /// The client's name, for failure messages.
     pub client: String,
-    /// What was asked.
+    /// The requested operation.
     pub action: Action,
-    /// What was learned.
+    /// Its result.
     pub outcome: Outcome,
     /// When it was sent.
     pub start: u64,
-    /// When the answer, or the lack of one, was known.
+    /// When the response arrived, or the client gave up.
     pub end: u64,
 }
 
@@ -91,27 +87,27 @@ impl Default for Recorder {
 }
 
 impl Recorder {
-    /// Now, on the clock of the history.
+    /// The current time on the history's clock.
     pub fn now(&self) -> u64 {
         u64::try_from(self.began.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
-    /// A value that nobody wrote before: the checker relies on it.
+    /// Returns a unique value. The checker requires that no value is written twice.
     pub fn fresh_value(&self, client: &str) -> String {
         format!("{client}-{}", self.values.fetch_add(1, Ordering::Relaxed))
     }
-    /// Adds what a client did.
+    /// Records an operation.
     pub fn record(&self, event: Event) {
         self.events.lock().push(event);
     }
-    /// How many there are.
+    /// The number of events.
     pub fn len(&self) -> usize {
         self.events.lock().len()
     }
-    /// Whether there are none.
+    /// Whether there are no events.
     pub fn is_empty(&self) -> bool {
         self.events.lock().is_empty()
     }
-    /// All of them, in the order in which they ended.
+    /// All events, in order of completion.
     pub fn events(&self) -> Vec<Event> {
         self.events.lock().clone()
     }

@@ -1,4 +1,4 @@
-//! Registers: each key's history by itself, prepared for the search.
+//! The linearizability checker for registers. It prepares each key's history for the search.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt::{self, Write as _};
@@ -6,12 +6,12 @@ use std::fmt::{self, Write as _};
 use super::search::{Effect, Step, Verdict, search};
 use super::{Action, Event, Outcome};
 
-/// A key whose history no single register could have shown.
+/// A key whose history is not linearizable.
 #[derive(Debug, Clone)]
 pub struct Violation {
     /// The register.
     pub key: String,
-    /// What is wrong, with the operations around it.
+    /// Describes the violation and the operations around it.
     pub report: String,
 }
 
@@ -21,7 +21,7 @@ impl fmt::Display for Violation {
     }
 }
 
-/// Checks every key's history. Empty: all of it is linearizable.
+/// Checks each key's history. An empty result means that all are linearizable.
 ///
 /// Values written to one key must be unique.
 pub fn check(events: &[Event]) -> Vec<Violation> {
@@ -38,7 +38,7 @@ pub fn check(events: &[Event]) -> Vec<Violation> {
         .collect()
 }
 
-/// The value an action leaves.
+/// The value that an action writes.
 fn written(action: &Action) -> Option<&str> {
     match action {
         Action::Read => None,
@@ -50,45 +50,44 @@ fn written(action: &Action) -> Option<&str> {
 /// The value whose presence an event proves.
 fn observed(event: &Event) -> Option<&str> {
     match (&event.action, &event.outcome) {
-        (_, Outcome::Saw(value)) => value.as_deref(),
+        (_, Outcome::Value(value)) => value.as_deref(),
         (Action::Swap { expected, .. }, Outcome::Done) => expected.as_deref(),
         _ => None,
     }
 }
 
-/// Who wrote a value, and the end of the first operation that observed it.
-struct Life<'a> {
+/// The operation that wrote a value, and the end time of the first operation that observed it.
+struct Provenance<'a> {
     writer: Option<&'a Event>,
     proven_by: u64,
 }
 
-fn lives<'a>(events: &[&'a Event]) -> Result<HashMap<&'a str, Life<'a>>, String> {
-    let mut lives: HashMap<&str, Life<'_>> = HashMap::new();
-    let unseen = || Life {
+fn provenances<'a>(events: &[&'a Event]) -> Result<HashMap<&'a str, Provenance<'a>>, String> {
+    let mut provenances: HashMap<&str, Provenance<'_>> = HashMap::new();
+    let unseen = || Provenance {
         writer: None,
         proven_by: u64::MAX,
     };
     for event in events {
         if let Some(value) = written(&event.action) {
-            let life = lives.entry(value).or_insert_with(unseen);
-            if life.writer.replace(event).is_some() {
+            let provenance = provenances.entry(value).or_insert_with(unseen);
+            if provenance.writer.replace(event).is_some() {
                 return Err(format!(
                     "the value {value} was written twice: the test is wrong"
                 ));
             }
         }
         if let Some(value) = observed(event) {
-            let life = lives.entry(value).or_insert_with(unseen);
-            life.proven_by = life.proven_by.min(event.end);
+            let provenance = provenances.entry(value).or_insert_with(unseen);
+            provenance.proven_by = provenance.proven_by.min(event.end);
         }
     }
-    prove_chains(events, &mut lives);
-    Ok(lives)
+    prove_chains(events, &mut provenances);
+    Ok(provenances)
 }
 
-/// A swap without an answer whose new value was seen found what it expected,
-/// and so proves that value too.
-fn prove_chains(events: &[&Event], lives: &mut HashMap<&str, Life<'_>>) {
+/// If the new value of an unacknowledged swap was observed, the swap succeeded. That proves its expected value too.
+fn prove_chains(events: &[&Event], provenances: &mut HashMap<&str, Provenance<'_>>) {
     loop {
         let mut changed = false;
         for event in events.iter().rev() {
@@ -97,12 +96,16 @@ fn prove_chains(events: &[&Event], lives: &mut HashMap<&str, Life<'_>>) {
             else {
                 continue;
             };
-            let proven = lives.get(new.as_str()).map_or(u64::MAX, |l| l.proven_by);
-            let before = expected.as_deref().and_then(|value| lives.get_mut(value));
-            if let Some(life) = before
-                && life.proven_by > proven
+            let proven = provenances
+                .get(new.as_str())
+                .map_or(u64::MAX, |l| l.proven_by);
+            let before = expected
+                .as_deref()
+                .and_then(|value| provenances.get_mut(value));
+            if let Some(provenance) = before
+                && provenance.proven_by > proven
             {
-                life.proven_by = proven;
+                provenance.proven_by = proven;
                 changed = true;
             }
         }
@@ -114,34 +117,33 @@ fn prove_chains(events: &[&Event], lives: &mut HashMap<&str, Life<'_>>) {
 
 fn check_key(mut events: Vec<&Event>) -> Result<(), String> {
     events.sort_by_key(|event| event.start);
-    let lives = lives(&events)?;
-    // These two need no search, and say more than it could.
-    for (value, life) in &lives {
-        if life.proven_by == u64::MAX {
+    let provenances = provenances(&events)?;
+    // These violations need no search, and get clearer messages here.
+    for (value, provenance) in &provenances {
+        if provenance.proven_by == u64::MAX {
             continue;
         }
-        match life.writer {
-            None => return Err(format!("{value} was seen and nobody wrote it")),
-            Some(writer) if matches!(writer.outcome, Outcome::Failed | Outcome::Differed) => {
+        match provenance.writer {
+            None => return Err(format!("{value} was seen but never written")),
+            Some(writer) if matches!(writer.outcome, Outcome::Failed | Outcome::Mismatch) => {
                 return Err(format!(
                     "{value} was seen, but its writer was told that nothing changed: {}",
-                    line(writer)
+                    describe(writer)
                 ));
             }
-            Some(writer) if writer.start > life.proven_by => {
+            Some(writer) if writer.start > provenance.proven_by => {
                 return Err(format!(
                     "{value} was seen before it was written: {}",
-                    line(writer)
+                    describe(writer)
                 ));
             }
             Some(_) => {}
         }
     }
-    // The latest end of a swap that was refused: it proves that some other
-    // value was there, though not which.
-    let differed_until = events
+    // The end of the last swap that found a mismatch. Such a swap proves that another value was present, but not which.
+    let last_mismatch = events
         .iter()
-        .filter(|event| event.outcome == Outcome::Differed)
+        .filter(|event| event.outcome == Outcome::Mismatch)
         .map(|event| event.end)
         .max()
         .unwrap_or(0);
@@ -151,19 +153,19 @@ fn check_key(mut events: Vec<&Event>) -> Result<(), String> {
         let Some(value) = value else { return 0 };
         // The events outlive this function; the map only borrows from them.
         let next = numbers.len() as u32 + 1;
-        let value = lives.get_key_value(value).map_or("", |(key, _)| *key);
+        let value = provenances.get_key_value(value).map_or("", |(key, _)| *key);
         *numbers.entry(value).or_insert(next)
     };
-    let (mut steps, mut of) = (Vec::new(), Vec::new());
+    let (mut steps, mut step_events) = (Vec::new(), Vec::new());
     for event in &events {
         let mut end = event.end;
         let effect = match (&event.action, &event.outcome) {
             (_, Outcome::Failed) | (Action::Read, Outcome::Unknown) => continue,
-            (Action::Read, Outcome::Saw(value)) => Effect::Is(number(value.as_deref())),
-            (Action::Swap { expected, .. }, Outcome::Differed) => {
+            (Action::Read, Outcome::Value(value)) => Effect::Is(number(value.as_deref())),
+            (Action::Swap { expected, .. }, Outcome::Mismatch) => {
                 let value = expected.as_deref();
-                // A value that nobody ever wrote is never there.
-                if value.is_some_and(|value| !lives.contains_key(value)) {
+                // A value that was never written cannot match, so this swap constrains nothing.
+                if value.is_some_and(|value| !provenances.contains_key(value)) {
                     continue;
                 }
                 Effect::IsNot(number(value))
@@ -171,36 +173,35 @@ fn check_key(mut events: Vec<&Event>) -> Result<(), String> {
             (action, Outcome::Done | Outcome::Unknown) => {
                 if event.outcome == Outcome::Unknown {
                     let proven = written(action)
-                        .and_then(|value| lives.get(value))
-                        .map_or(u64::MAX, |life| life.proven_by);
-                    // Nobody saw it and nobody can have noticed it: without it
-                    // every order is as possible as with it.
-                    if proven == u64::MAX && event.start > differed_until {
+                        .and_then(|value| provenances.get(value))
+                        .map_or(u64::MAX, |provenance| provenance.proven_by);
+                    // No read or failed swap can have observed this write, so omitting it does not change the verdict.
+                    if proven == u64::MAX && event.start > last_mismatch {
                         continue;
                     }
-                    // Whoever saw it had it before the end of seeing it.
+                    // The write took effect before the first operation that observed it ended.
                     end = proven;
                 }
                 match action {
                     Action::Write(value) => Effect::Set(number(Some(value))),
                     Action::Swap { expected, new } => {
                         let expected = expected.as_deref();
-                        if expected.is_some_and(|value| !lives.contains_key(value)) {
+                        if expected.is_some_and(|value| !provenances.contains_key(value)) {
                             continue;
                         }
                         Effect::Swap(number(expected), number(Some(new)))
                     }
-                    Action::Read => return Err(format!("no such outcome: {}", line(event))),
+                    Action::Read => return Err(format!("no such outcome: {}", describe(event))),
                 }
             }
-            _ => return Err(format!("no such outcome: {}", line(event))),
+            _ => return Err(format!("no such outcome: {}", describe(event))),
         };
         steps.push(Step {
             effect,
             start: event.start,
             end,
         });
-        of.push(*event);
+        step_events.push(*event);
     }
     match search(&steps) {
         Verdict::Linearizable => Ok(()),
@@ -208,11 +209,11 @@ fn check_key(mut events: Vec<&Event>) -> Result<(), String> {
             "no verdict on {} operations: rotate keys sooner",
             steps.len()
         )),
-        Verdict::Impossible(order) => Err(report(&of, &order)),
+        Verdict::Impossible(order) => Err(report(&step_events, &order)),
     }
 }
 
-fn line(event: &Event) -> String {
+fn describe(event: &Event) -> String {
     format!(
         "[{:>12.3} ms .. {:>12.3} ms] {}: {:?} -> {:?}",
         event.start as f64 / 1e6,
@@ -223,7 +224,7 @@ fn line(event: &Event) -> String {
     )
 }
 
-/// The end of the longest order, and what could not follow it.
+/// Formats the end of the longest valid order, and the operations that could not follow it.
 fn report(events: &[&Event], order: &[usize]) -> String {
     const SHOWN: usize = 8;
     let mut text = format!(
@@ -232,12 +233,12 @@ fn report(events: &[&Event], order: &[usize]) -> String {
         events.len()
     );
     for i in &order[order.len().saturating_sub(SHOWN)..] {
-        let _ = writeln!(text, "    {}", line(events[*i]));
+        let _ = writeln!(text, "    {}", describe(events[*i]));
     }
     text.push_str("  and none of these can follow:\n");
     let rest = (0..events.len()).filter(|i| !order.contains(i));
     for i in rest.take(SHOWN) {
-        let _ = writeln!(text, "    {}", line(events[i]));
+        let _ = writeln!(text, "    {}", describe(events[i]));
     }
     text
 }

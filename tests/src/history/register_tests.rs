@@ -1,4 +1,4 @@
-//! Histories that a register can show, and histories that it cannot.
+//! Tests the register checker with linearizable and non-linearizable histories.
 
 use std::time::{Duration, Instant};
 
@@ -21,7 +21,7 @@ fn write(value: &str, outcome: Outcome, start: u64, end: u64) -> Event {
 }
 fn read(value: &str, start: u64, end: u64) -> Event {
     let value = (!value.is_empty()).then(|| value.to_owned());
-    event(Action::Read, Outcome::Saw(value), start, end)
+    event(Action::Read, Outcome::Value(value), start, end)
 }
 fn swap(expected: &str, new: &str, outcome: Outcome, start: u64, end: u64) -> Event {
     let action = Action::Swap {
@@ -30,7 +30,7 @@ fn swap(expected: &str, new: &str, outcome: Outcome, start: u64, end: u64) -> Ev
     };
     event(action, outcome, start, end)
 }
-use Outcome::{Differed, Done, Failed, Unknown};
+use Outcome::{Done, Failed, Mismatch, Unknown};
 
 #[test]
 fn possible_histories_are_accepted() {
@@ -64,11 +64,11 @@ fn possible_histories_are_accepted() {
             ],
         ),
         (
-            "an unknown write that only a refused swap noticed",
+            "an unknown write that only a rejected swap noticed",
             vec![
                 write("a", Done, 0, 1),
                 write("b", Unknown, 2, 3),
-                swap("a", "c", Differed, 4, 5),
+                swap("a", "c", Mismatch, 4, 5),
                 write("d", Done, 6, 7),
                 read("d", 8, 9),
             ],
@@ -94,9 +94,9 @@ fn possible_histories_are_accepted() {
             "swaps",
             vec![
                 swap("", "a", Done, 0, 1),
-                swap("", "b", Differed, 2, 3),
+                swap("", "b", Mismatch, 2, 3),
                 swap("a", "c", Done, 4, 9),
-                swap("a", "d", Differed, 4, 9),
+                swap("a", "d", Mismatch, 4, 9),
                 read("c", 10, 11),
             ],
         ),
@@ -117,7 +117,7 @@ fn possible_histories_are_accepted() {
 }
 
 #[test]
-fn impossible_histories_are_refused() {
+fn impossible_histories_are_rejected() {
     let histories: &[(&str, Vec<Event>)] = &[
         (
             "stale read",
@@ -159,16 +159,16 @@ fn impossible_histories_are_refused() {
             vec![write("a", Failed, 0, 1), read("a", 2, 3)],
         ),
         (
-            "a refused swap that took effect",
+            "a rejected swap that took effect",
             vec![
                 write("x", Done, 0, 1),
-                swap("a", "b", Differed, 2, 3),
+                swap("a", "b", Mismatch, 2, 3),
                 read("b", 4, 5),
             ],
         ),
         (
-            "a swap that was refused although nothing else was there",
-            vec![write("a", Done, 0, 1), swap("a", "b", Differed, 2, 3)],
+            "a swap that was rejected although nothing else was there",
+            vec![write("a", Done, 0, 1), swap("a", "b", Mismatch, 2, 3)],
         ),
         (
             "seen before it was written",
@@ -191,7 +191,7 @@ fn impossible_histories_are_refused() {
 }
 
 #[test]
-fn keys_are_checked_by_themselves() {
+fn keys_are_checked_independently() {
     let mut bad = vec![write("a", Done, 0, 1), read("", 2, 3)];
     let mut good = vec![write("a", Done, 0, 1), read("a", 2, 3)];
     for event in &mut good {
@@ -208,16 +208,15 @@ fn keys_are_checked_by_themselves() {
     );
 }
 
-/// Plays a register in one order and stretches each operation around its
-/// moment, which leaves the history possible.
-fn play(choices: &[(u8, u8, u8, u8)], key: &str) -> Vec<Event> {
+/// Simulates a register sequentially, then widens each operation's time interval. The history stays linearizable.
+fn simulate(choices: &[(u8, u8, u8, u8)], key: &str) -> Vec<Event> {
     let mut state: Option<String> = None;
     let mut past: Vec<Option<String>> = vec![None];
     let mut events = Vec::new();
-    for (i, (kind, fate, before, after)) in choices.iter().enumerate() {
+    for (i, (kind, roll, before, after)) in choices.iter().enumerate() {
         let at = 1_000 + i as u64 * 10;
         let new = format!("v{i}");
-        let guess = match fate % 3 {
+        let guess = match roll % 3 {
             0 => past[usize::from(*before) % past.len()].clone(),
             _ => state.clone(),
         };
@@ -229,13 +228,13 @@ fn play(choices: &[(u8, u8, u8, u8)], key: &str) -> Vec<Event> {
                 new: new.clone(),
             },
         };
-        // An eighth gets no answer; half of these happened all the same.
-        let unknown = fate % 8 == 7;
-        let happens = !unknown || fate % 16 == 7;
+        // One operation in eight gets no response. Half of these still take effect.
+        let unknown = roll % 8 == 7;
+        let happens = !unknown || roll % 16 == 7;
         let outcome = match &action {
-            Action::Read => Outcome::Saw(state.clone()),
+            Action::Read => Outcome::Value(state.clone()),
             Action::Write(_) if happens => Done,
-            Action::Swap { expected, .. } if happens && *expected != state => Differed,
+            Action::Swap { expected, .. } if happens && *expected != state => Mismatch,
             Action::Swap { .. } if happens => Done,
             _ => Unknown,
         };
@@ -273,15 +272,15 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(256) })]
 
     #[test]
-    fn whatever_a_register_shows_is_accepted(choices in choices(1..120)) {
-        let found = check(&play(&choices, "k"));
+    fn simulated_histories_are_accepted(choices in choices(1..120)) {
+        let found = check(&simulate(&choices, "k"));
         prop_assert!(found.is_empty(), "{}", found[0]);
     }
 
     #[test]
-    fn a_read_of_an_overwritten_value_is_refused(choices in choices(1..80), pick in any::<prop::sample::Index>()) {
-        let mut events = play(&choices, "k");
-        // Two writes and a read of the first one, in between and before the rest of the history.
+    fn a_read_of_an_overwritten_value_is_rejected(choices in choices(1..80), pick in any::<prop::sample::Index>()) {
+        let mut events = simulate(&choices, "k");
+        // Append two writes, followed by a read of the first value.
         let at = events[pick.index(events.len())].start;
         let key = |event: Event| Event { key: "k".into(), ..event };
         let last = events.iter().map(|e| e.end).max().unwrap_or(0).max(at);
@@ -292,8 +291,8 @@ proptest! {
     }
 
     #[test]
-    fn a_read_of_a_later_value_is_refused(choices in choices(2..80)) {
-        let mut events = play(&choices, "k");
+    fn a_read_of_a_later_value_is_rejected(choices in choices(2..80)) {
+        let mut events = simulate(&choices, "k");
         // The first read that ended before some write began sees that write.
         let read = events.iter().position(|e| e.action == Action::Read);
         let Some(read) = read else { return Ok(()) };
@@ -305,13 +304,13 @@ proptest! {
             Action::Swap { new, .. } => Some(new.clone()),
             Action::Read => None,
         }) else { return Ok(()) };
-        events[read].outcome = Outcome::Saw(Some(value));
+        events[read].outcome = Outcome::Value(Some(value));
         prop_assert_eq!(check(&events).len(), 1);
     }
 
     #[test]
-    fn a_lost_write_is_refused(choices in choices(1..80)) {
-        let mut events = play(&choices, "k");
+    fn a_lost_write_is_rejected(choices in choices(1..80)) {
+        let mut events = simulate(&choices, "k");
         let last = events.iter().map(|e| e.end).max().unwrap_or(0);
         events.push(write("kept", Done, last + 1, last + 2));
         events.push(read("", last + 3, last + 4));
@@ -330,7 +329,7 @@ fn ten_thousand_operations_take_seconds() {
                 (bits[0], bits[1], bits[2] % 40, bits[3] % 40)
             })
             .collect();
-        events.extend(play(&choices, &format!("k{key}")));
+        events.extend(simulate(&choices, &format!("k{key}")));
     }
     let began = Instant::now();
     let found = check(&events);

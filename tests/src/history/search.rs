@@ -1,5 +1,4 @@
-//! The search for an order: Wing and Gong's, with Lowe's memory of the
-//! configurations that led nowhere.
+//! Searches for a linearization with Wing and Gong's algorithm, and Lowe's memoization of failed configurations.
 
 use std::collections::HashSet;
 
@@ -49,19 +48,19 @@ impl Step {
     }
 }
 
-/// How a search ended.
+/// The result of a search.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// There is an order.
+    /// A valid order exists.
     Linearizable,
-    /// There is none. Carries the operations of the longest order found.
+    /// No valid order exists. Holds the longest valid prefix that was found.
     Impossible(Vec<usize>),
-    /// The search was given up.
+    /// The search exceeded its step limit.
     GaveUp,
 }
 
-/// Which operations have their place, in a form that can be compared: all
-/// below `low`, and the bits from there on without trailing zeros.
+/// The memoization key. The operations in the order are all those below `low`, and those in the bitset `bits`, which
+/// starts at `low` and has no trailing zeros.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Config {
     low: u32,
@@ -73,7 +72,7 @@ struct Search<'a> {
     steps: &'a [Step],
     placed: Vec<bool>,
     low: usize,
-    left: usize,
+    remaining: usize,
     state: u32,
     order: Vec<usize>,
 }
@@ -97,8 +96,7 @@ impl Search<'_> {
         }
     }
 
-    /// The operations that may come next: those that began before the first
-    /// end among all that have no place yet.
+    /// The operations that may come next, because they started before any remaining operation ended.
     fn candidates(&self) -> Vec<usize> {
         let mut first_end = u64::MAX;
         let mut found = Vec::new();
@@ -113,55 +111,55 @@ impl Search<'_> {
             }
         }
         found.retain(|i| self.steps[*i].start <= first_end);
-        // What changes nothing and is possible now can as well be now: an order
-        // that has it later is as good with it here. No other choice is needed.
-        let now = found.iter().copied().find(|i| {
+        // A read-only operation that is valid now can always go next, because moving it earlier keeps an order valid.
+        // No alternative needs to be tried.
+        let read_only = found.iter().copied().find(|i| {
             let effect = self.steps[*i].effect;
             effect.is_pure() && effect.apply(self.state).is_some()
         });
-        if let Some(now) = now {
-            return vec![now];
+        if let Some(read_only) = read_only {
+            return vec![read_only];
         }
-        // What must come soon first: in most histories the first try is right.
+        // Try the operation that ends first. In most histories, that is the right choice.
         found.sort_by_key(|i| self.steps[*i].end);
         found
     }
 
-    fn place(&mut self, i: usize, state: u32) {
+    fn push(&mut self, i: usize, state: u32) {
         self.placed[i] = true;
         self.order.push(i);
-        self.left -= usize::from(!self.steps[i].optional());
+        self.remaining -= usize::from(!self.steps[i].optional());
         self.state = state;
         while self.placed.get(self.low) == Some(&true) {
             self.low += 1;
         }
     }
 
-    fn take_back(&mut self, state: u32) {
+    fn backtrack(&mut self, state: u32) {
         if let Some(i) = self.order.pop() {
             self.placed[i] = false;
             self.low = self.low.min(i);
-            self.left += usize::from(!self.steps[i].optional());
+            self.remaining += usize::from(!self.steps[i].optional());
             self.state = state;
         }
     }
 }
 
-/// A choice that may have to be taken back.
+/// A choice point for backtracking.
 struct Frame {
     state: u32,
     untried: std::vec::IntoIter<usize>,
 }
 
-/// Whether these operations, sorted by start, have an order in which each
-/// takes effect within its time. The register begins without a value.
+/// Searches for an order in which each operation takes effect within its time interval. `steps` must be sorted by start
+/// time. The register is initially empty.
 pub(super) fn search(steps: &[Step]) -> Verdict {
     debug_assert!(steps.is_sorted_by_key(|step| step.start));
     let mut search = Search {
         steps,
         placed: vec![false; steps.len()],
         low: 0,
-        left: steps.iter().filter(|step| !step.optional()).count(),
+        remaining: steps.iter().filter(|step| !step.optional()).count(),
         state: 0,
         order: Vec::new(),
     };
@@ -172,14 +170,14 @@ pub(super) fn search(steps: &[Step]) -> Verdict {
         untried: search.candidates().into_iter(),
     }];
     let mut tried = 0u64;
-    while search.left > 0 {
+    while search.remaining > 0 {
         let Some(frame) = frames.last_mut() else {
             return Verdict::Impossible(best);
         };
         let Some(next) = frame.untried.next() else {
             frames.pop();
             if let Some(frame) = frames.last() {
-                search.take_back(frame.state);
+                search.backtrack(frame.state);
             }
             continue;
         };
@@ -191,7 +189,7 @@ pub(super) fn search(steps: &[Step]) -> Verdict {
         let Some(after) = steps[next].effect.apply(before) else {
             continue;
         };
-        search.place(next, after);
+        search.push(next, after);
         if search.order.len() > best.len() {
             best.clone_from(&search.order);
         }
@@ -201,7 +199,7 @@ pub(super) fn search(steps: &[Step]) -> Verdict {
                 untried: search.candidates().into_iter(),
             });
         } else {
-            search.take_back(before);
+            search.backtrack(before);
         }
     }
     Verdict::Linearizable

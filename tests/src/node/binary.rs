@@ -1,4 +1,4 @@
-//! Where cargo puts what is tested.
+//! Locates the binaries under test.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! What a node is started with.
+//! The settings of a test node.
 
 use std::path::PathBuf;
 use std::process::ExitStatus;
@@ -43,7 +43,7 @@ impl Default for NodeBuilder {
                 ("ORAMA_MASTER_KEY".into(), Some(master_key("k1"))),
                 ("ORAMA_ADMIN_TOKEN".into(), Some(ADMIN_TOKEN.into())),
                 ("ORAMA_LOG_FORMAT".into(), Some("json".into())),
-                // No balancer has to notice that a test's node stops.
+                // Test nodes have no load balancer to wait for.
                 ("ORAMA_DRAIN_DELAY".into(), Some("0s".into())),
                 // Each group costs heartbeats and an election.
                 ("ORAMA_DATA_GROUPS".into(), size(Some("1".into()), None)),
@@ -58,12 +58,12 @@ impl Default for NodeBuilder {
     }
 }
 
-/// A node that ended before it was ready.
+/// A node that failed to become ready.
 #[derive(Debug)]
-pub struct Refusal {
-    /// How it ended; `None` when it had to be killed because it neither ended nor became ready.
+pub struct StartFailure {
+    /// The exit status, or `None` if the node timed out and was killed.
     pub status: Option<ExitStatus>,
-    /// Everything it said on stderr.
+    /// The node's stderr.
     pub stderr: String,
 }
 
@@ -82,22 +82,21 @@ impl NodeBuilder {
     pub fn own_compiler(self) -> Self {
         self.without_env(COMPILER_VARIABLE)
     }
-    /// Has the default number of data groups, also where tests get only one.
+    /// Uses the production default for the number of data groups. Quick test runs otherwise use one.
     pub fn several_data_groups(self) -> Self {
         self.without_env("ORAMA_DATA_GROUPS")
     }
-    /// Takes an environment variable away.
+    /// Removes an environment variable.
     pub fn without_env(mut self, name: &str) -> Self {
         self.env.push((name.into(), None));
         self
     }
-    /// A program, with its arguments, that replaces itself with the node: what it
-    /// does to itself before, such as entering a namespace, holds for the node.
+    /// Sets a wrapper command that execs the node. The node inherits its setup, such as a network namespace.
     pub fn wrapper(mut self, program: Vec<String>) -> Self {
         self.wrapper = program;
         self
     }
-    /// The program to start instead of the one under test: an earlier release, to be compared with.
+    /// Runs another binary, such as an earlier release.
     pub fn binary(mut self, path: impl Into<PathBuf>) -> Self {
         self.binary = Some(path.into());
         self
@@ -135,20 +134,20 @@ impl NodeBuilder {
     pub async fn start(self) -> Node {
         match self.try_start().await {
             Ok(node) => node,
-            Err(refusal) => panic!(
+            Err(failure) => panic!(
                 "the node did not start ({:?}); its stderr:\n{}",
-                refusal.status, refusal.stderr
+                failure.status, failure.stderr
             ),
         }
     }
 
-    /// Starts the node; answers why when it ends before it is ready.
-    pub async fn try_start(self) -> Result<Node, Refusal> {
+    /// Starts the node. Returns an error if it exits before it is ready.
+    pub async fn try_start(self) -> Result<Node, StartFailure> {
         let mut node = self.prepare();
         node.launch().await.map(|_| node)
     }
 
-    /// A node that is not started yet.
+    /// Creates the node without starting it.
     pub fn prepare(self) -> Node {
         let home = tempfile::Builder::new()
             .prefix("orama-test-")
@@ -168,7 +167,7 @@ impl NodeBuilder {
             began: Instant::now(),
             base: Arc::new(Mutex::new(String::new())),
             metrics: String::new(),
-            refused: Vec::new(),
+            failed_starts: Vec::new(),
             http: http_client(),
         }
     }

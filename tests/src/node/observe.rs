@@ -1,4 +1,4 @@
-//! What a node says about itself from outside: metrics, memory, log.
+//! Reads a node's metrics, memory use and log.
 
 use super::Node;
 
@@ -10,11 +10,11 @@ impl Node {
     /// The text of `/metrics`.
     pub async fn metrics_text(&self) -> String {
         let url = format!("{}/metrics", self.metrics);
-        let answer = self.http.get(url).send().await.expect("/metrics");
-        assert_eq!(answer.status(), 200);
-        answer.text().await.expect("/metrics")
+        let response = self.http.get(url).send().await.expect("/metrics");
+        assert_eq!(response.status(), 200);
+        response.text().await.expect("/metrics")
     }
-    /// Sum over all labels of a metric; a metric that is not there is an error.
+    /// Sums a metric over all labels. Panics if the metric is missing.
     pub async fn metric(&self, name: &str) -> f64 {
         let text = self.metrics_text().await;
         let values: Vec<f64> = text
@@ -54,8 +54,8 @@ impl Node {
         lines[lines.len().saturating_sub(60)..].join("\n")
     }
 
-    /// The lines of the log that no test should see: panics, and ERROR lines that were not announced.
-    pub(super) fn alarming_lines(&self) -> Vec<String> {
+    /// Returns the log's panics, and the ERROR lines that the test has not allowed.
+    pub(super) fn unexpected_log_lines(&self) -> Vec<String> {
         let allowed = self.allowed.lock();
         let mut found = Vec::new();
         for start in 1..=self.starts {
@@ -64,9 +64,9 @@ impl Node {
                     line.contains("panicked at") || line.contains("has overflowed its stack");
                 let error = serde_json::from_str::<serde_json::Value>(line)
                     .is_ok_and(|entry| entry["level"] == "ERROR");
-                let announced = self.refused.contains(&start)
+                let is_allowed = self.failed_starts.contains(&start)
                     || allowed.iter().any(|text| line.contains(text.as_str()));
-                if panicked || (error && !announced) {
+                if panicked || (error && !is_allowed) {
                     found.push(line.to_owned());
                 }
             }

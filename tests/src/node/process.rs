@@ -1,11 +1,11 @@
-//! A node's process: starts, signals, its end.
+//! Starts, signals and stops a node's process.
 
 use std::fs::File;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-use super::{COMPILER_VARIABLE, Node, NodeBuilder, Refusal, shared_compiler};
+use super::{COMPILER_VARIABLE, Node, NodeBuilder, StartFailure, shared_compiler};
 
 impl Node {
     /// The command that starts a node with these settings.
@@ -37,13 +37,13 @@ impl Node {
         command
     }
 
-    pub(super) async fn launch(&mut self) -> Result<Duration, Refusal> {
-        self.begin();
+    pub(super) async fn launch(&mut self) -> Result<Duration, StartFailure> {
+        self.spawn();
         self.await_ready().await
     }
 
     /// Starts the process and does not wait for anything.
-    pub fn begin(&mut self) {
+    pub fn spawn(&mut self) {
         assert!(self.child.is_none(), "the node runs already");
         self.starts += 1;
         let child = self
@@ -60,14 +60,15 @@ impl Node {
         self.began = Instant::now();
     }
 
-    /// The addresses the node has announced on its stdout since its start.
+    /// The address that follows `mark` on the node's stdout since its last start.
     fn announced(&self, mark: &str) -> Option<String> {
-        let said = std::fs::read_to_string(self.log_file(self.starts, "stdout")).ok()?;
-        said.lines()
+        let stdout = std::fs::read_to_string(self.log_file(self.starts, "stdout")).ok()?;
+        stdout
+            .lines()
             .filter_map(|line| line.split_once(mark))
             .find_map(|(_, rest)| rest.split_whitespace().next().map(str::to_owned))
-            // A line that is still being written has no end yet.
-            .filter(|_| said.ends_with('\n'))
+            // Without a final newline, the address may be incomplete.
+            .filter(|_| stdout.ends_with('\n'))
     }
     /// The mesh address of this start, once it was announced.
     pub fn mesh_address(&self) -> Option<String> {
@@ -86,21 +87,21 @@ impl Node {
         }
     }
 
-    /// Waits until the process started last is ready; answers how long it took.
-    pub async fn await_ready(&mut self) -> Result<Duration, Refusal> {
+    /// Waits until the node is ready, and returns its startup time.
+    pub async fn await_ready(&mut self) -> Result<Duration, StartFailure> {
         loop {
-            let ended = self
+            let exit_status = self
                 .child
                 .as_mut()
                 .and_then(|c| c.try_wait().expect("the node's state"));
-            if ended.is_some() || self.began.elapsed() > self.builder.ready_within {
-                if ended.is_none() {
+            if exit_status.is_some() || self.began.elapsed() > self.builder.ready_within {
+                if exit_status.is_none() {
                     self.kill();
                 }
                 self.child = None;
-                self.refused.push(self.starts);
-                return Err(Refusal {
-                    status: ended,
+                self.failed_starts.push(self.starts);
+                return Err(StartFailure {
+                    status: exit_status,
                     stderr: self.log_of(self.starts),
                 });
             }
@@ -118,16 +119,16 @@ impl Node {
         }
     }
 
-    /// Whether `/readyz` answers 200.
+    /// Whether `/readyz` returns 200.
     pub async fn is_ready(&self) -> bool {
         let url = format!("{}/readyz", self.metrics);
         match self.http.get(url).send().await {
-            Ok(answer) => answer.status() == 200,
+            Ok(response) => response.status() == 200,
             Err(_) => false,
         }
     }
 
-    /// SIGKILL, and waits for the end of the process.
+    /// Sends SIGKILL and waits for the process to exit.
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
             child.kill().expect("killing the node");
@@ -153,7 +154,7 @@ impl Node {
     pub fn interrupt(&self) {
         self.signal(rustix::process::Signal::INT);
     }
-    /// SIGSTOP: the process stands still and its connections stay open.
+    /// Sends SIGSTOP. The node's connections stay open.
     pub fn pause(&self) {
         self.signal(rustix::process::Signal::STOP);
     }
@@ -183,7 +184,7 @@ impl Node {
         }
     }
 
-    /// SIGTERM; the node must end with exit code 0.
+    /// Sends SIGTERM, and asserts exit code 0.
     pub async fn stop(&mut self) {
         self.terminate();
         let status = self.wait(Duration::from_secs(40)).await;
@@ -194,21 +195,21 @@ impl Node {
         );
     }
 
-    /// Starts the node again on the same data directory; answers the time to ready.
+    /// Restarts the node on the same data directory, and returns its startup time.
     pub async fn start_again(&mut self) -> Duration {
         match self.try_start_again().await {
             Ok(took) => took,
-            Err(refusal) => panic!(
+            Err(failure) => panic!(
                 "the node did not start again ({:?}); its stderr:\n{}",
-                refusal.status, refusal.stderr
+                failure.status, failure.stderr
             ),
         }
     }
-    /// Starts the node again; answers why when it ends before it is ready.
-    pub async fn try_start_again(&mut self) -> Result<Duration, Refusal> {
+    /// Restarts the node. Returns an error if it exits before it is ready.
+    pub async fn try_start_again(&mut self) -> Result<Duration, StartFailure> {
         self.launch().await
     }
-    /// SIGKILL and a new start.
+    /// Kills the node with SIGKILL and restarts it.
     pub async fn crash_and_restart(&mut self) -> Duration {
         self.kill();
         self.start_again().await
@@ -218,8 +219,8 @@ impl Node {
         self.builder = change(std::mem::take(&mut self.builder));
     }
 
-    /// A second process with the same settings on the same data directory; answers how it ended.
-    pub async fn rival(&self) -> Refusal {
+    /// Starts a second process with the same settings and data directory, and returns its failure.
+    pub async fn start_second_process(&self) -> StartFailure {
         let mut command = tokio::process::Command::from(self.command());
         command
             .stdout(Stdio::piped())
@@ -229,7 +230,7 @@ impl Node {
             .await
             .expect("a second node on the same directory must end by itself")
             .expect("starting a second node");
-        Refusal {
+        StartFailure {
             status: Some(output.status),
             stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
         }

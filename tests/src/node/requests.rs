@@ -1,4 +1,4 @@
-//! The administrator's requests to a node, and the tenants made by them.
+//! Admin requests to a node, including the creation of tenants.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use serde_json::json;
 use super::{ADMIN_TOKEN, Node};
 use crate::client::{Reply, Tenant, send};
 
-/// The administrator's way to a node. Cheap to clone; follows it over restarts.
+/// An admin client for a node. It is cheap to clone, and keeps working when the node restarts.
 #[derive(Clone)]
 pub struct Gateway {
     base: Arc<Mutex<String>>,
@@ -48,7 +48,8 @@ impl Node {
         send(self.http.request(method, url).body(body.into())).await
     }
 
-    /// A namespace that was made elsewhere, through this node.
+    /// A client that reaches an existing tenant's namespace through this node.
+    // RENAME tenant_of client_for
     pub fn tenant_of(&self, tenant: &Tenant) -> Tenant {
         Tenant::new(
             self.base.clone(),
@@ -57,11 +58,11 @@ impl Node {
             &tenant.credential,
         )
     }
-    /// A request with the administrator's token, not yet sent; follows the node over restarts.
+    /// Builds a request with the admin token, for the node's current address.
     pub fn admin_request(&self, method: Method, path: &str) -> reqwest::RequestBuilder {
         self.gateway().request(method, path)
     }
-    /// The administrator's way to this node, for tasks of their own.
+    /// An admin client that can be moved into another task.
     pub fn gateway(&self) -> Gateway {
         Gateway {
             base: self.base.clone(),
@@ -69,7 +70,7 @@ impl Node {
         }
     }
 
-    /// Makes a namespace; its key comes with it.
+    /// Creates a namespace, and returns a client with its API key.
     pub async fn tenant(&self, namespace: &str) -> Tenant {
         let reply = self
             .admin(
@@ -78,13 +79,13 @@ impl Node {
                 Some(json!({ "name": namespace })),
             )
             .await;
-        let made: CreateNamespaceResponse = reply.expect(201).parse();
-        assert_eq!(made.namespace, namespace);
+        let created: CreateNamespaceResponse = reply.expect(201).parse();
+        assert_eq!(created.namespace, namespace);
         Tenant::new(
             self.base.clone(),
             self.http.clone(),
             namespace,
-            &made.api_key,
+            &created.api_key,
         )
     }
 

@@ -1,5 +1,5 @@
-//! A bank: transfers between accounts in transactions that read inside. The sum
-//! is the same in every read, at every level, on every node, at any time.
+//! A workload that transfers money between accounts, in transactions that also read. Every read must see the same
+//! total, on any node and at any consistency level.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,10 +10,10 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
-use super::{Answer, Database, Op, rows_of};
+use super::{Database, Op, SqlOutcome, rows_of};
 use crate::Rng;
 
-/// How many accounts there are, and what each has at first.
+/// The number of accounts, and the initial balance of each.
 const ACCOUNTS: u64 = 8;
 const BALANCE: i64 = 100;
 const TOTAL: i64 = ACCOUNTS as i64 * BALANCE;
@@ -25,13 +25,13 @@ const SUM: &str = "SELECT sum(balance) AS total, count(*) AS accounts FROM accou
 pub struct Bank {
     nodes: Arc<Vec<Database>>,
     next: Arc<AtomicU64>,
-    /// Transfers by number: whether they were acknowledged (`true`), or refused or rolled back.
+    /// The transfers with a known outcome, by id: `true` if acknowledged, `false` if rejected or rolled back.
     known: Arc<Mutex<BTreeMap<u64, bool>>>,
     reads: Arc<AtomicU64>,
 }
 
 impl Bank {
-    /// Opens the accounts in the database that `nodes` show.
+    /// Creates the accounts. All `nodes` must refer to the same database.
     pub async fn open(nodes: &[Database]) -> Self {
         let ops = [
             Op::exec(
@@ -48,11 +48,11 @@ impl Bank {
             ),
         ];
         nodes[0].transaction(&ops).await.done();
-        // A read of level `none` shows a bank without accounts until its replica has them.
+        // Until a replica has caught up, a read at level `none` would find no accounts.
         for node in nodes {
             super::replicas::caught_up(node).await;
         }
-        let nodes = nodes.iter().map(|db| db.clone().patience(PATIENCE));
+        let nodes = nodes.iter().map(|db| db.clone().timeout(PATIENCE));
         Self {
             nodes: Arc::new(nodes.collect()),
             next: Arc::default(),
@@ -61,7 +61,7 @@ impl Bank {
         }
     }
 
-    /// One client, until `stop` is true.
+    /// Runs one client until `stop` is true.
     pub async fn client(self, mut rng: Rng, pause: Duration, stop: watch::Receiver<bool>) {
         while !*stop.borrow() {
             let node = rng.below(self.nodes.len() as u64) as usize;
@@ -83,11 +83,11 @@ impl Bank {
         let id = self.next.fetch_add(1, Ordering::Relaxed);
         let source = rng.below(ACCOUNTS);
         let target = (source + 1 + rng.below(ACCOUNTS - 1)) % ACCOUNTS;
-        // Some are more than an account has: rolled back by the CHECK.
+        // Some amounts exceed the balance, so the CHECK constraint rolls the transfer back.
         let amount = rng.between(1, 60) as i64;
-        let look = "SELECT balance FROM accounts WHERE id = ?";
+        let select_balance = "SELECT balance FROM accounts WHERE id = ?";
         let ops = [
-            Op::query(look, vec![json!(source)]),
+            Op::query(select_balance, vec![json!(source)]),
             Op::exec(
                 "UPDATE accounts SET balance = balance + ? WHERE id = ?",
                 vec![json!(amount), json!(target)],
@@ -96,7 +96,7 @@ impl Bank {
                 "UPDATE accounts SET balance = balance - ? WHERE id = ?",
                 vec![json!(amount), json!(source)],
             ),
-            Op::query(look, vec![json!(source)]),
+            Op::query(select_balance, vec![json!(source)]),
             Op::query(SUM, vec![]),
             Op::exec(
                 "INSERT INTO transfers(id, source, target, amount) VALUES (?, ?, ?, ?)",
@@ -104,36 +104,36 @@ impl Bank {
             ),
         ];
         match self.nodes[node].transaction(&ops).await {
-            Answer::Done(results) => {
+            SqlOutcome::Done(results) => {
                 let balance = |at: usize| rows_of(&results[at])[0]["balance"].as_i64();
                 let (before, after) = (balance(0), balance(3));
                 assert_eq!(
                     before.zip(after).map(|(before, after)| before - after),
                     Some(amount),
-                    "a query inside sees what came before it, and nobody else's: {results:?}"
+                    "a query must see its transaction's writes, and no concurrent writes: {results:?}"
                 );
                 check_sum(&rows_of(&results[4])[0]);
                 self.known.lock().insert(id, true);
             }
-            Answer::Failed(status, body) => {
+            SqlOutcome::Failed(status, body) => {
                 assert_eq!(status, 409, "{body}");
                 assert_eq!(body["status"], "rollback", "{body}");
                 assert_eq!(body["failed_index"], 2, "{body}");
                 self.known.lock().insert(id, false);
             }
-            Answer::Refused(_) => {
+            SqlOutcome::Rejected(_) => {
                 self.known.lock().insert(id, false);
             }
-            Answer::Unknown(_) => {}
+            SqlOutcome::Unknown(_) => {}
         }
     }
 
-    /// Whether it was answered.
+    /// Checks the total. Returns whether the query succeeded.
     async fn read(&self, node: usize, level: &str) -> bool {
-        let answer = self.nodes[node].query_at(level, SUM, vec![]).await;
-        let rows = match answer {
-            Answer::Done(rows) => rows,
-            Answer::Failed(status, body) => panic!("{level} at n{}: {status} {body}", node + 1),
+        let response = self.nodes[node].query_at(level, SUM, vec![]).await;
+        let rows = match response {
+            SqlOutcome::Done(rows) => rows,
+            SqlOutcome::Failed(status, body) => panic!("{level} at n{}: {status} {body}", node + 1),
             _ => return false,
         };
         self.reads.fetch_add(1, Ordering::Relaxed);
@@ -141,30 +141,30 @@ impl Bank {
         true
     }
 
-    /// Nothing acknowledged is missing, nothing refused is there, on every node; and the
-    /// balances are what the transfers make of them.
+    /// Asserts that every node has all acknowledged transfers and no rejected transfer, and that the balances match
+    /// them.
     pub async fn verify(&self) {
         let known = self.known.lock().clone();
         for (node, db) in self.nodes.iter().enumerate() {
             let mut tries = 0;
             while !self.read(node, "linearizable").await {
                 tries += 1;
-                assert!(tries < 40, "n{} does not answer", node + 1);
+                assert!(tries < 40, "n{} does not respond", node + 1);
                 tokio::time::sleep(Duration::from_millis(250)).await;
             }
             assert!(self.read(node, "none").await && self.read(node, "weak").await);
-            let db = db.clone().patience(Duration::from_secs(15));
-            let there = self.transfers(&db).await;
+            let db = db.clone().timeout(Duration::from_secs(15));
+            let stored = self.transfers(&db).await;
             for (id, acknowledged) in &known {
                 assert_eq!(
-                    there.contains(id),
+                    stored.contains(id),
                     *acknowledged,
                     "transfer {id} at n{}: it was {}",
                     node + 1,
                     if *acknowledged {
                         "acknowledged"
                     } else {
-                        "refused"
+                        "rejected"
                     }
                 );
             }
@@ -186,7 +186,7 @@ impl Bank {
             self.next.load(Ordering::Relaxed),
             self.reads.load(Ordering::Relaxed)
         );
-        assert!(done > 20, "the bank hardly worked");
+        assert!(done > 20, "too few transfers succeeded");
     }
 
     async fn transfers(&self, db: &Database) -> BTreeSet<u64> {
@@ -205,6 +205,6 @@ impl Bank {
 
 #[track_caller]
 fn check_sum(row: &Value) {
-    assert_eq!(row["total"], TOTAL, "money came or went: {row}");
+    assert_eq!(row["total"], TOTAL, "the total changed: {row}");
     assert_eq!(row["accounts"], ACCOUNTS, "{row}");
 }

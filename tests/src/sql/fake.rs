@@ -1,5 +1,5 @@
-//! One SQLite behind the HTTP calls that the clients use, right or wrong on
-//! purpose: it shows that the clients and their checkers accept the one and find the other.
+//! Tests the workloads and their checkers against a fake server with a single SQLite database. They must accept a
+//! correct server, and detect injected bugs.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,22 +15,22 @@ use tokio::sync::watch;
 use super::bank::Bank;
 use super::lists::{self, Lists};
 use super::rows::{self, Rows};
-use super::{Answer, Database, Op};
+use super::{Database, Op, SqlOutcome};
 use crate::client::http_client;
 use crate::history::{self, Outcome, Recorder};
 use crate::{Rng, Tenant};
 
-/// What is wrong with it.
+/// The bug to inject.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Flaw {
     None,
-    /// Some reads are answered from an old copy.
+    /// Some reads are served from an old copy.
     Stale,
-    /// Some writes are acknowledged and not done.
+    /// Some writes are acknowledged but not applied.
     Lost,
-    /// Some writes are done and not acknowledged, which is no flaw but bad luck.
-    Silent,
-    /// Some transactions stop in the middle and keep what they did.
+    /// Some writes are applied but not acknowledged. This does not violate linearizability.
+    Unacknowledged,
+    /// Some transactions commit only their first statements.
     Torn,
 }
 
@@ -41,7 +41,7 @@ struct Server {
     calls: AtomicU64,
 }
 
-fn bound(value: &Value) -> Sql {
+fn to_sql(value: &Value) -> Sql {
     match value {
         Value::Number(n) => n.as_i64().map_or(Sql::Null, Sql::Integer),
         Value::String(text) => Sql::Text(text.clone()),
@@ -55,7 +55,7 @@ fn run(conn: &rusqlite::Connection, op: &Value) -> rusqlite::Result<(u64, Vec<Va
     let mut statement = conn.prepare(sql)?;
     let columns: Vec<String> = statement.column_names().map(str::to_owned).collect();
     let before = conn.total_changes();
-    let mut rows = statement.query(rusqlite::params_from_iter(args.iter().map(bound)))?;
+    let mut rows = statement.query(rusqlite::params_from_iter(args.iter().map(to_sql)))?;
     let mut found = Vec::new();
     while let Some(row) = rows.next()? {
         let mut object = Map::new();
@@ -98,45 +98,45 @@ impl Server {
         )
     }
 
-    /// One in so many calls, once tables are there and the load runs.
-    fn strikes(&self, flaw: Flaw, every: u64) -> bool {
+    /// Whether to inject `flaw` into this call. The first calls are exempt, so that the setup succeeds.
+    fn should_inject(&self, flaw: Flaw, every: u64) -> bool {
         let call = self.calls.fetch_add(1, Ordering::Relaxed);
         self.flaw == flaw && call > 60 && call.is_multiple_of(every)
     }
 
-    fn answer(&self, path: &str, body: &Value) -> (u16, Value) {
+    fn handle(&self, path: &str, body: &Value) -> (u16, Value) {
         let conn = self.conn.lock();
-        let silence = (503, json!({ "error": { "retryable": false } }));
+        let unknown_outcome = (503, json!({ "error": { "retryable": false } }));
         match path {
             "/v1/rqlite/query" => {
                 let old = self.old.lock();
-                let stale = self.strikes(Flaw::Stale, 7);
+                let stale = self.should_inject(Flaw::Stale, 7);
                 let (_, items) = run(if stale { &old } else { &conn }, body).unwrap();
                 if !stale && self.calls.load(Ordering::Relaxed).is_multiple_of(3) {
                     drop(old);
-                    self.remember(&conn);
+                    self.save_stale_copy(&conn);
                 }
                 (200, json!({ "count": items.len(), "items": items }))
             }
             "/v1/rqlite/exec" => {
-                if self.strikes(Flaw::Lost, 9) {
+                if self.should_inject(Flaw::Lost, 9) {
                     return (200, json!({ "rows_affected": 1, "last_insert_id": 1 }));
                 }
                 let (rows_affected, _) = run(&conn, body).unwrap();
-                if self.strikes(Flaw::Silent, 5) {
-                    return silence;
+                if self.should_inject(Flaw::Unacknowledged, 5) {
+                    return unknown_outcome;
                 }
                 let done = json!({ "rows_affected": rows_affected, "last_insert_id": 1 });
                 (200, done)
             }
             _ => {
-                let torn = self.strikes(Flaw::Torn, 10);
+                let torn = self.should_inject(Flaw::Torn, 10);
                 conn.execute_batch("BEGIN").unwrap();
                 let mut results = Vec::new();
                 for (at, op) in body["ops"].as_array().unwrap().iter().enumerate() {
                     if torn && at == 2 {
                         conn.execute_batch("COMMIT").unwrap();
-                        return silence;
+                        return unknown_outcome;
                     }
                     match run(&conn, op) {
                         Ok((rows_affected, rows)) => results.push(match op["kind"].as_str() {
@@ -145,9 +145,8 @@ impl Server {
                         }),
                         Err(error) => {
                             conn.execute_batch("ROLLBACK").unwrap();
-                            let why = error.to_string();
-                            let body =
-                                json!({ "status": "rollback", "failed_index": at, "error": why });
+                            let reason = error.to_string();
+                            let body = json!({ "status": "rollback", "failed_index": at, "error": reason });
                             return (409, body);
                         }
                     }
@@ -158,8 +157,8 @@ impl Server {
         }
     }
 
-    /// Keeps a copy of now for later.
-    fn remember(&self, conn: &rusqlite::Connection) {
+    /// Copies the database, for later stale reads.
+    fn save_stale_copy(&self, conn: &rusqlite::Connection) {
         let mut old = self.old.lock();
         let backup = rusqlite::backup::Backup::new(conn, &mut old).unwrap();
         backup
@@ -190,20 +189,20 @@ impl Server {
                 }
             };
             let path = head.split(' ').nth(1).unwrap_or_default().to_owned();
-            let (status, body) = self.answer(&path, &serde_json::from_slice(&body).unwrap());
+            let (status, body) = self.handle(&path, &serde_json::from_slice(&body).unwrap());
             let body = body.to_string();
-            let answer = format!(
+            let response = format!(
                 "HTTP/1.1 {status} X\r\ncontent-type: application/json\r\ncontent-length: {}\r\n\r\n{body}",
                 body.len()
             );
-            if stream.write_all(answer.as_bytes()).await.is_err() {
+            if stream.write_all(response.as_bytes()).await.is_err() {
                 return;
             }
         }
     }
 }
 
-/// Rows and lists for a second; what their checkers say.
+/// Runs both workloads. Returns the numbers of register violations, list violations and unknown outcomes.
 async fn registers_and_lists(flaw: Flaw) -> (usize, usize, usize) {
     let tenant = Server::start(flaw).await;
     let recorder = Recorder::default();
@@ -239,13 +238,13 @@ async fn registers_and_lists(flaw: Flaw) -> (usize, usize, usize) {
     rows.final_reads().await;
     lists.final_reads().await;
     let events = recorder.events();
-    let swaps = events.iter().filter(|e| e.outcome == Outcome::Differed);
+    let swaps = events.iter().filter(|e| e.outcome == Outcome::Mismatch);
     assert!(swaps.count() > 5, "swaps fail sometimes");
     let unknown = events.iter().filter(|e| e.outcome == Outcome::Unknown);
     let unknown = unknown.count();
-    let wrong = history::check(&events).len();
+    let violations = history::check(&events).len();
     (
-        wrong,
+        violations,
         history::lists::check(&lists.history()).len(),
         unknown,
     )
@@ -254,8 +253,8 @@ async fn registers_and_lists(flaw: Flaw) -> (usize, usize, usize) {
 #[tokio::test(flavor = "multi_thread")]
 async fn one_database_is_linearizable() {
     assert_eq!(registers_and_lists(Flaw::None).await, (0, 0, 0));
-    let (rows, lists, unknown) = registers_and_lists(Flaw::Silent).await;
-    assert_eq!((rows, lists), (0, 0), "lost answers are no flaw");
+    let (rows, lists, unknown) = registers_and_lists(Flaw::Unacknowledged).await;
+    assert_eq!((rows, lists), (0, 0), "lost responses are not violations");
     assert!(unknown > 0);
 }
 
@@ -285,7 +284,7 @@ async fn bank(flaw: Flaw) -> Result<(), tokio::task::JoinError> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_bank_keeps_its_money_unless_transactions_tear() {
+async fn bank_workload_detects_torn_transactions() {
     bank(Flaw::None).await.unwrap();
     assert!(bank(Flaw::Torn).await.is_err(), "money went missing");
 }
@@ -310,11 +309,11 @@ async fn dumps_show_every_row() {
     ];
     database.transaction(&ops).await.done();
     let dump = super::replicas::dump(&database, "none").await;
-    assert!(!dump.contains("_orama"), "ours is not the tenant's");
+    assert!(!dump.contains("_orama"), "internal tables must be omitted");
     assert!(dump.contains(r#"b {"rowid_":7,"v":"seven"}"#), "{dump}");
     let of_a: Vec<&str> = dump.lines().filter(|l| l.starts_with("a ")).collect();
     assert_eq!(of_a, [r#"a {"k":"x","n":1}"#, r#"a {"k":"x","n":2}"#]);
     assert_eq!(dump.lines().filter(|l| l.starts_with("b ")).count(), 1602);
     let failed = database.transaction(&[Op::exec("SELEC", vec![])]).await;
-    assert!(matches!(failed, Answer::Failed(409, _)));
+    assert!(matches!(failed, SqlOutcome::Failed(409, _)));
 }

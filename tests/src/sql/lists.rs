@@ -1,4 +1,4 @@
-//! Rows of text that grow: `UPDATE lists SET v = v || ?`, recorded for the checker of lists.
+//! A workload that appends to text rows with `v = v || ?`, and records a history for the list checker.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,16 +8,16 @@ use parking_lot::Mutex;
 use serde_json::json;
 use tokio::sync::watch;
 
-use super::{Answer, Database};
+use super::{Database, SqlOutcome};
 use crate::Rng;
 use crate::history::Recorder;
-use crate::history::lists::{Act, Listed};
+use crate::history::lists::{ListAction, ListEvent};
 
-/// Elements of a list, about, before another takes its place: a read carries all of them.
-const LIST_LIFE: u64 = 300;
+/// A list is replaced at about this length, because every read returns all its elements.
+const ELEMENTS_PER_LIST: u64 = 300;
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// What the lists live in.
+/// The table that holds the lists.
 pub const TABLE: &str =
     "CREATE TABLE IF NOT EXISTS lists(k INTEGER PRIMARY KEY, v TEXT NOT NULL DEFAULT '')";
 
@@ -26,14 +26,14 @@ pub const TABLE: &str =
 pub struct Lists {
     recorder: Recorder,
     nodes: Arc<Vec<Database>>,
-    history: Arc<Mutex<Vec<Listed>>>,
+    history: Arc<Mutex<Vec<ListEvent>>>,
     used: Arc<AtomicU64>,
 }
 
 impl Lists {
-    /// Of the database that `nodes` show.
+    /// All `nodes` must refer to the same database.
     pub fn new(nodes: &[Database], recorder: &Recorder) -> Self {
-        let nodes = nodes.iter().map(|db| db.clone().patience(PATIENCE));
+        let nodes = nodes.iter().map(|db| db.clone().timeout(PATIENCE));
         Self {
             recorder: recorder.clone(),
             nodes: Arc::new(nodes.collect()),
@@ -41,12 +41,12 @@ impl Lists {
             used: Arc::default(),
         }
     }
-    /// What happened so far.
-    pub fn history(&self) -> Vec<Listed> {
+    /// The operations recorded so far.
+    pub fn history(&self) -> Vec<ListEvent> {
         self.history.lock().clone()
     }
 
-    /// One client, until `stop` is true.
+    /// Runs one client until `stop` is true.
     pub async fn client(
         self,
         name: String,
@@ -57,7 +57,7 @@ impl Lists {
         while !*stop.borrow() {
             // Two lists at a time.
             let used = self.used.fetch_add(1, Ordering::Relaxed);
-            let key = 2 * (used / (4 * LIST_LIFE)) + rng.below(2);
+            let key = 2 * (used / (4 * ELEMENTS_PER_LIST)) + rng.below(2);
             let node = rng.below(self.nodes.len() as u64) as usize;
             if rng.below(2) == 0 {
                 self.read(&name, node, key).await;
@@ -74,46 +74,46 @@ impl Lists {
         let db = &self.nodes[node];
         let sql = "INSERT INTO lists(k, v) VALUES (?, ?) ON CONFLICT(k) DO UPDATE SET v = v || excluded.v";
         let args = vec![json!(key), json!(format!("{element} "))];
-        let act = match db.exec(sql, args).await {
-            Answer::Done(done) => {
+        let action = match db.exec(sql, args).await {
+            SqlOutcome::Done(done) => {
                 assert_eq!(done.rows_affected, 1, "{sql}");
-                Act::Appended(element)
+                ListAction::Appended(element)
             }
-            Answer::Failed(status, body) => panic!("{sql}: {status} {body}"),
-            Answer::Refused(_) => Act::Refused(element),
-            Answer::Unknown(_) => Act::Tried(element),
+            SqlOutcome::Failed(status, body) => panic!("{sql}: {status} {body}"),
+            SqlOutcome::Rejected(_) => ListAction::Rejected(element),
+            SqlOutcome::Unknown(_) => ListAction::Tried(element),
         };
-        self.record(client, node, key, act, start);
+        self.record(client, node, key, action, start);
     }
 
-    /// Whether it was answered.
+    /// Reads a list and records the result. Returns whether the query succeeded.
     async fn read(&self, client: &str, node: usize, key: u64) -> bool {
         let start = self.recorder.now();
         let sql = "SELECT v FROM lists WHERE k = ?";
-        let Answer::Done(rows) = self.nodes[node].query(sql, vec![json!(key)]).await else {
+        let SqlOutcome::Done(rows) = self.nodes[node].query(sql, vec![json!(key)]).await else {
             return false;
         };
         let text = rows.first().and_then(|row| row["v"].as_str());
         let list = text.unwrap_or_default().split_whitespace();
-        let act = Act::Read(list.map(str::to_owned).collect());
-        self.record(client, node, key, act, start);
+        let action = ListAction::Read(list.map(str::to_owned).collect());
+        self.record(client, node, key, action, start);
         true
     }
 
-    fn record(&self, client: &str, node: usize, key: u64, act: Act, start: u64) {
-        let op = Listed {
+    fn record(&self, client: &str, node: usize, key: u64, action: ListAction, start: u64) {
+        let op = ListEvent {
             key: format!("{}/{key}", self.nodes[node].namespace()),
             client: format!("{client} at n{}", node + 1),
-            act,
+            action,
             start,
             end: self.recorder.now(),
         };
         self.history.lock().push(op);
     }
 
-    /// Reads every list through every node, until there is an answer.
+    /// Reads every list through every node, retrying until it succeeds.
     pub async fn final_reads(&self) {
-        let last = 2 * (self.used.load(Ordering::Relaxed) / (4 * LIST_LIFE)) + 1;
+        let last = 2 * (self.used.load(Ordering::Relaxed) / (4 * ELEMENTS_PER_LIST)) + 1;
         for key in 0..=last {
             for node in 0..self.nodes.len() {
                 let mut tries = 0;

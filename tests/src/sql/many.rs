@@ -8,31 +8,30 @@ use serde_json::json;
 use super::Database;
 use crate::{Node, Tenant};
 
-/// Makes `count` namespaces through a node, `at_once` at a time, each with a table
-/// `mine(v)` of one row `value-N`; answers them in the order of N.
-pub async fn fill(node: &Node, count: usize, at_once: usize) -> Vec<Tenant> {
+/// Creates `count` namespaces, and returns them in order. Namespace N has a table `mine(v)` with the row `value-N`.
+pub async fn fill(node: &Node, count: usize, concurrency: usize) -> Vec<Tenant> {
     let next = Arc::new(AtomicUsize::new(0));
-    let workers = (0..at_once.max(1)).map(|_| {
+    let workers = (0..concurrency.max(1)).map(|_| {
         let next = next.clone();
         async move {
-            let mut made = Vec::new();
+            let mut created = Vec::new();
             loop {
-                let at = next.fetch_add(1, Ordering::Relaxed);
-                if at >= count {
-                    return made;
+                let index = next.fetch_add(1, Ordering::Relaxed);
+                if index >= count {
+                    return created;
                 }
-                let tenant = node.tenant(&format!("many-{at}")).await;
+                let tenant = node.tenant(&format!("many-{index}")).await;
                 let database = Database::of(&tenant);
                 database
                     .exec("CREATE TABLE mine(v TEXT)", vec![])
                     .await
                     .done();
-                let row = vec![json!(format!("value-{at}"))];
+                let row = vec![json!(format!("value-{index}"))];
                 database
                     .exec("INSERT INTO mine VALUES (?)", row)
                     .await
                     .done();
-                made.push((at, tenant));
+                created.push((index, tenant));
             }
         }
     });
@@ -41,11 +40,11 @@ pub async fn fill(node: &Node, count: usize, at_once: usize) -> Vec<Tenant> {
         .into_iter()
         .flatten()
         .collect();
-    all.sort_by_key(|(at, _)| *at);
+    all.sort_by_key(|(index, _)| *index);
     all.into_iter().map(|(_, tenant)| tenant).collect()
 }
 
-/// Files, sockets and so on that a process has open.
+/// Counts the open file descriptors of a process.
 pub fn open_files(pid: u32) -> usize {
     std::fs::read_dir(format!("/proc/{pid}/fd"))
         .expect("the node's open files")

@@ -1,10 +1,10 @@
-//! Databases of namespaces over HTTP: typed calls, and what an answer proves.
+//! A typed HTTP client for the database of a namespace.
 //!
-//! - [`Database`]: a namespace's database through one node.
-//! - [`replicas`]: what every replica says of it, and dumps of each of them.
-//! - [`workload`]: random statements that would tell replicas apart.
-//! - [`many`]: as many databases as a test wants.
-//! - [`rows`], [`lists`], [`bank`]: clients whose operations are recorded and checked.
+//! - [`Database`]: a namespace's database, reached through one node.
+//! - [`replicas`]: the status and dump of each replica.
+//! - [`workload`]: random statements that could make replicas diverge.
+//! - [`many`]: creates many databases.
+//! - [`rows`], [`lists`], [`bank`]: workloads whose operations are recorded and checked.
 
 pub mod bank;
 #[cfg(test)]
@@ -23,45 +23,45 @@ use serde_json::{Value, json};
 use crate::Tenant;
 use crate::client::{Reply, try_send};
 
-/// How long a client waits for an answer when nothing is broken: longer than the node takes for any.
+/// The default request timeout. It is longer than a healthy node takes to respond.
 const PATIENCE: Duration = Duration::from_secs(15);
 
-/// What an answer to a statement proves.
+/// The outcome of a statement, as far as the response proves it.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Answer<T> {
-    /// It happened.
+pub enum SqlOutcome<T> {
+    /// The statement succeeded.
     Done(T),
-    /// The statement is to blame; nothing happened. HTTP status and body.
+    /// The statement itself failed, and had no effect. Holds the HTTP status and body.
     Failed(u16, Value),
-    /// Certainly nothing happened; another try may do better.
-    Refused(String),
-    /// It may have happened, or will.
+    /// The request had no effect, and a retry may succeed.
+    Rejected(String),
+    /// The statement may have taken effect, or may do so later.
     Unknown(String),
 }
 
-impl<T> Answer<T> {
-    /// What it answered; anything else fails the test.
+impl<T> SqlOutcome<T> {
+    /// Asserts success and returns the result.
     #[track_caller]
     pub fn done(self) -> T {
         match self {
             Self::Done(done) => done,
             Self::Failed(status, body) => panic!("the statement failed: {status} {body}"),
-            Self::Refused(why) => panic!("refused: {why}"),
-            Self::Unknown(why) => panic!("unknown: {why}"),
+            Self::Rejected(reason) => panic!("rejected: {reason}"),
+            Self::Unknown(reason) => panic!("unknown: {reason}"),
         }
     }
-    /// What it answered, if it did.
+    /// The result, if the statement succeeded.
     pub fn ok(self) -> Option<T> {
         match self {
             Self::Done(done) => Some(done),
             _ => None,
         }
     }
-    /// Whether it happened.
+    /// Whether the statement succeeded.
     pub fn is_done(&self) -> bool {
         matches!(self, Self::Done(_))
     }
-    /// The statement must have failed; answers status and body.
+    /// Asserts that the statement failed, and returns the status and body.
     #[track_caller]
     pub fn failed(self) -> (u16, Value) {
         match self {
@@ -71,7 +71,7 @@ impl<T> Answer<T> {
     }
 }
 
-/// What a statement did.
+/// The result of a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Executed {
     /// Rows it changed.
@@ -92,7 +92,7 @@ pub struct Op {
 }
 
 impl Op {
-    /// Changes something.
+    /// A statement that writes.
     pub fn exec(sql: impl Into<String>, args: Vec<Value>) -> Self {
         Self {
             kind: "exec",
@@ -100,7 +100,7 @@ impl Op {
             args,
         }
     }
-    /// Reads.
+    /// A statement that reads.
     pub fn query(sql: impl Into<String>, args: Vec<Value>) -> Self {
         Self {
             kind: "query",
@@ -114,20 +114,21 @@ impl Op {
 #[derive(Clone)]
 pub struct Database {
     tenant: Tenant,
-    patience: Duration,
+    timeout: Duration,
 }
 
 impl Database {
-    /// Of this tenant, through the tenant's node.
+    /// The tenant's database, reached through the tenant's node.
+    // RENAME of for_tenant
     pub fn of(tenant: &Tenant) -> Self {
         Self {
             tenant: tenant.clone(),
-            patience: PATIENCE,
+            timeout: PATIENCE,
         }
     }
-    /// The same, and an answer that takes longer counts as none.
-    pub fn patience(mut self, patience: Duration) -> Self {
-        self.patience = patience;
+    /// Sets the request timeout. A request that times out has an unknown outcome.
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = timeout;
         self
     }
     /// The namespace.
@@ -137,25 +138,30 @@ impl Database {
 
     async fn post(&self, path: &str, body: Value) -> Result<Reply, reqwest::Error> {
         let request = self.tenant.request(Method::POST, path).json(&body);
-        try_send(request.timeout(self.patience)).await
+        try_send(request.timeout(self.timeout)).await
     }
-    /// A call of `/v1/rqlite/NAME`; any answer.
+    /// Posts to `/v1/rqlite/NAME` without checking the response.
     pub async fn call(&self, name: &str, body: Value) -> Reply {
         let reply = self.post(&format!("/v1/rqlite/{name}"), body).await;
-        reply.unwrap_or_else(|e| panic!("no answer: {e:?}"))
+        reply.unwrap_or_else(|e| panic!("no response: {e:?}"))
     }
 
-    /// One statement that changes something.
-    pub async fn exec(&self, sql: &str, args: Vec<Value>) -> Answer<Executed> {
+    /// Executes one write.
+    pub async fn exec(&self, sql: &str, args: Vec<Value>) -> SqlOutcome<Executed> {
         let body = json!({ "sql": sql, "args": args });
-        let answer = classify(self.post("/v1/rqlite/exec", body).await);
-        map(answer, |body| executed(&body))
+        let outcome = classify(self.post("/v1/rqlite/exec", body).await);
+        map(outcome, |body| executed(&body))
     }
     /// The rows of a query at a level: `none`, `weak` or `linearizable`.
-    pub async fn query_at(&self, level: &str, sql: &str, args: Vec<Value>) -> Answer<Vec<Value>> {
+    pub async fn query_at(
+        &self,
+        level: &str,
+        sql: &str,
+        args: Vec<Value>,
+    ) -> SqlOutcome<Vec<Value>> {
         let body = json!({ "sql": sql, "args": args, "level": level });
-        let answer = classify(self.post("/v1/rqlite/query", body).await);
-        map(answer, |body| {
+        let outcome = classify(self.post("/v1/rqlite/query", body).await);
+        map(outcome, |body| {
             let items = body["items"].as_array().unwrap_or_else(|| {
                 panic!("items is an array, also without rows: {body}");
             });
@@ -164,27 +170,27 @@ impl Database {
         })
     }
     /// The rows of a linearizable query.
-    pub async fn query(&self, sql: &str, args: Vec<Value>) -> Answer<Vec<Value>> {
+    pub async fn query(&self, sql: &str, args: Vec<Value>) -> SqlOutcome<Vec<Value>> {
         self.query_at("linearizable", sql, args).await
     }
-    /// The first column of the first row of a query at a level that must succeed.
+    /// Runs a query that must succeed, and returns the first column of the first row.
     pub async fn value_at(&self, level: &str, sql: &str, args: Vec<Value>) -> Value {
         let rows = self.query_at(level, sql, args).await.done();
         first_column(&rows)
     }
-    /// The same, linearizable.
+    /// Like [`Self::value_at`], at level `linearizable`.
     pub async fn value(&self, sql: &str, args: Vec<Value>) -> Value {
         self.value_at("linearizable", sql, args).await
     }
-    /// All of it or nothing; answers what each op did.
-    pub async fn transaction(&self, ops: &[Op]) -> Answer<Vec<Value>> {
+    /// Runs a transaction, and returns the result of each operation.
+    pub async fn transaction(&self, ops: &[Op]) -> SqlOutcome<Vec<Value>> {
         let ops: Vec<Value> = ops
             .iter()
             .map(|op| json!({ "kind": op.kind, "sql": op.sql, "args": op.args }))
             .collect();
         let body = json!({ "ops": ops, "return_results": true });
-        let answer = classify(self.post("/v1/rqlite/transaction", body).await);
-        map(answer, |body| {
+        let outcome = classify(self.post("/v1/rqlite/transaction", body).await);
+        map(outcome, |body| {
             assert_eq!(body["status"], "ok", "{body}");
             let results = body["results"].as_array();
             results
@@ -196,11 +202,11 @@ impl Database {
     pub async fn export(&self) -> Reply {
         let request = self.tenant.request(Method::GET, "/v1/rqlite/export");
         let reply = try_send(request).await;
-        reply.unwrap_or_else(|e| panic!("no answer: {e:?}"))
+        reply.unwrap_or_else(|e| panic!("no response: {e:?}"))
     }
 }
 
-/// The rows of a query's result in a transaction: itself, or within `rows`.
+/// The rows of a query in a transaction. The result is either an array, or an object with `rows`.
 #[track_caller]
 pub fn rows_of(result: &Value) -> &[Value] {
     let rows = result.as_array().or_else(|| result["rows"].as_array());
@@ -223,34 +229,34 @@ fn executed(body: &Value) -> Executed {
     }
 }
 
-fn map<T, U>(answer: Answer<T>, with: impl FnOnce(T) -> U) -> Answer<U> {
-    match answer {
-        Answer::Done(done) => Answer::Done(with(done)),
-        Answer::Failed(status, body) => Answer::Failed(status, body),
-        Answer::Refused(why) => Answer::Refused(why),
-        Answer::Unknown(why) => Answer::Unknown(why),
+fn map<T, U>(outcome: SqlOutcome<T>, with: impl FnOnce(T) -> U) -> SqlOutcome<U> {
+    match outcome {
+        SqlOutcome::Done(done) => SqlOutcome::Done(with(done)),
+        SqlOutcome::Failed(status, body) => SqlOutcome::Failed(status, body),
+        SqlOutcome::Rejected(reason) => SqlOutcome::Rejected(reason),
+        SqlOutcome::Unknown(reason) => SqlOutcome::Unknown(reason),
     }
 }
 
-fn classify(answer: Result<Reply, reqwest::Error>) -> Answer<Value> {
-    let reply = match answer {
+fn classify(outcome: Result<Reply, reqwest::Error>) -> SqlOutcome<Value> {
+    let reply = match outcome {
         Ok(reply) => reply,
         // Nothing was sent.
-        Err(error) if error.is_connect() => return Answer::Refused(format!("{error:?}")),
-        Err(error) => return Answer::Unknown(format!("{error:?}")),
+        Err(error) if error.is_connect() => return SqlOutcome::Rejected(format!("{error:?}")),
+        Err(error) => return SqlOutcome::Unknown(format!("{error:?}")),
     };
     match reply.status {
-        200 => Answer::Done(reply.json()),
-        // Of whom we are and how much we ask for, not of the statement.
-        401 | 403 | 408 | 429 => Answer::Refused(format!("{reply:?}")),
-        // The last: over the quota.
-        400..500 | 507 => Answer::Failed(reply.status, reply.json()),
+        200 => SqlOutcome::Done(reply.json()),
+        // These statuses concern the caller and its limits, not the statement.
+        401 | 403 | 408 | 429 => SqlOutcome::Rejected(format!("{reply:?}")),
+        // 507 means that the database is over its quota.
+        400..500 | 507 => SqlOutcome::Failed(reply.status, reply.json()),
         _ => {
             let body: Value = serde_json::from_slice(&reply.body).unwrap_or_default();
             if body["error"]["retryable"] == true {
-                Answer::Refused(format!("{reply:?}"))
+                SqlOutcome::Rejected(format!("{reply:?}"))
             } else {
-                Answer::Unknown(format!("{reply:?}"))
+                SqlOutcome::Unknown(format!("{reply:?}"))
             }
         }
     }
@@ -269,14 +275,14 @@ mod tests {
     }
 
     #[test]
-    fn answers_prove_what_they_say_and_no_more() {
+    fn responses_are_classified_by_status_and_retryability() {
         assert!(classify(reply(200, "{}")).is_done());
         let failed = classify(reply(409, r#"{"status":"rollback"}"#));
-        assert!(matches!(failed, Answer::Failed(409, _)));
-        let refused = classify(reply(503, r#"{"error":{"retryable":true}}"#));
-        assert!(matches!(refused, Answer::Refused(_)));
+        assert!(matches!(failed, SqlOutcome::Failed(409, _)));
+        let rejected = classify(reply(503, r#"{"error":{"retryable":true}}"#));
+        assert!(matches!(rejected, SqlOutcome::Rejected(_)));
         for body in ["", "{}", r#"{"error":{"retryable":false}}"#] {
-            assert!(matches!(classify(reply(503, body)), Answer::Unknown(_)));
+            assert!(matches!(classify(reply(503, body)), SqlOutcome::Unknown(_)));
         }
         assert_eq!(first_column(&[json!({ "n": 7 })]), 7);
         assert_eq!(first_column(&[]), Value::Null);

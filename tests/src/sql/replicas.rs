@@ -1,4 +1,4 @@
-//! What replicas say of a database, each for itself, and dumps of what each one has.
+//! Compares the replicas of a database by their reported status and by their dumps.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -15,15 +15,15 @@ use crate::cluster::Cluster;
 /// A database on one replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Replica {
-    /// Whose.
+    /// The namespace that owns the database.
     pub namespace: String,
-    /// Which of the namespaces of this name.
-    pub born: String,
+    /// Distinguishes namespaces that have had the same name.
+    pub generation: String,
     /// The replica's node.
     pub node: String,
     /// Index of the last entry applied to it.
     pub applied: u64,
-    /// Hash of everything that was done to it.
+    /// The hash of all applied changes.
     pub hash: String,
     /// Bytes of its files.
     pub bytes: u64,
@@ -41,11 +41,11 @@ fn text(value: &Value) -> String {
 fn replica(value: &Value) -> Replica {
     let fenced = match &value["fenced"] {
         Value::Null | Value::Bool(false) => None,
-        why => Some(text(why)),
+        reason => Some(text(reason)),
     };
     Replica {
         namespace: text(&value["namespace"]),
-        born: text(&value["born"]),
+        generation: text(&value["born"]),
         node: text(&value["node"]),
         applied: value["applied"]
             .as_u64()
@@ -57,10 +57,10 @@ fn replica(value: &Value) -> Replica {
 }
 
 impl Cluster {
-    /// The databases of a group on every replica that answers; `None` when `ask` does not answer.
-    pub async fn databases(&self, ask: usize, group: u32) -> Option<Vec<Replica>> {
+    /// The databases of a group on every replica that responds, or `None` if node `via` does not respond.
+    pub async fn databases(&self, via: usize, group: u32) -> Option<Vec<Replica>> {
         let path = format!("/v1/admin/cluster/groups/{group}/databases");
-        let request = self.node(ask).admin_request(Method::GET, &path);
+        let request = self.node(via).admin_request(Method::GET, &path);
         let reply = try_send(request.timeout(Duration::from_secs(10)))
             .await
             .ok();
@@ -70,12 +70,12 @@ impl Cluster {
         Some(list?.iter().map(replica).collect())
     }
     /// The group of a namespace's database, which must have been written to.
-    pub async fn group_of(&self, ask: usize, namespace: &str) -> u32 {
+    pub async fn group_of(&self, via: usize, namespace: &str) -> u32 {
         let began = Instant::now();
         loop {
-            for group in self.data_groups(ask).await {
-                let there = self.databases(ask, group).await.unwrap_or_default();
-                if there.iter().any(|d| d.namespace == namespace) {
+            for group in self.data_groups(via).await {
+                let databases = self.databases(via, group).await.unwrap_or_default();
+                if databases.iter().any(|d| d.namespace == namespace) {
                     return group;
                 }
             }
@@ -86,39 +86,37 @@ impl Cluster {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     }
-    /// A namespace's database on every replica, as `ask` hears of it.
-    pub async fn replicas_of(&self, ask: usize, group: u32, namespace: &str) -> Vec<Replica> {
-        let mut all = self.databases(ask, group).await.unwrap_or_default();
+    /// The replicas of a namespace's database, as node `via` reports them.
+    pub async fn replicas_of(&self, via: usize, group: u32, namespace: &str) -> Vec<Replica> {
+        let mut all = self.databases(via, group).await.unwrap_or_default();
         all.retain(|d| d.namespace == namespace);
         all
     }
 
-    /// Waits until `count` replicas have a namespace's database with the same index and the same
-    /// hash, none of them fenced; answers them.
+    /// Waits until a database has `count` unfenced replicas with the same index and hash, and returns them.
     ///
-    /// Two replicas at the same index with different hashes fail the test at once, unless
-    /// `fences` says that a fence is expected to end it.
+    /// Different hashes at the same index fail the test at once, unless `expect_fencing` is set.
     pub async fn replicas_equal(
         &self,
-        ask: usize,
+        via: usize,
         namespace: &str,
         count: usize,
-        fences: bool,
+        expect_fencing: bool,
     ) -> Vec<Replica> {
         let began = Instant::now();
-        let group = self.group_of(ask, namespace).await;
+        let group = self.group_of(via, namespace).await;
         loop {
-            let all = self.replicas_of(ask, group, namespace).await;
-            if !fences {
+            let all = self.replicas_of(via, group, namespace).await;
+            if !expect_fencing {
                 let mut seen: BTreeMap<u64, &Replica> = BTreeMap::new();
-                for one in &all {
-                    let other = *seen.entry(one.applied).or_insert(one);
+                for replica in &all {
+                    let other = *seen.entry(replica.applied).or_insert(replica);
                     assert_eq!(
-                        other.hash, one.hash,
-                        "{namespace} differs at index {}: {other:?} {one:?}",
-                        one.applied
+                        other.hash, replica.hash,
+                        "{namespace} differs at index {}: {other:?} {replica:?}",
+                        replica.applied
                     );
-                    assert_eq!(one.fenced, None, "{one:?}");
+                    assert_eq!(replica.fenced, None, "{replica:?}");
                 }
             }
             let equal = all.len() == count
@@ -136,9 +134,9 @@ impl Cluster {
         }
     }
 
-    /// What one query answers must be the same on every node of `nodes`, each for itself: for
-    /// databases that are too large to be dumped.
-    pub async fn dumps_equal_of(&self, nodes: &[usize], tenant: &Tenant, sql: &str) {
+    /// Asserts that a query returns the same rows from each node's local replica. Use it for databases that are too
+    /// large to dump.
+    pub async fn query_results_equal(&self, nodes: &[usize], tenant: &Tenant, sql: &str) {
         let mut first: Option<Vec<Value>> = None;
         for node in nodes {
             let database = Database::of(&self.node(*node).tenant_of(tenant));
@@ -151,8 +149,8 @@ impl Cluster {
         }
     }
 
-    /// What every node of `nodes` has itself of a namespace's database, which nobody writes to
-    /// now, must be the same to the byte; answers it.
+    /// Asserts that the dumps of the nodes' local replicas are identical, and returns the dump. There must be no
+    /// concurrent writes.
     pub async fn dumps_equal(&self, nodes: &[usize], tenant: &Tenant) -> String {
         let mut first: Option<(usize, String)> = None;
         for node in nodes {
@@ -180,11 +178,10 @@ impl Cluster {
     }
 }
 
-/// Rows that one query of a dump asks for.
+/// The number of rows that a dump reads per query.
 const PAGE: usize = 500;
 
-/// Everything a database shows to its tenant, as text: the schema, then every
-/// table's rows in the order of their keys.
+/// Dumps everything that the tenant can see: the schema, then each table's rows in key order.
 pub async fn dump(database: &Database, level: &str) -> String {
     let schema = database
         .query_at(
@@ -209,7 +206,7 @@ pub async fn dump(database: &Database, level: &str) -> String {
         let (name, sql) = (text(&table["name"]), text(&table["sql"]));
         let rowid = !sql.to_uppercase().contains("WITHOUT ROWID");
         let (columns, order) = match rowid {
-            // Its own rowid is data too: it names the row, and a replica may not choose another.
+            // Rowids must match across replicas too.
             true => ("rowid AS rowid_, *", "rowid"),
             false => ("*", "1, 2"),
         };
@@ -231,18 +228,18 @@ pub async fn dump(database: &Database, level: &str) -> String {
     out
 }
 
-/// Waits until the node has applied at least what `database` says now, by a linearizable read.
+/// Waits until the node has applied all committed writes, by making a linearizable read.
 pub async fn caught_up(database: &Database) {
     let began = Instant::now();
     loop {
-        let answer = database.query("SELECT 1 AS one", vec![]).await;
-        if let super::Answer::Done(rows) = &answer {
+        let response = database.query("SELECT 1 AS one", vec![]).await;
+        if let super::SqlOutcome::Done(rows) = &response {
             assert_eq!(rows, &[json!({ "one": 1 })]);
             return;
         }
         assert!(
             began.elapsed() < crate::PATIENCE,
-            "no linearizable read of {}: {answer:?}",
+            "no linearizable read of {}: {response:?}",
             database.namespace()
         );
         tokio::time::sleep(Duration::from_millis(100)).await;

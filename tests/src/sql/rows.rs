@@ -1,5 +1,5 @@
-//! Single rows as registers: read, written, and swapped by `UPDATE … WHERE v = ?`,
-//! every operation recorded for the checker of registers.
+//! A workload that uses rows as registers, and records a history for the register checker. A swap is an `UPDATE … WHERE
+//! v = ?`.
 
 use std::iter::repeat_n;
 use std::sync::Arc;
@@ -9,15 +9,15 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
-use super::{Answer, Database};
+use super::{Database, SqlOutcome};
 use crate::Rng;
 use crate::history::clients::{self, Rotation, Subject};
 use crate::history::{Action, Event, Outcome, Recorder};
 
-/// How long a client waits for an answer.
+/// How long a client waits for a response.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// What the rows live in.
+/// The table that holds the registers.
 pub const TABLE: &str = "CREATE TABLE IF NOT EXISTS registers(k TEXT PRIMARY KEY, v TEXT)";
 
 /// Rows of one database, through several nodes. Cheap to clone.
@@ -29,9 +29,9 @@ pub struct Rows {
 }
 
 impl Rows {
-    /// `width` rows at a time in the database that `nodes` show.
+    /// Uses `width` rows at a time. All `nodes` must refer to the same database.
     pub fn new(nodes: &[Database], width: usize, recorder: &Recorder) -> Self {
-        let nodes = nodes.iter().map(|db| db.clone().patience(PATIENCE));
+        let nodes = nodes.iter().map(|db| db.clone().timeout(PATIENCE));
         Self {
             recorder: recorder.clone(),
             nodes: Arc::new(nodes.collect()),
@@ -39,7 +39,7 @@ impl Rows {
         }
     }
 
-    /// One client, until `stop` is true.
+    /// Runs one client until `stop` is true.
     pub async fn client(
         self,
         name: String,
@@ -52,14 +52,14 @@ impl Rows {
 
     async fn write(&self, db: &Database, sql: &str, args: Vec<Value>) -> Outcome {
         match db.exec(sql, args).await {
-            Answer::Done(done) if done.rows_affected == 1 => Outcome::Done,
-            Answer::Done(done) => {
+            SqlOutcome::Done(done) if done.rows_affected == 1 => Outcome::Done,
+            SqlOutcome::Done(done) => {
                 assert_eq!(done.rows_affected, 0, "one row, or none: {sql}");
-                Outcome::Differed
+                Outcome::Mismatch
             }
-            Answer::Failed(status, body) => panic!("{sql}: {status} {body}"),
-            Answer::Refused(_) => Outcome::Failed,
-            Answer::Unknown(_) => Outcome::Unknown,
+            SqlOutcome::Failed(status, body) => panic!("{sql}: {status} {body}"),
+            SqlOutcome::Rejected(_) => Outcome::Failed,
+            SqlOutcome::Unknown(_) => Outcome::Unknown,
         }
     }
 
@@ -97,9 +97,9 @@ impl Subject for Rows {
             Action::Read => {
                 let sql = "SELECT v FROM registers WHERE k = ?";
                 match db.query(sql, vec![json!(key)]).await {
-                    Answer::Done(rows) => {
+                    SqlOutcome::Done(rows) => {
                         let value = rows.first().and_then(|row| row["v"].as_str());
-                        Outcome::Saw(value.map(str::to_owned))
+                        Outcome::Value(value.map(str::to_owned))
                     }
                     _ => Outcome::Failed,
                 }

@@ -1,8 +1,7 @@
-//! Random statements that would tell replicas apart: everything that asks a
-//! clock or a die, and everything whose failure SQLite undoes in a way of its own.
+//! Random statements that could make replicas diverge. They use the clock, randomness, and each of SQLite's ways to
+//! undo a failed statement.
 //!
-//! Each kind says whether it can succeed, so that a run in which a statement
-//! was refused for another reason than meant is no success ([`Tally::check`]).
+//! Each kind declares whether it can succeed, so that [`Tally::check`] notices statements that fail unintentionally.
 
 mod texts;
 
@@ -13,40 +12,40 @@ use serde_json::{Value, json};
 use super::Op;
 use crate::Rng;
 use texts::FIXED;
-pub use texts::{NOTHING_LEFT, SCHEMA};
+pub use texts::{LEFTOVER_QUERIES, SCHEMA};
 
-/// How a kind of statement may end.
+/// The expected outcome of a kind of statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Expect {
-    /// It succeeds at least once in a run; what others did before may make it fail.
+    /// It succeeds at least once in a run, although earlier statements may make it fail.
     Done,
-    /// It never succeeds, whoever runs it.
+    /// It always fails, even in plain SQLite.
     Fails,
-    /// It never succeeds because the platform refuses it; plain SQLite would not.
+    /// The platform rejects it, although plain SQLite would not.
     Denied,
-    /// The platform may refuse it; whatever it does, it does everywhere.
+    /// The platform may reject it, but all replicas must agree.
     Any,
 }
 
 /// One request: a statement, or several in one transaction.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Statement {
-    /// Names what it tries.
+    /// The name under which it is tallied.
     pub kind: &'static str,
-    /// How it may end.
+    /// The expected outcome.
     pub expect: Expect,
-    /// What it does; several are a transaction.
+    /// The operations. If there are several, they form a transaction.
     pub ops: Vec<Op>,
 }
 
-/// Draws statements.
+/// Generates random statements.
 #[derive(Debug, Clone)]
 pub struct Workload {
     rng: Rng,
 }
 
 impl Workload {
-    /// The statements of this generator.
+    /// Creates a workload that is determined by `rng`.
     pub fn new(rng: Rng) -> Self {
         Self { rng }
     }
@@ -54,19 +53,19 @@ impl Workload {
     fn name(&mut self) -> Value {
         json!(format!("p{}", self.rng.below(400)))
     }
-    /// One of few tables that come and go.
+    /// Picks one of the few tables that the workload creates and drops.
     fn extra(&mut self) -> String {
         format!("extra_{}", self.rng.below(4))
     }
 
     /// The next request.
     pub fn draw(&mut self) -> Statement {
-        // Half of them have arguments drawn, a quarter change the schema or are transactions.
+        // Three in eight have random arguments, and a quarter are schema changes or transactions.
         match self.rng.below(8) {
             0..3 => self.fixed(),
             3..5 => self.with_arguments(),
             5 => self.schema_change(),
-            6 => self.people(),
+            6 => self.insert_person(),
             _ => self.transaction(),
         }
     }
@@ -75,36 +74,36 @@ impl Workload {
         loop {
             let at = self.rng.below(FIXED.len() as u64) as usize;
             let (kind, expect, sql) = FIXED[at];
-            // Costs as much as all others together.
+            // The endless query costs as much as all others together, so it runs less often.
             if kind == "no end" && self.rng.below(8) > 0 {
                 continue;
             }
-            return one(kind, expect, sql, vec![]);
+            return single(kind, expect, sql, vec![]);
         }
     }
 
-    fn people(&mut self) -> Statement {
+    fn insert_person(&mut self) -> Statement {
         let args = vec![self.name(), json!(self.rng.below(300) as f64 / 3.0)];
         match self.rng.below(4) {
-            0 => one(
+            0 => single(
                 "insert or replace",
                 Expect::Done,
                 "INSERT OR REPLACE INTO people(name, score) VALUES (?, ?)",
                 args,
             ),
-            1 => one(
+            1 => single(
                 "upsert",
                 Expect::Done,
                 "INSERT INTO people(name, score) VALUES (?, ?) ON CONFLICT(name) DO UPDATE SET score = score + excluded.score, lucky = random(), token = hex(randomblob(8))",
                 args,
             ),
-            2 => one(
+            2 => single(
                 "returning",
                 Expect::Done,
                 "INSERT INTO people(name, score) VALUES (?, ?) RETURNING id, token, lucky, born",
                 args,
             ),
-            _ => one(
+            _ => single(
                 "defaults",
                 Expect::Done,
                 "INSERT INTO people(name, score) VALUES (?, ?)",
@@ -117,31 +116,31 @@ impl Workload {
         use Expect::{Any, Done};
         let draw = self.rng.draw();
         match self.rng.below(9) {
-            0 => one(
+            0 => single(
                 "now as an argument",
                 Done,
                 "INSERT INTO audit(what) VALUES (datetime(?) || strftime(?, ?))",
                 vec![json!("now"), json!("%Y-%m-%dT%H:%M:%f"), json!("now")],
             ),
-            1 => one(
+            1 => single(
                 "64 bits",
                 Done,
                 "INSERT OR REPLACE INTO pairs(a, b, c) VALUES ('int', ?, ?)",
                 vec![json!(i64::MAX - (draw % 9) as i64), json!(i64::MIN)],
             ),
-            2 => one(
+            2 => single(
                 "a blob as argument",
                 Done,
                 "INSERT OR REPLACE INTO pairs(a, b, c) VALUES ('blob', abs(random() % 50), ?)",
                 vec![json!({ "blob": "AAEC/w==" })],
             ),
-            3 => one(
+            3 => single(
                 "reals",
                 Done,
                 "INSERT OR REPLACE INTO pairs(a, b, c) VALUES ('real', ?, ? / 3)",
                 vec![json!(draw % 20), json!(draw as f64 / 7.0e9)],
             ),
-            4 => one(
+            4 => single(
                 "null and bool",
                 Done,
                 "INSERT INTO moments VALUES (?, ?, ?, NULL, NULL, NULL)",
@@ -151,25 +150,25 @@ impl Workload {
                     json!("text with 'quotes' and \u{1f600}"),
                 ],
             ),
-            5 => one(
+            5 => single(
                 "big values",
                 Done,
                 "INSERT OR REPLACE INTO pairs(a, b, c) VALUES ('big', ?, randomblob(9000))",
                 vec![json!(draw % 10)],
             ),
-            6 => one(
+            6 => single(
                 "insert into a view",
                 Done,
                 "INSERT INTO recent(name) VALUES (?)",
                 vec![self.name()],
             ),
-            7 => one(
+            7 => single(
                 "function as argument",
                 Any,
                 "INSERT INTO audit(what) SELECT group_concat(value) FROM json_each(?)",
                 vec![json!("[1,2,3]")],
             ),
-            _ => one(
+            _ => single(
                 "wrong number of arguments",
                 Expect::Denied,
                 "INSERT INTO audit(what) VALUES (?)",
@@ -186,17 +185,17 @@ impl Workload {
             5 => Change::AddColumn(column),
             6 => Change::DropColumn(column),
             7 => Change::RenameColumn,
-            // Another one's name would be taken more often than not.
+            // Use a new name, because the names of the other tables are usually taken.
             8 => Change::RenameTable(self.rng.below(100_000)),
             9 => Change::DropTable,
             10 => Change::CreateIndex,
             _ => Change::CreateTableAsSelect,
         };
-        change.of(&extra)
+        change.statement(&extra)
     }
 
-    /// Every change of the schema once, in an order in which each succeeds on a database that
-    /// has [`SCHEMA`] alone. Whether those that are drawn do is left to what came before them.
+    /// Returns each schema change once, in an order in which all succeed after [`SCHEMA`]. Random schema changes may
+    /// fail, depending on earlier statements.
     pub fn changes_in_order() -> Vec<Statement> {
         [
             Change::CreateTable,
@@ -209,7 +208,7 @@ impl Workload {
             Change::CreateTableAsSelect,
             Change::DropTable,
         ]
-        .map(|change| change.of("extra_0"))
+        .map(|change| change.statement("extra_0"))
         .into()
     }
 
@@ -280,7 +279,7 @@ impl Workload {
     }
 }
 
-/// A change of a table that comes and goes.
+/// A change to one of the extra tables.
 #[derive(Debug, Clone, Copy)]
 enum Change {
     CreateTable,
@@ -295,7 +294,7 @@ enum Change {
 }
 
 impl Change {
-    fn of(self, table: &str) -> Statement {
+    fn statement(self, table: &str) -> Statement {
         let (kind, sql) = match self {
             Self::CreateTable => (
                 "create table",
@@ -335,11 +334,16 @@ impl Change {
             ),
             Self::DropTable => ("drop a table", format!("DROP TABLE {table}")),
         };
-        one(kind, Expect::Done, sql, vec![])
+        single(kind, Expect::Done, sql, vec![])
     }
 }
 
-fn one(kind: &'static str, expect: Expect, sql: impl Into<String>, args: Vec<Value>) -> Statement {
+fn single(
+    kind: &'static str,
+    expect: Expect,
+    sql: impl Into<String>,
+    args: Vec<Value>,
+) -> Statement {
     Statement {
         kind,
         expect,
@@ -347,61 +351,61 @@ fn one(kind: &'static str, expect: Expect, sql: impl Into<String>, args: Vec<Val
     }
 }
 
-/// How statements ended, by kind.
+/// The outcomes of statements, by kind.
 #[derive(Debug, Clone, Default)]
 pub struct Tally {
     /// Expectation, successes, failures, and the last failure's text.
     kinds: BTreeMap<&'static str, (Option<Expect>, u64, u64, String)>,
-    /// Without a verdict: refused or unknown.
-    pub without: u64,
+    /// Statements that were rejected before they ran, or whose outcome is unknown.
+    pub inconclusive: u64,
 }
 
 impl Tally {
-    /// One that ended; `Err` is the failure's text.
-    pub fn count(&mut self, statement: &Statement, ended: Result<(), String>) {
+    /// Counts an outcome. `Err` holds the error message.
+    pub fn count(&mut self, statement: &Statement, result: Result<(), String>) {
         let kind = self.kinds.entry(statement.kind).or_default();
         kind.0 = Some(statement.expect);
-        match ended {
+        match result {
             Ok(()) => kind.1 += 1,
-            Err(why) => {
+            Err(reason) => {
                 kind.2 += 1;
-                kind.3 = why;
+                kind.3 = reason;
             }
         }
     }
-    /// Adds what another client counted.
+    /// Merges another client's tally.
     pub fn add(&mut self, other: Self) {
-        for (kind, (expect, done, failed, why)) in other.kinds {
-            let mine = self.kinds.entry(kind).or_default();
-            mine.0 = expect;
-            mine.1 += done;
-            mine.2 += failed;
-            if !why.is_empty() {
-                mine.3 = why;
+        for (kind, (expect, done, failed, reason)) in other.kinds {
+            let entry = self.kinds.entry(kind).or_default();
+            entry.0 = expect;
+            entry.1 += done;
+            entry.2 += failed;
+            if !reason.is_empty() {
+                entry.3 = reason;
             }
         }
-        self.without += other.without;
+        self.inconclusive += other.inconclusive;
     }
     /// Successes and failures.
     pub fn sums(&self) -> (u64, u64) {
         let kinds = self.kinds.values();
         kinds.fold((0, 0), |sum, k| (sum.0 + k.1, sum.1 + k.2))
     }
-    /// What went otherwise than meant. Kinds that were tried fewer than `tries` times prove nothing.
+    /// Returns the unexpected outcomes. A kind that never succeeded is reported only after at least `tries` attempts.
     pub fn check(&self, tries: u64) -> Vec<String> {
-        let mut wrong = Vec::new();
-        for (kind, (expect, done, failed, why)) in &self.kinds {
+        let mut unexpected = Vec::new();
+        for (kind, (expect, done, failed, reason)) in &self.kinds {
             match expect {
                 Some(Expect::Done) if *done == 0 && *failed >= tries => {
-                    wrong.push(format!("{kind:?} never succeeded: {why}"));
+                    unexpected.push(format!("{kind:?} never succeeded: {reason}"));
                 }
                 Some(Expect::Fails | Expect::Denied) if *done > 0 => {
-                    wrong.push(format!("{kind:?} succeeded {done} times"));
+                    unexpected.push(format!("{kind:?} succeeded {done} times"));
                 }
                 _ => {}
             }
         }
-        wrong
+        unexpected
     }
     /// Formats a human-readable table.
     pub fn table(&self) -> String {

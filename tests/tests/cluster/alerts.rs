@@ -9,7 +9,7 @@ use orama_tests::sql::Database;
 
 use crate::network::until;
 
-const THREE: Convergence = Convergence {
+const THREE_NODES: Convergence = Convergence {
     members: 3,
     voters: 3,
 };
@@ -39,7 +39,7 @@ fn each_paging_alert_fires() {
             ..Options::default()
         };
         let mut cluster = Cluster::start(3, options).await;
-        cluster.converged(THREE).await;
+        cluster.converged(THREE_NODES).await;
         let shop = cluster.node(0).tenant("shop").await;
         cluster.node(0).tenant("half-there").await;
         let database = Database::of(&shop);
@@ -47,7 +47,7 @@ fn each_paging_alert_fires() {
             .exec("CREATE TABLE t AS SELECT 1 AS n", vec![])
             .await
             .done();
-        cluster.converged(THREE).await;
+        cluster.converged(THREE_NODES).await;
         let prometheus = Prometheus::start(&[0, 1, 2].map(|i| cluster.node(i))).await;
         let mut fired = BTreeSet::new();
         let mut fires = async |name: &str| {
@@ -64,7 +64,7 @@ fn each_paging_alert_fires() {
         cluster.isolate(1);
         fires("OramaGroupWithoutLeader").await;
         cluster.heal();
-        cluster.converged(THREE).await;
+        cluster.converged(THREE_NODES).await;
         let is_resolved = async || {
             !paging(&prometheus)
                 .await

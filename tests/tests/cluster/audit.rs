@@ -11,10 +11,10 @@ use serde_json::json;
 
 const LOGGED: &str = "an audit record cannot be stored now";
 
-async fn until(what: &str, condition: impl AsyncFn() -> bool) {
+async fn until(description: &str, condition: impl AsyncFn() -> bool) {
     let began = Instant::now();
     while !condition().await {
-        assert!(began.elapsed() < PATIENCE, "{what}");
+        assert!(began.elapsed() < PATIENCE, "{description}");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }
@@ -31,22 +31,22 @@ async fn records(reader: &Tenant, query: &str) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn changes_keep_their_records_while_the_database_is_down() {
+async fn audit_records_survive_an_outage_of_their_database() {
     let options = Options {
         env: vec![("ORAMA_DATA_GROUPS".into(), "1".into())],
         ..Options::default()
     };
     let mut cluster = Cluster::start(5, options).await;
-    let whole = Convergence {
+    let converged = Convergence {
         members: 5,
         voters: 5,
     };
-    cluster.converged(whole).await;
+    cluster.converged(converged).await;
     let shop = cluster.node(0).tenant("shop").await;
     shop.set_secret("BEFORE", "1").await;
-    let elsewhere = cluster.node(1).tenant_of(&shop);
+    let via_other_node = cluster.node(1).tenant_of(&shop);
     let expected = ["secret.set BEFORE"];
-    assert_eq!(records(&elsewhere, "action=secret").await, expected);
+    assert_eq!(records(&via_other_node, "action=secret").await, expected);
 
     // Two of the three replicas fail. The metadata keeps its quorum and its leader.
     let status = cluster.status(0).await;
@@ -72,7 +72,7 @@ async fn changes_keep_their_records_while_the_database_is_down() {
 
     cluster.kill(leader);
     for i in failed.into_iter().chain([leader]) {
-        cluster.begin(i);
+        cluster.spawn(i);
     }
     cluster.await_ready(leader).await;
     let expected = ["secret.set BEFORE", "secret.set DURING"];
@@ -94,7 +94,7 @@ async fn changes_keep_their_records_while_the_database_is_down() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs release 0.2.9; `./check --full` runs it"]
-async fn changes_beside_an_older_member_are_logged_and_stored_after_the_upgrade() {
+async fn audit_records_are_buffered_until_the_last_member_is_upgraded() {
     let options = Options {
         program: Some(older_release("0.2.9")),
         ..Options::default()

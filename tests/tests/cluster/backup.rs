@@ -1,4 +1,4 @@
-//! Three nodes burn, and everything comes back on another cluster from a backup that was taken under load.
+//! Backups and disaster recovery, including the restore of a backup that was taken under load.
 
 mod bucket;
 mod copy;
@@ -69,11 +69,11 @@ impl Load {
         }
     }
 
-    fn so_far(&self) -> BTreeSet<i64> {
+    fn acknowledged(&self) -> BTreeSet<i64> {
         self.acknowledged.lock().clone()
     }
 
-    async fn end(self) -> BTreeSet<i64> {
+    async fn finish(self) -> BTreeSet<i64> {
         self.stop.store(true, Ordering::Relaxed);
         for client in self.clients {
             client.await.unwrap();
@@ -85,12 +85,12 @@ impl Load {
 async fn upload(tenant: &Tenant, name: &str, bytes: Vec<u8>) -> String {
     let part = Part::bytes(bytes).file_name(name.to_owned());
     let request = tenant.request(Method::POST, "/v1/storage/upload");
-    let answer = request
+    let response = request
         .multipart(Form::new().part("file", part))
         .send()
         .await
         .unwrap();
-    let stored: Value = answer.json().await.unwrap();
+    let stored: Value = response.json().await.unwrap();
     stored["cid"].as_str().unwrap().to_owned()
 }
 
@@ -106,24 +106,24 @@ async fn state(node: &Node, namespace: &str) -> Value {
         .expect(200);
     let list = list.json();
     let mut namespaces = list["namespaces"].as_array().unwrap().iter();
-    namespaces.find(|one| one["name"] == namespace).unwrap()["state"].clone()
+    namespaces.find(|item| item["name"] == namespace).unwrap()["state"].clone()
 }
 
-fn pieces(backup: &Path) -> Vec<PathBuf> {
+fn chunk_files(backup: &Path) -> Vec<PathBuf> {
     let groups = std::fs::read_dir(backup.join("pieces")).unwrap();
     let files = groups.flat_map(|group| std::fs::read_dir(group.unwrap().path()).unwrap());
     files.map(|file| file.unwrap().path()).collect()
 }
 
-/// What a function says, without the request's id.
-async fn said(tenant: &Tenant, function: &str, input: &str) -> Vec<u8> {
-    let answer = tenant.invoke(function, input).await.expect(200).json();
-    answer["output"].to_string().into_bytes()
+/// A function's output, without the request id.
+async fn output_of(tenant: &Tenant, function: &str, input: &str) -> Vec<u8> {
+    let response = tenant.invoke(function, input).await.expect(200).json();
+    response["output"].to_string().into_bytes()
 }
 
-/// What is compared before and after.
-async fn shown(tenant: &Tenant, picture: &str) -> Vec<Vec<u8>> {
-    let mut answers = Vec::new();
+/// The responses that must be the same before the backup and after the restore.
+async fn observable_state(tenant: &Tenant, picture: &str) -> Vec<Vec<u8>> {
+    let mut responses = Vec::new();
     for path in [
         "/v1/functions".to_owned(),
         "/v1/functions/greet/versions".to_owned(),
@@ -131,16 +131,16 @@ async fn shown(tenant: &Tenant, picture: &str) -> Vec<Vec<u8>> {
         "/v1/functions/secrets".to_owned(),
         format!("/v1/storage/get/{picture}"),
     ] {
-        answers.push(tenant.get(&path).await.expect(200).body);
+        responses.push(tenant.get(&path).await.expect(200).body);
     }
     for (function, input) in [("greet", ""), ("greet@1", ""), ("reader", "TOKEN")] {
-        answers.push(said(tenant, function, input).await);
+        responses.push(output_of(tenant, function, input).await);
     }
-    answers
+    responses
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn everything_comes_back_after_a_fire() {
+async fn backup_taken_under_load_restores_a_lost_cluster() {
     let home = tempfile::tempdir().unwrap();
     let backup = home.path().join("backup");
     let dir = backup.to_str().unwrap();
@@ -152,8 +152,8 @@ async fn everything_comes_back_after_a_fire() {
         shop.deploy(Deploy::new("greet", &guests::constant(text)).memory(32))
             .await;
     }
-    let gone = shop.call(Method::DELETE, "/v1/functions/greet@2", "").await;
-    gone.expect(200);
+    let deleted = shop.call(Method::DELETE, "/v1/functions/greet@2", "").await;
+    deleted.expect(200);
     let reader = guests::secret_reader(&["malloc"]);
     shop.deploy(Deploy::new("reader", &reader).env("COLOUR", "red"))
         .await;
@@ -164,7 +164,7 @@ async fn everything_comes_back_after_a_fire() {
     let picture: Vec<u8> = (0u32..2_000_000).flat_map(u32::to_le_bytes).collect();
     let picture = upload(&shop, "picture.raw", picture).await;
 
-    // Events that wait when the cluster burns.
+    // These events are still queued when the cluster is lost.
     let post = node.tenant("post").await;
     post.deploy(Deploy::new("carry", &guests::constant("carried")))
         .await;
@@ -174,8 +174,8 @@ async fn everything_comes_back_after_a_fire() {
     let orama = operator(node);
     orama.ok(&["namespace", "pause", "post"]).await;
     for _ in 0..3 {
-        let letter = json!({ "topic": "letters", "data_base64": "aGVsbG8=" });
-        post.json(Method::POST, "/v1/pubsub/publish", &letter)
+        let message = json!({ "topic": "letters", "data_base64": "aGVsbG8=" });
+        post.json(Method::POST, "/v1/pubsub/publish", &message)
             .await
             .expect(200);
     }
@@ -184,21 +184,21 @@ async fn everything_comes_back_after_a_fire() {
     Database::of(&shop).exec(create, Vec::new()).await.done();
     let databases = (0..3).map(|i| Database::of(&cluster.node(i).tenant_of(&shop)));
     let load = Load::start(databases.collect());
-    while load.so_far().len() < 500 {
+    while load.acknowledged().len() < 500 {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 
     let first = orama.json(&["backup", dir]).await;
     assert_eq!(first["namespaces"], 2, "{first}");
-    let before = load.so_far();
+    let before = load.acknowledged();
     let second = orama.json(&["backup", dir]).await;
-    let after = load.end().await;
-    // Files and modules were there already.
-    let bytes = |backup: &Value, of: &str| backup[of].as_u64().unwrap();
+    let after = load.finish().await;
+    // The second backup does not read the files and modules again.
+    let bytes = |backup: &Value, field: &str| backup[field].as_u64().unwrap();
     assert!(bytes(&first, "bytes_written") > 8_000_000, "{first}");
     assert!(bytes(&second, "bytes_read") < 4_000_000, "{second}");
     orama.ok(&["backup", "verify", dir]).await;
-    let expected = shown(&shop, &picture).await;
+    let expected = observable_state(&shop, &picture).await;
     drop(cluster);
 
     let node = Node::builder().several_data_groups().start().await;
@@ -208,7 +208,11 @@ async fn everything_comes_back_after_a_fire() {
     // The cluster was empty, so the old keys are valid.
     assert_eq!(restored["api_keys"], json!({}));
     let (shop, post) = (node.tenant_of(&shop), node.tenant_of(&post));
-    for (found, expected) in shown(&shop, &picture).await.iter().zip(&expected) {
+    for (found, expected) in observable_state(&shop, &picture)
+        .await
+        .iter()
+        .zip(&expected)
+    {
         let text =
             |bytes: &[u8]| String::from_utf8_lossy(&bytes[..bytes.len().min(2_000)]).into_owned();
         assert!(
@@ -225,7 +229,7 @@ async fn everything_comes_back_after_a_fire() {
         found.len(),
         before.len()
     );
-    // One that was under way when the load ended may be in it.
+    // The backup may include one unacknowledged write of each client.
     assert!(found.len() <= after.len() + 3);
 
     assert_eq!(state(&node, "post").await, "paused");
@@ -240,23 +244,25 @@ async fn everything_comes_back_after_a_fire() {
         .await;
     assert_eq!(next.version, 4);
 
-    // What is there stays as it is; under another name it may come beside it.
+    // A restore never overwrites a namespace, but can create a copy under another name.
     let again = orama.json(&["restore", dir]).await;
     assert_eq!(again["restored"], json!([]));
-    let one = ["restore", dir, "--namespace", "shop"];
-    let refused = orama.run(&one).await.expect_code(1);
-    assert!(refused.stderr.contains("--as"), "{refused:?}");
-    let copy = orama.json(&[&one[..], &["--as", "copy"]].concat()).await;
+    let restore_shop = ["restore", dir, "--namespace", "shop"];
+    let rejected = orama.run(&restore_shop).await.expect_code(1);
+    assert!(rejected.stderr.contains("--as"), "{rejected:?}");
+    let copy = orama
+        .json(&[&restore_shop[..], &["--as", "copy"]].concat())
+        .await;
     let key = copy["api_keys"]["copy"].as_str().unwrap();
     let mut copy = shop.with_credential(key);
     copy.namespace = "copy".into();
     assert_eq!(numbers(&copy).await, found);
-    let secret = said(&copy, "reader", "TOKEN").await;
-    assert_eq!(secret, said(&shop, "reader", "TOKEN").await);
+    let secret = output_of(&copy, "reader", "TOKEN").await;
+    assert_eq!(secret, output_of(&shop, "reader", "TOKEN").await);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_flipped_bit_is_found_and_named() {
+async fn verify_names_a_chunk_with_a_flipped_bit() {
     let home = tempfile::tempdir().unwrap();
     let backup = home.path().join("backup");
     let dir = backup.to_str().unwrap();
@@ -267,28 +273,31 @@ async fn a_flipped_bit_is_found_and_named() {
         .deploy(Deploy::new("greet", &guests::constant("hello")))
         .await;
     orama.ok(&["backup", dir]).await;
-    let files = pieces(&backup);
+    let files = chunk_files(&backup);
     assert!(files.len() >= 3, "{files:?}");
-    let mut of_platform = 0;
+    let mut platform_chunks = 0;
     for file in &files {
-        let sound = std::fs::read(file).unwrap();
-        let mut bad = sound.clone();
-        let middle = bad.len() / 2;
-        bad[middle] ^= 1;
-        std::fs::write(file, bad).unwrap();
-        let said = orama.run(&["backup", "verify", dir]).await.expect_code(1);
+        let original = std::fs::read(file).unwrap();
+        let mut corrupt = original.clone();
+        let middle = corrupt.len() / 2;
+        corrupt[middle] ^= 1;
+        std::fs::write(file, corrupt).unwrap();
+        let output = orama.run(&["backup", "verify", dir]).await.expect_code(1);
         let name = file.file_name().unwrap().to_str().unwrap();
-        assert!(said.stderr.contains(name), "{said:?}");
-        if !said.stderr.contains("shop") {
-            assert!(said.stderr.contains("usage and the audit log"), "{said:?}");
-            of_platform += 1;
+        assert!(output.stderr.contains(name), "{output:?}");
+        if !output.stderr.contains("shop") {
+            assert!(
+                output.stderr.contains("usage and the audit log"),
+                "{output:?}"
+            );
+            platform_chunks += 1;
         }
-        std::fs::write(file, sound).unwrap();
+        std::fs::write(file, original).unwrap();
     }
-    assert_eq!(of_platform, 1);
+    assert_eq!(platform_chunks, 1);
     orama.ok(&["backup", "verify", dir]).await;
 
-    // A piece that is lost is taken again.
+    // The next backup replaces missing chunks.
     files
         .iter()
         .for_each(|file| std::fs::remove_file(file).unwrap());
@@ -304,26 +313,26 @@ async fn a_flipped_bit_is_found_and_named() {
     );
 
     let other = operator(&node).env("ORAMA_BACKUP_KEY", KEY.replace("Bw", "Cw"));
-    let refused = other.run(&["backup", dir]).await.expect_code(1);
-    assert!(refused.stderr.contains("a different key"), "{refused:?}");
+    let rejected = other.run(&["backup", dir]).await.expect_code(1);
+    assert!(rejected.stderr.contains("a different key"), "{rejected:?}");
     drop(node);
 
-    // A cluster may have another size than the one of the backup. Every node accepts the old API key.
+    // A backup can be restored to a cluster of a different size. Every node accepts the old API key.
     let cluster = Cluster::start(3, Options::default().several_data_groups()).await;
     let orama = operator(cluster.node(1));
     orama.ok(&["restore", dir]).await;
     for i in 0..cluster.len() {
         let tenant = cluster.node(i).tenant_of(&tenant);
-        assert_eq!(said(&tenant, "greet", "").await, b"\"hello\"");
+        assert_eq!(output_of(&tenant, "greet", "").await, b"\"hello\"");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_bucket_serves_as_well_as_a_directory() {
+async fn backup_and_restore_work_with_an_s3_bucket() {
     let Some(s3) = S3::start().await else {
         return;
     };
-    let place = format!("s3://{BUCKET}/orama/nightly");
+    let location = format!("s3://{BUCKET}/orama/nightly");
     let node = Node::start().await;
     let tenant = node.tenant("shop").await;
     tenant
@@ -334,34 +343,36 @@ async fn a_bucket_serves_as_well_as_a_directory() {
     let path = format!("/v1/storage/get/{picture}");
     let expected = tenant.get(&path).await.expect(200).body;
     let orama = s3.for_cli(operator(&node));
-    orama.ok(&["backup", &place]).await;
-    let second = orama.json(&["backup", &place]).await;
+    orama.ok(&["backup", &location]).await;
+    let second = orama.json(&["backup", &location]).await;
     assert!(
         second["bytes_written"].as_u64().unwrap() < 100_000,
         "{second}"
     );
-    orama.ok(&["backup", "prune", &place, "--keep", "1"]).await;
-    let whole = orama.json(&["backup", "verify", &place]).await;
-    assert_eq!(whole["backups"], 1, "{whole}");
+    orama
+        .ok(&["backup", "prune", &location, "--keep", "1"])
+        .await;
+    let verified = orama.json(&["backup", "verify", &location]).await;
+    assert_eq!(verified["backups"], 1, "{verified}");
     drop(node);
 
     let node = Node::start().await;
     let orama = s3.for_cli(operator(&node));
-    orama.ok(&["restore", &place]).await;
+    orama.ok(&["restore", &location]).await;
     let tenant = node.tenant_of(&tenant);
     assert!(tenant.get(&path).await.expect(200).body == expected);
-    assert_eq!(said(&tenant, "greet", "").await, b"\"hello\"");
+    assert_eq!(output_of(&tenant, "greet", "").await, b"\"hello\"");
 
-    let stranger = orama.env("AWS_SECRET_ACCESS_KEY", "wrong");
-    let refused = stranger
-        .run(&["backup", "list", &place])
+    let wrong_credentials = orama.env("AWS_SECRET_ACCESS_KEY", "wrong");
+    let rejected = wrong_credentials
+        .run(&["backup", "list", &location])
         .await
         .expect_code(1);
-    assert!(refused.stderr.contains(&place), "{refused:?}");
+    assert!(rejected.stderr.contains(&location), "{rejected:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_breaks_off_is_run_again() {
+async fn interrupted_backup_and_restore_can_be_rerun() {
     let home = tempfile::tempdir().unwrap();
     let backup = home.path().join("backup");
     let dir = backup.to_str().unwrap();
@@ -377,29 +388,29 @@ async fn what_breaks_off_is_run_again() {
         .command(home.path(), &["backup", dir])
         .spawn()
         .unwrap();
-    while !backup.join("pieces").exists() || pieces(&backup).is_empty() {
+    while !backup.join("pieces").exists() || chunk_files(&backup).is_empty() {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
     command.kill().await.unwrap();
     let finished = |file: &PathBuf| file.extension().is_none();
-    let kept: Vec<PathBuf> = pieces(&backup).into_iter().filter(finished).collect();
+    let kept: Vec<PathBuf> = chunk_files(&backup).into_iter().filter(finished).collect();
     let written = |file: &PathBuf| std::fs::metadata(file).unwrap().modified().unwrap();
     let times: Vec<_> = kept.iter().map(written).collect();
     orama.ok(&["backup", dir]).await;
     assert_eq!(kept.iter().map(written).collect::<Vec<_>>(), times);
     orama.ok(&["backup", "verify", dir]).await;
 
-    // The command cannot write the database down, after it has made the namespace.
+    // Without a temporary directory, the restore fails after it has created the namespace.
     let copy = ["restore", dir, "--namespace", "shop", "--as", "copy"];
-    let without_room = operator(&node).env("TMPDIR", "/nowhere");
-    let failed = without_room.run(&copy).await.expect_code(1);
+    let without_tmpdir = operator(&node).env("TMPDIR", "/nowhere");
+    let failed = without_tmpdir.run(&copy).await.expect_code(1);
     assert!(
         failed.stderr.contains("run the command again"),
         "{failed:?}"
     );
     assert_eq!(state(&node, "copy").await, "restoring");
-    let refused = orama.run(&["namespace", "resume", "copy"]).await;
-    assert!(refused.expect_code(1).stderr.contains("orama restore"));
+    let rejected = orama.run(&["namespace", "resume", "copy"]).await;
+    assert!(rejected.expect_code(1).stderr.contains("orama restore"));
     // An incomplete namespace must not count as backed up.
     let partial = orama.run(&["backup", dir]).await.expect_code(1);
     assert!(partial.stderr.contains("being restored"), "{partial:?}");
@@ -409,16 +420,16 @@ async fn what_breaks_off_is_run_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_age_of_the_last_backup_of_everything_is_a_metric() {
+async fn backup_age_metric_counts_only_full_backups() {
     const AGE: &str = "orama_backup_age_seconds";
     let node = Node::start().await;
     node.tenant("shop").await;
     let (orama, dir) = (operator(&node), tempfile::tempdir().unwrap());
-    let place = dir.path().to_str().unwrap();
-    orama.ok(&["backup", place, "--namespace", "shop"]).await;
+    let location = dir.path().to_str().unwrap();
+    orama.ok(&["backup", location, "--namespace", "shop"]).await;
     assert_eq!(node.metric(AGE).await, -1.0);
     let began = std::time::Instant::now();
-    orama.ok(&["backup", place]).await;
+    orama.ok(&["backup", location]).await;
     let age = node.metric(AGE).await;
     assert!(
         (0.0..=began.elapsed().as_secs_f64() + 1.0).contains(&age),

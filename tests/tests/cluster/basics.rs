@@ -1,4 +1,4 @@
-//! Three nodes are one platform: what is made through one is there through all.
+//! Three nodes form one cluster. A change made through one node is visible through all.
 
 use std::time::{Duration, Instant};
 
@@ -11,30 +11,30 @@ use serde_json::json;
 
 async fn three() -> Cluster {
     let cluster = Cluster::start(3, Options::default().several_data_groups()).await;
-    let wanted = Convergence {
+    let expected = Convergence {
         members: 3,
         voters: 3,
     };
-    cluster.converged(wanted).await;
+    cluster.converged(expected).await;
     cluster
 }
 
-/// The tenant through every node.
-fn everywhere(cluster: &Cluster, tenant: &Tenant) -> Vec<Tenant> {
+/// A client of the tenant for each node.
+fn client_per_node(cluster: &Cluster, tenant: &Tenant) -> Vec<Tenant> {
     (0..cluster.len())
         .map(|i| cluster.node(i).tenant_of(tenant))
         .collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn three_nodes_form_one_cluster_and_show_it() {
+async fn three_nodes_form_a_cluster_and_report_its_status() {
     let cluster = three().await;
     let mut views: Vec<ClusterStatus> = Vec::new();
     for i in 0..3 {
         let mut status = cluster.status(i).await;
-        let until = Instant::now() + PATIENCE;
-        // Nodes tell each other a few times a second how busy they are.
-        while status.nodes.iter().any(|n| n.load.is_none()) && Instant::now() < until {
+        let deadline = Instant::now() + PATIENCE;
+        // Wait for the load reports, which nodes exchange a few times a second.
+        while status.nodes.iter().any(|n| n.load.is_none()) && Instant::now() < deadline {
             tokio::time::sleep(Duration::from_millis(20)).await;
             status = cluster.status(i).await;
         }
@@ -43,8 +43,8 @@ async fn three_nodes_form_one_cluster_and_show_it() {
         assert_eq!(names, ["n1", "n2", "n3"]);
         let leaders = status.nodes.iter().filter(|n| n.role == "leader").count();
         assert_eq!(leaders, 1, "{status:?}");
-        for (place, node) in status.nodes.iter().enumerate() {
-            let expected = cluster.mesh_multiaddr(place);
+        for (index, node) in status.nodes.iter().enumerate() {
+            let expected = cluster.mesh_multiaddr(index);
             assert!(node.addresses.contains(&expected), "{node:?}: {expected}");
             assert!(!node.version.is_empty() && node.load.is_some(), "{node:?}");
         }
@@ -64,27 +64,24 @@ async fn three_nodes_form_one_cluster_and_show_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_made_through_one_node_is_there_through_all() {
+async fn changes_through_one_node_are_visible_on_all_nodes() {
     let cluster = three().await;
     let tenant = cluster.node(0).tenant("everywhere").await;
-    let tenants = everywhere(&cluster, &tenant);
+    let tenants = client_per_node(&cluster, &tenant);
     // The key was made on another node a moment ago.
-    for through in &tenants {
-        assert_eq!(
-            through.whoami().await.namespace.as_deref(),
-            Some("everywhere")
-        );
+    for via in &tenants {
+        assert_eq!(via.whoami().await.namespace.as_deref(), Some("everywhere"));
     }
     for round in 0..10 {
         let name = format!("hello-{round}");
-        let maker = &tenants[round % 3];
-        maker
+        let deployer = &tenants[round % 3];
+        deployer
             .deploy(Deploy::new(
                 &name,
                 &guests::constant(&format!("{{\"r\":{round}}}")),
             ))
             .await;
-        // At once, through all of them at the same time.
+        // The function can be invoked immediately, through all nodes concurrently.
         let replies = join_all(tenants.iter().map(|t| t.invoke(&name, ""))).await;
         for reply in replies {
             assert_eq!(reply.output(), format!("{{\"r\":{round}}}").as_bytes());
@@ -94,25 +91,25 @@ async fn what_is_made_through_one_node_is_there_through_all() {
             .await;
         assert_eq!(tenants[(round + 2) % 3].secrets().await.len(), round + 1);
     }
-    // A new version, and then none.
+    // Deploy a new version, then delete the function.
     tenants[1]
         .deploy(Deploy::new("hello-0", &guests::constant("[2]")))
         .await;
-    // A node that was late to hear of it is up to date once it lists them.
+    // Listing the functions makes a lagging node catch up.
     join_all(tenants.iter().map(Tenant::functions)).await;
     for reply in join_all(tenants.iter().map(|t| t.invoke("hello-0", ""))).await {
         assert_eq!(reply.output(), b"[2]");
     }
-    let gone = tenants[2]
+    let deleted = tenants[2]
         .call(Method::DELETE, "/v1/functions/hello-0", "")
         .await;
-    gone.expect(200);
-    for through in &tenants {
-        assert_eq!(through.functions().await.len(), 9);
-        through.invoke("hello-0", "").await.expect(404);
+    deleted.expect(200);
+    for via in &tenants {
+        assert_eq!(via.functions().await.len(), 9);
+        via.invoke("hello-0", "").await.expect(404);
     }
-    // A key that is revoked on one node opens nothing on another.
-    let made = cluster
+    // A key that is revoked on one node is rejected by another.
+    let created = cluster
         .node(1)
         .admin(
             Method::POST,
@@ -122,11 +119,11 @@ async fn what_is_made_through_one_node_is_there_through_all() {
         .await
         .expect(201)
         .json();
-    let second = tenants[2].with_credential(made["api_key"].as_str().unwrap());
+    let second = tenants[2].with_credential(created["api_key"].as_str().unwrap());
     second.get("/v1/functions").await.expect(200);
     let path = format!(
         "/v1/admin/namespaces/everywhere/keys/{}",
-        made["id"].as_str().unwrap()
+        created["id"].as_str().unwrap()
     );
     cluster
         .node(0)
@@ -138,27 +135,27 @@ async fn what_is_made_through_one_node_is_there_through_all() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn logs_and_stats_are_gathered_and_say_who_is_silent() {
+async fn logs_and_stats_are_merged_and_name_unreachable_nodes() {
     let mut cluster = three().await;
     let tenant = cluster.node(0).tenant("logs").await;
-    let tenants = everywhere(&cluster, &tenant);
+    let tenants = client_per_node(&cluster, &tenant);
     tenants[0]
         .deploy(Deploy::new("echo", &guests::echo()))
         .await;
-    let mut asked = Vec::new();
-    for through in &tenants {
-        let reply = through.invoke("echo", "{}").await;
+    let mut request_ids = Vec::new();
+    for via in &tenants {
+        let reply = via.invoke("echo", "{}").await;
         reply.output();
-        asked.push(reply.request_id());
+        request_ids.push(reply.request_id());
     }
-    for through in &tenants {
+    for via in &tenants {
         let began = std::time::Instant::now();
         loop {
-            let logs = through.logs("echo").await;
+            let logs = via.logs("echo").await;
             let found = |id: &String| logs.invocations.iter().any(|r| r.request_id.as_str() == id);
-            if logs.silent.is_empty() && asked.iter().all(found) {
+            if logs.silent.is_empty() && request_ids.iter().all(found) {
                 let newest_first = |w: &[orama_proto::invocation::InvocationRecord]| {
-                    // The id is the moment of writing, on every node.
+                    // Ids are ordered by time of writing, across nodes.
                     w[0].id >= w[1].id
                 };
                 assert!(logs.invocations.windows(2).all(newest_first));

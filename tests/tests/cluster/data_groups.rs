@@ -27,8 +27,8 @@ async fn groups(node: &Node) -> BTreeMap<String, u32> {
         .collect()
 }
 
-/// A namespace whose database has its name.
-async fn filled(node: &Node, name: String) -> Tenant {
+/// Creates a namespace whose database contains the namespace's name.
+async fn tenant_with_marker(node: &Node, name: String) -> Tenant {
     let tenant = node.tenant(&name).await;
     let create = format!("CREATE TABLE t AS SELECT 'marker-{name}' AS name");
     Database::of(&tenant).exec(&create, vec![]).await.done();
@@ -44,7 +44,7 @@ async fn verify(node: &Node, tenants: &[Tenant]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn added_groups_take_a_burst_and_survive_erasure_backup_and_recovery() {
+async fn added_groups_get_new_namespaces_and_support_erasure_backup_and_recovery() {
     let env = [("ORAMA_DATA_GROUPS", "2"), ("ORAMA_ERASURE_DEADLINE", "5s")];
     let env = env.map(|(name, value)| (name.into(), value.into())).into();
     let mut cluster = Cluster::start(
@@ -56,7 +56,8 @@ async fn added_groups_take_a_burst_and_survive_erasure_backup_and_recovery() {
     )
     .await;
     let worker = cluster.add_worker().await;
-    let mut tenants = join_all((0..2).map(|n| filled(cluster.node(0), format!("old-{n}")))).await;
+    let mut tenants =
+        join_all((0..2).map(|n| tenant_with_marker(cluster.node(0), format!("old-{n}")))).await;
     let old = groups(cluster.node(0)).await;
     let count = async |tenant: &Tenant, expected: u32| {
         for key in 0..8 {
@@ -78,7 +79,9 @@ async fn added_groups_take_a_burst_and_survive_erasure_backup_and_recovery() {
     until("the groups are open", is_open).await;
     let lowered = orama.run(&["cluster", "data-groups", "3"]).await;
     assert!(lowered.stderr.contains("cannot be removed"), "{lowered:?}");
-    tenants.extend(join_all((0..9).map(|n| filled(cluster.node(n % 4), format!("new-{n}")))).await);
+    tenants.extend(
+        join_all((0..9).map(|n| tenant_with_marker(cluster.node(n % 4), format!("new-{n}")))).await,
+    );
     let all = groups(cluster.node(2)).await;
     assert!(old.iter().all(|(name, group)| all[name] == *group));
     for group in 1..=4 {
@@ -141,7 +144,7 @@ async fn added_groups_take_a_burst_and_survive_erasure_backup_and_recovery() {
         ])
         .await;
     assert!(report.contains("data-4"), "{report}");
-    // It names the directory with the newest metadata.
+    // The report names the directory with the newest metadata.
     let best = (0..3)
         .find(|i| report.contains(&format!("--data-dir {}", dirs[*i])))
         .unwrap();
@@ -181,9 +184,10 @@ async fn nine_members_share_the_writes_of_thirty_namespaces() {
     };
     cluster.wait_until(0, is_balanced).await;
     let tenants =
-        join_all((0..30).map(|n| filled(cluster.node(n % 9), format!("tenant-{n}")))).await;
+        join_all((0..30).map(|n| tenant_with_marker(cluster.node(n % 9), format!("tenant-{n}"))))
+            .await;
     let applied = async || {
-        let of_node = async |i| cluster.node(i).metrics_text().await;
+        let node_metrics = async |i| cluster.node(i).metrics_text().await;
         let entries = |text: String| -> f64 {
             let lines = text
                 .lines()
@@ -192,7 +196,12 @@ async fn nine_members_share_the_writes_of_thirty_namespaces() {
                 .map(|line| line.rsplit(' ').next().unwrap().parse::<f64>().unwrap())
                 .sum()
         };
-        Vec::from_iter(join_all((0..9).map(of_node)).await.into_iter().map(entries))
+        Vec::from_iter(
+            join_all((0..9).map(node_metrics))
+                .await
+                .into_iter()
+                .map(entries),
+        )
     };
     let before = applied().await;
     let write = async |tenant| {
@@ -225,7 +234,7 @@ async fn groups_are_added_only_without_older_nodes() {
     };
     let mut cluster = Cluster::start(3, options).await;
     let worker = cluster.add_worker().await;
-    let mut tenants = vec![filled(cluster.node(0), "old".into()).await];
+    let mut tenants = vec![tenant_with_marker(cluster.node(0), "old".into()).await];
     let grow = async |node: &Node| {
         let body = Some(json!({"count": 6}));
         node.admin(Method::PUT, "/v1/admin/cluster/data-groups", body)
@@ -239,7 +248,7 @@ async fn groups_are_added_only_without_older_nodes() {
             .reconfigure(|builder| builder.binary(orama_binary()));
         cluster.start_node(node).await;
         assert_eq!(grow(cluster.node(0)).await, 503);
-        tenants.push(filled(cluster.node(0), format!("mixed-{node}")).await);
+        tenants.push(tenant_with_marker(cluster.node(0), format!("mixed-{node}")).await);
         verify(cluster.node(worker), &tenants).await;
     }
     cluster.stop(worker).await;
@@ -247,15 +256,15 @@ async fn groups_are_added_only_without_older_nodes() {
         grow(cluster.node(0)).await == 200
     })
     .await;
-    tenants.push(filled(cluster.node(0), "new".into()).await);
+    tenants.push(tenant_with_marker(cluster.node(0), "new".into()).await);
     verify(cluster.node(1), &tenants).await;
     let member = cluster.add_later();
     for node in [worker, member] {
-        let refusal = cluster.try_start_node(node).await.unwrap_err();
+        let failure = cluster.try_start_node(node).await.unwrap_err();
         assert!(
-            refusal.stderr.contains("version 0.2.14"),
+            failure.stderr.contains("version 0.2.14"),
             "{}",
-            refusal.stderr
+            failure.stderr
         );
     }
 }

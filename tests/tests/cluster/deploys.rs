@@ -1,4 +1,4 @@
-//! Deploys that nobody waits for: every node prepares a version before it answers.
+//! Deploys cause no cold starts, because every node prepares a version before it becomes active.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -21,11 +21,11 @@ async fn three(compiler: &HeldCompiler) -> (Cluster, Vec<Tenant>) {
         ..Options::default()
     };
     let cluster = Cluster::start(NODES, options).await;
-    let wanted = Convergence {
+    let expected = Convergence {
         members: NODES,
         voters: NODES,
     };
-    cluster.converged(wanted).await;
+    cluster.converged(expected).await;
     let tenant = cluster.node(0).tenant("deploys").await;
     let tenants = (0..NODES).map(|i| cluster.node(i).tenant_of(&tenant));
     let tenants = tenants.collect();
@@ -33,30 +33,30 @@ async fn three(compiler: &HeldCompiler) -> (Cluster, Vec<Tenant>) {
 }
 
 /// One call, as its caller saw it.
-struct Seen {
+struct Call {
     began: Instant,
     took: Duration,
-    answer: Reply,
+    response: Reply,
 }
 
-/// Calls the function about 20 times a second until told to stop, whether earlier calls have ended or not.
+/// Starts about 20 calls a second until `stop` is set, without waiting for earlier calls.
 async fn call_steadily(
     tenant: Tenant,
     stop: Arc<AtomicBool>,
-    ended: Arc<AtomicUsize>,
-) -> Vec<Seen> {
+    completed: Arc<AtomicUsize>,
+) -> Vec<Call> {
     let mut calls = Vec::new();
     while !stop.load(Ordering::Relaxed) {
-        let (tenant, ended) = (tenant.clone(), Arc::clone(&ended));
+        let (tenant, completed) = (tenant.clone(), Arc::clone(&completed));
         calls.push(tokio::spawn(async move {
             let began = Instant::now();
-            let answer = tenant.invoke("greeting", "").await;
+            let response = tenant.invoke("greeting", "").await;
             let took = began.elapsed();
-            ended.fetch_add(1, Ordering::Relaxed);
-            Seen {
+            completed.fetch_add(1, Ordering::Relaxed);
+            Call {
                 began,
                 took,
-                answer,
+                response,
             }
         }));
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -65,7 +65,7 @@ async fn call_steadily(
     seen.into_iter().map(|call| call.unwrap()).collect()
 }
 
-/// Does something until it is answered with success; on a busy machine a leader may be elected meanwhile.
+/// Retries a request while it returns 503, because a busy machine may cause an election.
 async fn retried<F: Future<Output = Reply>>(request: impl Fn() -> F) -> Reply {
     let began = Instant::now();
     loop {
@@ -78,37 +78,40 @@ async fn retried<F: Future<Output = Reply>>(request: impl Fn() -> F) -> Reply {
 }
 
 /// Waits until this many more calls have ended.
-async fn await_calls(ended: &AtomicUsize, count: usize) {
-    let (began, wanted) = (Instant::now(), ended.load(Ordering::Relaxed) + count);
-    while ended.load(Ordering::Relaxed) < wanted {
+async fn await_calls(completed: &AtomicUsize, count: usize) {
+    let (began, expected) = (Instant::now(), completed.load(Ordering::Relaxed) + count);
+    while completed.load(Ordering::Relaxed) < expected {
         assert!(began.elapsed() < PATIENCE, "the callers get no responses");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }
 
 #[track_caller]
-fn everywhere(reply: &Reply, replaces: Option<u64>) {
-    let made: DeployResponse = reply.parse();
-    assert_eq!(made.ready_nodes, ["n1", "n2", "n3"]);
-    assert_eq!((made.late_nodes, made.replaces), (Vec::new(), replaces));
+fn assert_ready_everywhere(reply: &Reply, replaces: Option<u64>) {
+    let deployed: DeployResponse = reply.parse();
+    assert_eq!(deployed.ready_nodes, ["n1", "n2", "n3"]);
+    assert_eq!(
+        (deployed.late_nodes, deployed.replaces),
+        (Vec::new(), replaces)
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn callers_of_all_nodes_get_each_version_at_once() {
+async fn new_versions_are_served_on_all_nodes_without_cold_starts() {
     let compiler = HeldCompiler::default();
     let (cluster, tenants) = three(&compiler).await;
     let version = |number: u64| {
         let module = guests::constant(&number.to_string());
-        // On a busy machine it may seem to start slowly, and get a snapshot.
+        // On a busy machine, the module could seem slow to start and get a snapshot.
         Deploy::new("greeting", &module).metadata("snapshot", json!(false))
     };
-    everywhere(&tenants[0].try_deploy(version(1)).await.expect(201), None);
-    // What answers from which moment on.
-    let mut answered = vec![(Instant::now(), "1".to_owned())];
+    assert_ready_everywhere(&tenants[0].try_deploy(version(1)).await.expect(201), None);
+    // When each version became active, and its output.
+    let mut activations = vec![(Instant::now(), "1".to_owned())];
     let stop = Arc::new(AtomicBool::new(false));
-    let ended = Arc::new(AtomicUsize::new(0));
+    let completed = Arc::new(AtomicUsize::new(0));
     let callers = tenants.iter().map(|tenant| {
-        let callers = call_steadily(tenant.clone(), Arc::clone(&stop), Arc::clone(&ended));
+        let callers = call_steadily(tenant.clone(), Arc::clone(&stop), Arc::clone(&completed));
         tokio::spawn(callers)
     });
     let callers: Vec<_> = callers.collect();
@@ -119,28 +122,28 @@ async fn callers_of_all_nodes_get_each_version_at_once() {
     };
     compiler.hold();
     for number in 2..2 + deploys {
-        let through = usize::try_from(number).unwrap() % NODES;
+        let via = usize::try_from(number).unwrap() % NODES;
         // Calls are served during the compilation of each node.
         let compile = async {
             loop {
                 let compilation = compiler.next().await;
-                await_calls(&ended, 2 * NODES).await;
+                await_calls(&completed, 2 * NODES).await;
                 compilation.release();
             }
         };
         let reply = tokio::select! {
-            reply = retried(|| tenants[through].try_deploy(version(number))) => reply,
+            reply = retried(|| tenants[via].try_deploy(version(number))) => reply,
             never = compile => never,
         };
-        everywhere(&reply.expect(201), Some(number - 1));
-        answered.push((Instant::now(), number.to_string()));
+        assert_ready_everywhere(&reply.expect(201), Some(number - 1));
+        activations.push((Instant::now(), number.to_string()));
     }
     let path = "/v1/functions/greeting/rollback";
     let body = json!({"version": 1});
-    let back = retried(|| tenants[1].json(Method::POST, path, &body)).await;
-    everywhere(&back.expect(200), Some(1 + deploys));
-    answered.push((Instant::now(), "1".to_owned()));
-    await_calls(&ended, 6 * NODES).await;
+    let rollback = retried(|| tenants[1].json(Method::POST, path, &body)).await;
+    assert_ready_everywhere(&rollback.expect(200), Some(1 + deploys));
+    activations.push((Instant::now(), "1".to_owned()));
+    await_calls(&completed, 6 * NODES).await;
     stop.store(true, Ordering::Relaxed);
 
     let (mut calls, mut longest) = (0, Duration::ZERO);
@@ -148,24 +151,27 @@ async fn callers_of_all_nodes_get_each_version_at_once() {
         let seen = caller.await.unwrap();
         // A node that had to compile first would have forwarded for that reason. A busy CPU may cause it too.
         let name = cluster.name(node);
-        let elsewhere = seen.iter().filter(|s| s.answer.header(RAN_ON) != name);
+        let forwarded = seen.iter().filter(|s| s.response.header(RAN_ON) != name);
         let for_cpu = r#"orama_forwarded_total{reason="cpu"}"#;
         let for_cpu = cluster.node(node).metric(for_cpu).await;
-        assert_eq!(elsewhere.count() as f64, for_cpu);
-        for Seen {
+        assert_eq!(forwarded.count() as f64, for_cpu);
+        for Call {
             began,
             took,
-            answer,
+            response,
         } in seen
         {
-            let output = String::from_utf8(answer.expect(200).body).unwrap();
-            let now = answered.iter().rposition(|(at, _)| *at <= began).unwrap();
-            // The next one may be there already; its deploy is answered a little later.
-            let mut may = answered[now..].iter().take(2);
+            let output = String::from_utf8(response.expect(200).body).unwrap();
+            let now = activations
+                .iter()
+                .rposition(|(at, _)| *at <= began)
+                .unwrap();
+            // The next version may be active already, because its deploy returns a little later.
+            let mut allowed = activations[now..].iter().take(2);
             assert!(
-                may.any(|(_, text)| *text == output),
+                allowed.any(|(_, text)| *text == output),
                 "{output:?} after {:?}",
-                answered[now].1
+                activations[now].1
             );
             longest = longest.max(took);
             calls += 1;
@@ -182,12 +188,12 @@ async fn callers_of_all_nodes_get_each_version_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_without_the_module_sends_calls_to_one_that_has_it() {
+async fn node_without_the_module_forwards_calls() {
     let compiler = HeldCompiler::default();
     let (mut cluster, tenants) = three(&compiler).await;
     let old = guests::constant("1");
     tenants[0].deploy(Deploy::new("f", &old)).await;
-    // The newest version is loaded by a node that starts; older ones are only stored.
+    // A starting node loads only the newest version of a function.
     let new = guests::constant("2");
     tenants[0].deploy(Deploy::new("f", &new)).await;
     cluster.stop(2).await;
@@ -234,7 +240,7 @@ async fn every_node_has_the_snapshot_before_the_first_call() {
             assert!(starts_from_a_snapshot(tenant).await, "version {digit}");
         }
     }
-    // As after an upgrade to another engine, a node makes it again without being called.
+    // A node recreates a missing snapshot without being called, as it must after an engine upgrade.
     cluster.stop(2).await;
     std::fs::remove_dir_all(cluster.node(2).data_dir().join("compiled")).unwrap();
     cluster.start_node(2).await;
@@ -245,8 +251,8 @@ async fn every_node_has_the_snapshot_before_the_first_call() {
     }
     // That node has neither module nor snapshot of the first version.
     let (path, body) = ("/v1/functions/f/rollback", json!({"version": 1}));
-    let back = retried(|| tenants[2].json(Method::POST, path, &body)).await;
-    back.expect(200);
+    let rollback = retried(|| tenants[2].json(Method::POST, path, &body)).await;
+    rollback.expect(200);
     assert!(starts_from_a_snapshot(&tenants[2]).await);
     assert_eq!(tenants[2].invoke("f", "").await.expect(200).text(), "1");
 }
@@ -254,7 +260,7 @@ async fn every_node_has_the_snapshot_before_the_first_call() {
 /// Nodes of release 0.2.3 cannot prepare a version. They are named, and not waited for.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs release 0.2.3; `./check --full` runs it"]
-async fn older_nodes_are_named_and_do_not_hold_a_deploy_up() {
+async fn deploy_reports_older_nodes_without_waiting_for_them() {
     let older = orama_tests::older_release("0.2.3");
     let options = Options {
         program: Some(older),
@@ -272,21 +278,21 @@ async fn older_nodes_are_named_and_do_not_hold_a_deploy_up() {
         let new = cluster.node(upgraded).tenant_of(&tenant);
         let text = (10 + upgraded).to_string();
         let reply = new.try_deploy(deploy(&text)).await.expect(201);
-        let made: DeployResponse = reply.parse();
-        assert_eq!(made.late_nodes.len(), late, "{made:?}");
-        for node in made.late_nodes {
+        let deployed: DeployResponse = reply.parse();
+        assert_eq!(deployed.late_nodes.len(), late, "{deployed:?}");
+        for node in deployed.late_nodes {
             assert!(node.reason.contains("release 0.2.3"), "{node:?}");
         }
-        // What a node of either release publishes answers on all.
+        // A version deployed through a node of either release runs on all nodes.
         let through_older = (20 + upgraded).to_string();
-        for (text, by) in [(text, None), (through_older, Some(0))] {
-            if let Some(by) = by {
-                let by = cluster.node(by).tenant_of(&tenant);
-                by.deploy(deploy(&text)).await;
+        for (text, deployer) in [(text, None), (through_older, Some(0))] {
+            if let Some(deployer) = deployer {
+                let deployer = cluster.node(deployer).tenant_of(&tenant);
+                deployer.deploy(deploy(&text)).await;
             }
             for node in 0..NODES {
-                let through = cluster.node(node).tenant_of(&tenant);
-                assert_eq!(through.invoke("f", "").await.expect(200).text(), text);
+                let via = cluster.node(node).tenant_of(&tenant);
+                assert_eq!(via.invoke("f", "").await.expect(200).text(), text);
             }
         }
     }

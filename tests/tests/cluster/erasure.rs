@@ -60,8 +60,8 @@ export default async (input) => {
 };
 "#;
 
-/// It has no marker, because the audit log keeps it.
-fn secret_of(namespace: &str) -> String {
+/// The secret's name has no marker, because the audit log keeps that name.
+fn secret_name(namespace: &str) -> String {
     format!("SECRET_OF_{}", namespace.to_uppercase())
 }
 
@@ -69,8 +69,8 @@ fn secret_of(namespace: &str) -> String {
 async fn tenant_with(cluster: &Cluster, name: &str, marker: &str) -> (Tenant, String) {
     let node = cluster.node(0);
     let tenant = node.tenant(name).await;
-    tenant.set_secret(&secret_of(name), marker).await;
-    let source = FUNCTION.replace("SECRET_NAME", &secret_of(name));
+    tenant.set_secret(&secret_name(name), marker).await;
+    let source = FUNCTION.replace("SECRET_NAME", &secret_name(name));
     let module = guests::script(&source.replace("MARKER", marker));
     let asset = (format!("{marker}.txt"), format!("asset_{marker}").into());
     let assets = asset_archive::pack(&BTreeMap::from([asset])).unwrap();
@@ -87,8 +87,8 @@ async fn tenant_with(cluster: &Cluster, name: &str, marker: &str) -> (Tenant, St
     node.admin(Method::POST, &pause, None).await.expect(200);
     let mut file = String::new();
     for i in cluster.running() {
-        let through = cluster.node(i).tenant_of(&tenant);
-        let output = through.invoke("spread", "{}").await.output();
+        let via = cluster.node(i).tenant_of(&tenant);
+        let output = via.invoke("spread", "{}").await.output();
         let output: serde_json::Value = serde_json::from_slice(&output).unwrap();
         output["file"].as_str().unwrap().clone_into(&mut file);
     }
@@ -105,7 +105,7 @@ fn search(path: &Path, texts: &[String]) -> BTreeSet<String> {
 }
 
 /// The deleted tenant's marker as text, in hex, and in base64 at each alignment.
-fn spellings() -> Vec<String> {
+fn marker_encodings() -> Vec<String> {
     let hex = DELETED.bytes().map(|byte| format!("{byte:02x}"));
     let base64 = (0..3).map(|at| STANDARD.encode(&DELETED[at..at + 24]));
     let mut all = vec![DELETED.to_owned(), hex.collect::<Vec<_>>().concat()];
@@ -123,12 +123,12 @@ async fn until(missing: impl Fn() -> Option<String>) {
 }
 
 /// The files of running nodes that have the deleted tenant's marker, or its secret's name and no audit record.
-fn remains(cluster: &Cluster) -> Option<String> {
+fn leftover_files(cluster: &Cluster) -> Option<String> {
     let mut found = BTreeSet::new();
     for i in cluster.running() {
         let dir = cluster.node(i).data_dir();
-        found.extend(search(dir, &spellings()));
-        let named = search(dir, &[secret_of("shop")]).into_iter();
+        found.extend(search(dir, &marker_encodings()));
+        let named = search(dir, &[secret_name("shop")]).into_iter();
         found.extend(
             named.filter(|file| search(Path::new(file), &["secret.set".into()]).is_empty()),
         );
@@ -154,23 +154,23 @@ async fn assert_intact(cluster: &Cluster, neighbour: &Tenant, file: &str) {
     let (row, content) = (format!("row_{NEIGHBOUR}"), format!("file_{NEIGHBOUR}"));
     let expected = json!([row, content, format!("env_{NEIGHBOUR}"), NEIGHBOUR]).to_string();
     for i in cluster.running() {
-        let through = cluster.node(i).tenant_of(neighbour);
+        let via = cluster.node(i).tenant_of(neighbour);
         let input = json!({ "file": file }).to_string();
-        let output = through.invoke("spread", input).await.output();
+        let output = via.invoke("spread", input).await.output();
         assert_eq!(String::from_utf8_lossy(&output), expected);
     }
-    let through = cluster.node(0).tenant_of(neighbour);
-    let records = through.logs("spread").await.invocations;
-    let with_logs = records.iter().filter(|one| !one.wasm_logs.is_empty());
+    let via = cluster.node(0).tenant_of(neighbour);
+    let records = via.logs("spread").await.invocations;
+    let with_logs = records.iter().filter(|item| !item.wasm_logs.is_empty());
     assert_eq!(with_logs.count(), 4);
     let path = "/v1/audit?namespace=shop&action=secret.set";
     let audit = cluster.node(0).admin(Method::GET, path, None).await;
     let audit = audit.expect(200).json();
-    assert_eq!(audit["events"][0]["resource"], secret_of("shop"));
+    assert_eq!(audit["events"][0]["resource"], secret_name("shop"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_deleted_tenant_is_in_no_file_of_any_node() {
+async fn deleted_tenant_is_erased_from_every_file_of_every_node() {
     let options = Options {
         env: vec![
             ("ORAMA_ERASURE_DEADLINE".into(), "4s".into()),
@@ -189,7 +189,7 @@ async fn a_deleted_tenant_is_in_no_file_of_any_node() {
         };
         assert_stored(cluster.node(i).data_dir(), stores).await;
     }
-    // The query has all nodes write their records.
+    // The query makes all nodes flush their records.
     neighbour.logs("spread").await;
     let corrupt = cluster.node(0).data_dir().join("blobs/corrupt");
     let blob = ContentId::of(b"a module of the tenant");
@@ -207,11 +207,11 @@ async fn a_deleted_tenant_is_in_no_file_of_any_node() {
     let delete = "/v1/admin/namespaces/shop";
     let deleted = cluster.node(0).admin(Method::DELETE, delete, None).await;
     deleted.expect(200);
-    until(|| remains(&cluster)).await;
+    until(|| leftover_files(&cluster)).await;
     drop((request, server));
     late.await.unwrap();
     cluster.start_node(2).await;
-    until(|| remains(&cluster)).await;
+    until(|| leftover_files(&cluster)).await;
     for i in cluster.running() {
         let erased = cluster.node(i).data_dir().join("erased");
         until(|| (!erased.exists()).then(|| format!("{} is missing", erased.display()))).await;
@@ -225,10 +225,10 @@ async fn a_deleted_tenant_is_in_no_file_of_any_node() {
     assert_intact(&cluster, &neighbour, &file).await;
 
     cluster.kill_all();
-    (0..=worker).for_each(|i| cluster.begin(i));
+    (0..=worker).for_each(|i| cluster.spawn(i));
     for i in 0..=worker {
         cluster.await_ready(i).await;
     }
     assert_intact(&cluster, &neighbour, &file).await;
-    until(|| remains(&cluster)).await;
+    until(|| leftover_files(&cluster)).await;
 }

@@ -1,10 +1,8 @@
-//! Everything at once: clients of every kind through every node while nodes
-//! are killed, paused, cut off, moved and filled up. What clients saw must be
-//! what one machine could have shown them, and nothing acknowledged is lost.
+//! Chaos test: clients use every node during kills, pauses, partitions, address changes and full disks. The history
+//! must be linearizable, and no acknowledged write may be lost.
 //!
-//! Each fault comes once in the short form that CI runs (about a minute).
-//! `tests/chaos` is the long form: ten minutes and more over several seeds.
-//! `ORAMA_CHAOS_SECS` sets the length of one run, `ORAMA_TEST_SEED` replays it.
+//! CI injects each fault once, which takes about a minute. `tests/chaos` runs for ten minutes or more, with several
+//! seeds. `ORAMA_CHAOS_SECS` sets the length of one run, and `ORAMA_TEST_SEED` replays it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +14,7 @@ use orama_proto::limits::VERSIONS_KEPT;
 use orama_tests::cluster::{
     Chaos, Cluster, Convergence, Net, Options, Registers, final_reads, in_private_network,
 };
-use orama_tests::history::versions::{self, Change, Versioned};
+use orama_tests::history::versions::{self, Change, VersionEvent};
 use orama_tests::history::{self, Outcome, Recorder};
 use orama_tests::{Deploy, Rng, Tenant, guests, seed, setting, size};
 use parking_lot::Mutex;
@@ -24,26 +22,26 @@ use reqwest::Method;
 use tokio::sync::watch;
 
 const NODES: usize = 3;
-const THREE: Convergence = Convergence {
+const THREE_NODES: Convergence = Convergence {
     members: 3,
     voters: 3,
 };
-/// Clients of registers, and how long each waits between two operations.
+/// The number of register clients.
 const CLIENTS: usize = 6;
-/// Functions that are deployed again and again.
+/// The number of functions that are deployed repeatedly.
 const FUNCTIONS: usize = 2;
-/// Deploys and reads of functions' details, recorded.
+/// A workload that deploys functions and reads their versions, and records the history.
 #[derive(Clone, Default)]
 struct Deploys {
-    history: Arc<Mutex<BTreeMap<String, Vec<Versioned>>>>,
-    /// What each acknowledged version answers.
+    history: Arc<Mutex<BTreeMap<String, Vec<VersionEvent>>>>,
+    /// The expected output of each acknowledged version.
     acknowledged: Arc<Mutex<BTreeMap<(String, u64), String>>>,
 }
 
 impl Deploys {
     async fn client(
         self,
-        who: String,
+        name: String,
         tenants: Vec<Tenant>,
         clock: Recorder,
         mut rng: Rng,
@@ -56,18 +54,18 @@ impl Deploys {
             let tenant = &tenants[rng.below(tenants.len() as u64) as usize];
             let start = clock.now();
             let change = if rng.below(3) == 0 {
-                let text = format!("\"{who}-{round}\"");
+                let text = format!("\"{name}-{round}\"");
                 let deploy = Deploy::new(&function, &guests::constant(&text));
-                let answer =
-                    tokio::time::timeout(Duration::from_secs(10), tenant.deploy_or_die(deploy));
-                match answer.await.ok().flatten() {
+                let response =
+                    tokio::time::timeout(Duration::from_secs(10), tenant.deploy_if_alive(deploy));
+                match response.await.ok().flatten() {
                     Some(reply) if reply.status == 201 => {
                         let version = reply.parse::<DeployResponse>().function.version;
                         let key = (function.clone(), version);
                         self.acknowledged.lock().insert(key, text);
-                        Some(Change::Raised(version))
+                        Some(Change::Incremented(version))
                     }
-                    // Refused before anything was tried.
+                    // The deploy was rejected before it could take effect.
                     Some(reply) if reply.status < 500 => None,
                     _ => Some(Change::Unknown),
                 }
@@ -75,18 +73,18 @@ impl Deploys {
                 let path = format!("/v1/functions/{function}");
                 let request = tenant.request(Method::GET, &path);
                 match request.timeout(Duration::from_secs(5)).send().await {
-                    Ok(answer) if answer.status() == 200 => {
-                        let info = answer.json::<FunctionInfo>().await;
+                    Ok(response) if response.status() == 200 => {
+                        let info = response.json::<FunctionInfo>().await;
                         info.ok().map(|info| Change::Read(info.version))
                     }
-                    Ok(answer) if answer.status() == 404 => Some(Change::Read(0)),
+                    Ok(response) if response.status() == 404 => Some(Change::Read(0)),
                     _ => None,
                 }
             };
             let end = clock.now();
             if let Some(change) = change {
-                let client = who.clone();
-                let event = Versioned {
+                let client = name.clone();
+                let event = VersionEvent {
                     client,
                     change,
                     start,
@@ -98,31 +96,35 @@ impl Deploys {
         }
     }
 
-    /// Nothing acknowledged is missing, on any node, and every version runs.
+    /// Asserts that every node has all acknowledged versions, and runs a sample of them.
     async fn verify(&self, tenants: &[Tenant]) {
         for (function, history) in self.history.lock().clone() {
-            let wrong = versions::check(&history);
-            assert!(wrong.is_empty(), "{function}: {}", wrong.join("\n"));
+            let violations = versions::check(&history);
+            assert!(
+                violations.is_empty(),
+                "{function}: {}",
+                violations.join("\n")
+            );
             println!("{function}: {} operations", history.len());
         }
         let acknowledged = self.acknowledged.lock().clone();
         for tenant in tenants {
-            let mut there = BTreeMap::new();
+            let mut stored = BTreeMap::new();
             for i in 0..FUNCTIONS {
                 let name = format!("f{i}");
                 let found = tenant.versions(&name).await;
-                there.insert(
+                stored.insert(
                     name,
                     found.into_iter().map(|v| v.version).collect::<Vec<_>>(),
                 );
             }
             for (function, version) in acknowledged.keys() {
-                let there = &there[function];
-                // Older ones are pruned.
-                let newest = there.iter().max().copied().unwrap_or(0);
+                let stored = &stored[function];
+                // Old versions are pruned.
+                let newest = stored.iter().max().copied().unwrap_or(0);
                 assert!(
-                    there.contains(version) || version + VERSIONS_KEPT as u64 <= newest,
-                    "{function}@{version} was acknowledged and is gone"
+                    stored.contains(version) || version + VERSIONS_KEPT as u64 <= newest,
+                    "{function}@{version} was acknowledged but is missing"
                 );
             }
         }
@@ -136,7 +138,7 @@ impl Deploys {
     }
 }
 
-/// Invocations: an answer is right, or it says that it failed.
+/// Invokes `echo` until stopped. A call may fail, but must never return the wrong output.
 async fn invoke(tenants: Vec<Tenant>, mut rng: Rng, stop: watch::Receiver<bool>) -> (u64, u64) {
     let (mut done, mut failed) = (0, 0);
     while !*stop.borrow() {
@@ -145,9 +147,9 @@ async fn invoke(tenants: Vec<Tenant>, mut rng: Rng, stop: watch::Receiver<bool>)
         let request = tenant.request(Method::POST, "/v1/functions/echo/invoke");
         let request = request.body(body.clone()).timeout(Duration::from_secs(5));
         match request.send().await {
-            Ok(answer) if answer.status() == 200 => match answer.text().await {
+            Ok(response) if response.status() == 200 => match response.text().await {
                 Ok(text) => {
-                    assert_eq!(text, body, "an answer of somebody else");
+                    assert_eq!(text, body, "the response belongs to another request");
                     done += 1;
                 }
                 Err(_) => failed += 1,
@@ -164,7 +166,7 @@ async fn chaos(net: Net, length: Duration) {
     let mut rng = Rng::new(seed);
     let chaos = Chaos::new(net, NODES);
     let mut cluster = Cluster::start(NODES, chaos.options()).await;
-    cluster.converged(THREE).await;
+    cluster.converged(THREE_NODES).await;
     let groups = cluster.data_groups(0).await;
     let tenant = cluster.node(0).tenant("chaos").await;
     tenant.deploy(Deploy::new("echo", &guests::echo())).await;
@@ -175,7 +177,7 @@ async fn chaos(net: Net, length: Duration) {
     let gateways = (0..NODES).map(|i| cluster.node(i).gateway()).collect();
     let registers = Registers::new(gateways, &groups, 3);
     let deploys = Deploys::default();
-    // Between two operations of a client.
+    // The pause between two operations of a client.
     let pause = Duration::from_millis(size(75, 25));
     let (stop, stopped) = watch::channel(false);
     let mut clients = tokio::task::JoinSet::new();
@@ -197,60 +199,61 @@ async fn chaos(net: Net, length: Duration) {
 
     let began = Instant::now();
     tokio::time::sleep(Duration::from_secs(2)).await;
-    let mut decks = 0;
-    while decks == 0 || began.elapsed() < length {
-        for fault in chaos.deck(&mut rng) {
-            chaos.inflict(&mut cluster, fault, &mut rng).await;
+    let mut rounds = 0;
+    while rounds == 0 || began.elapsed() < length {
+        for fault in chaos.shuffled_faults(&mut rng) {
+            chaos.inject(&mut cluster, fault, &mut rng).await;
             assert!(!invoker.is_finished(), "a client failed: see above");
         }
-        decks += 1;
-        cluster.converged(THREE).await;
+        rounds += 1;
+        cluster.converged(THREE_NODES).await;
         println!(
-            "{decks} rounds of faults, {} register operations, {:?}",
+            "{rounds} rounds of faults, {} register operations, {:?}",
             registers.recorder().len(),
             began.elapsed()
         );
     }
-    // A moment of peace under load, then the end of it.
+    // Let the load run briefly without faults.
     tokio::time::sleep(Duration::from_secs(2)).await;
     stop.send_replace(true);
     while let Some(done) = clients.join_next().await {
         done.expect("a client");
     }
     let (done, failed) = invoker.await.expect("the invoking client");
-    cluster.converged(THREE).await;
+    cluster.converged(THREE_NODES).await;
     final_reads(&registers, &[0, 1, 2]).await;
 
     let events = registers.recorder().events();
-    let of = |wanted: fn(&Outcome) -> bool| events.iter().filter(|e| wanted(&e.outcome)).count();
+    let count =
+        |condition: fn(&Outcome) -> bool| events.iter().filter(|e| condition(&e.outcome)).count();
     println!(
-        "registers: {} operations on {} keys; {} done, {} reads, {} differed, {} refused, {} unknown; invocations: {done} done, {failed} failed",
+        "registers: {} operations on {} keys; {} done, {} reads, {} differed, {} rejected, {} unknown; invocations: {done} done, {failed} failed",
         events.len(),
         registers.keys().len(),
-        of(|o| *o == Outcome::Done),
-        of(|o| matches!(o, Outcome::Saw(_))),
-        of(|o| *o == Outcome::Differed),
-        of(|o| *o == Outcome::Failed),
-        of(|o| *o == Outcome::Unknown),
+        count(|o| *o == Outcome::Done),
+        count(|o| matches!(o, Outcome::Value(_))),
+        count(|o| *o == Outcome::Mismatch),
+        count(|o| *o == Outcome::Failed),
+        count(|o| *o == Outcome::Unknown),
     );
     let checked = Instant::now();
-    let wrong = history::check(&events);
+    let violations = history::check(&events);
     println!("checked in {:?}", checked.elapsed());
-    if let Some(first) = wrong.first() {
+    if let Some(first) = violations.first() {
         panic!(
             "{} registers are wrong (ORAMA_TEST_SEED={seed}); {first}",
-            wrong.len()
+            violations.len()
         );
     }
     deploys.verify(&tenants).await;
     assert!(
-        done > 100 && of(|o| *o == Outcome::Done) > 100,
-        "the load hardly ran"
+        done > 100 && count(|o| *o == Outcome::Done) > 100,
+        "too few operations succeeded"
     );
 }
 
-/// The faults are faults: who is cut off is silent, and only between nodes.
-async fn cuts_are_felt(net: Net) {
+/// Checks the fault injection itself: a partitioned node is unreachable for its peers, but not for clients.
+async fn check_partitions(net: Net) {
     if net == Net::Loopback {
         return;
     }
@@ -259,29 +262,29 @@ async fn cuts_are_felt(net: Net) {
         ..Options::default()
     };
     let mut cluster = Cluster::start(NODES, options).await;
-    cluster.converged(THREE).await;
+    cluster.converged(THREE_NODES).await;
     cluster.isolate(2);
-    for (ask, silent) in [(0, vec!["n3"]), (2, vec!["n1", "n2"])] {
-        let felt = |status: &orama_proto::api::ClusterStatus| {
+    for (via, silent) in [(0, vec!["n3"]), (2, vec!["n1", "n2"])] {
+        let is_unreachable = |status: &orama_proto::api::ClusterStatus| {
             (status.silent != silent).then(|| format!("silent: {:?}", status.silent))
         };
-        cluster.wait_until(ask, felt).await;
+        cluster.wait_until(via, is_unreachable).await;
     }
     cluster.heal();
-    cluster.converged(THREE).await;
-    // One way is enough to be silent: no answer comes back.
+    cluster.converged(THREE_NODES).await;
+    // A one-way cut also makes a node unreachable, because its responses are lost.
     cluster.cut_one_way(1, 0);
-    let felt = |status: &orama_proto::api::ClusterStatus| {
+    let is_unreachable = |status: &orama_proto::api::ClusterStatus| {
         (status.silent != ["n2"]).then(|| format!("silent: {:?}", status.silent))
     };
-    cluster.wait_until(0, felt).await;
+    cluster.wait_until(0, is_unreachable).await;
     cluster.heal();
-    cluster.converged(THREE).await;
+    cluster.converged(THREE_NODES).await;
 }
 
 #[test]
-fn a_cut_link_is_cut() {
-    in_private_network(cuts_are_felt);
+fn cut_links_make_nodes_unreachable() {
+    in_private_network(check_partitions);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! What nobody needs any more is found by when it was last used, on whichever node that was.
+//! Listings show when each resource was last used on any node, so that unused resources can be found.
 
 use orama_tests::cluster::{Cluster, Options};
 use orama_tests::{Deploy, Orama, guests};
@@ -6,14 +6,14 @@ use reqwest::Method;
 use serde_json::Value;
 
 #[tokio::test]
-async fn lists_say_when_functions_secrets_and_files_were_last_used() {
+async fn listings_show_the_last_use_of_functions_secrets_and_files() {
     let mut cluster = Cluster::start(2, Options::default()).await;
     let tenant = cluster.node(0).tenant("shop").await;
     let reader = guests::secret_reader(&["malloc"]);
     for name in ["reader", "idle"] {
         tenant.deploy(Deploy::new(name, &reader)).await;
     }
-    let orama = Orama::of(&tenant);
+    let orama = Orama::for_tenant(&tenant);
     let mut cids = Vec::new();
     for name in ["TOKEN", "OLD"] {
         tenant.set_secret(name, "value").await;
@@ -27,7 +27,7 @@ async fn lists_say_when_functions_secrets_and_files_were_last_used() {
         .get(&format!("/v1/storage/get/{}", cids[0]))
         .await
         .expect(200);
-    // A backup reads every file, and is no use of any.
+    // Reading a file for a backup does not count as a use.
     let path = format!("/v1/admin/backup/namespaces/shop/files/{}", cids[1]);
     cluster
         .node(0)
@@ -39,27 +39,27 @@ async fn lists_say_when_functions_secrets_and_files_were_last_used() {
         let functions = orama.json(&["function", "list"]).await;
         let secrets = orama.json(&["secrets", "list", "--used"]).await;
         let files = orama.json(&["storage", "list"]).await;
-        let of = |list: &Value, key: &str, value: &str| {
+        let last_used = |list: &Value, key: &str, value: &str| {
             let found = list
                 .as_array()
                 .unwrap()
                 .iter()
-                .find(|one| one[key] == value);
+                .find(|item| item[key] == value);
             found.expect("it is listed")["last_used"].clone()
         };
         [
-            of(&functions["functions"], "name", "reader"),
+            last_used(&functions["functions"], "name", "reader"),
             secrets["last_used"]["TOKEN"].clone(),
-            of(&files["files"], "cid", &cids[0]),
-            of(&functions["functions"], "name", "idle"),
+            last_used(&files["files"], "cid", &cids[0]),
+            last_used(&functions["functions"], "name", "idle"),
             secrets["last_used"]["OLD"].clone(),
-            of(&files["files"], "cid", &cids[1]),
+            last_used(&files["files"], "cid", &cids[1]),
         ]
     };
     let before = list().await;
     assert!(before[..3].iter().all(Value::is_string), "{before:?}");
     assert!(before[3..].iter().all(Value::is_null), "{before:?}");
-    // It is known after a restart, too.
+    // The times survive a restart.
     cluster.stop(1).await;
     cluster.start_node(1).await;
     assert_eq!(list().await, before);

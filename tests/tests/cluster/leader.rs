@@ -7,12 +7,12 @@ use orama_tests::{Deploy, guests};
 use reqwest::Method;
 use serde_json::json;
 
-const THREE: Convergence = Convergence {
+const THREE_NODES: Convergence = Convergence {
     members: 3,
     voters: 3,
 };
 
-/// Writes through `node` until one is acknowledged; answers when that was.
+/// Writes through `node` until a write is acknowledged, and returns the time elapsed from `since`.
 async fn first_write(cluster: &Cluster, node: usize, group: u32, since: Instant) -> Duration {
     let mut tries = 0;
     loop {
@@ -30,9 +30,9 @@ async fn first_write(cluster: &Cluster, node: usize, group: u32, since: Instant)
             ),
         };
         let request = cluster.node(node).admin_request(method, &path).json(&body);
-        // Short, so that one request that hangs does not hide that another would do.
-        let answer = request.timeout(Duration::from_millis(1_500)).send().await;
-        if answer.is_ok_and(|a| a.status().is_success()) {
+        // The timeout is short, so that one hanging request does not hide that writes have resumed.
+        let response = request.timeout(Duration::from_millis(1_500)).send().await;
+        if response.is_ok_and(|a| a.status().is_success()) {
             return since.elapsed();
         }
         assert!(
@@ -44,9 +44,9 @@ async fn first_write(cluster: &Cluster, node: usize, group: u32, since: Instant)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn writes_resume_and_invocations_do_not_fail() {
+async fn failover_resumes_writes_and_does_not_fail_invocations() {
     let mut cluster = Cluster::start(3, Options::default()).await;
-    cluster.converged(THREE).await;
+    cluster.converged(THREE_NODES).await;
     let tenant = cluster.node(0).tenant("leader").await;
     tenant.deploy(Deploy::new("echo", &guests::echo())).await;
     let data = *cluster.data_groups(0).await.first().expect("a data group");
@@ -80,6 +80,6 @@ async fn writes_resume_and_invocations_do_not_fail() {
             .retain(|(_, reply, _)| !was_forwarded(reply));
         assert!(outcomes.failed.is_empty(), "{:?}", outcomes.failed);
         cluster.start_node(leader).await;
-        cluster.converged(THREE).await;
+        cluster.converged(THREE_NODES).await;
     }
 }

@@ -95,7 +95,7 @@ async fn members_and_workers_share_one_limit() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs release 0.2.9; `./check --full` runs it"]
-async fn limits_wait_for_the_last_older_member_and_worker() {
+async fn limits_require_all_members_and_workers_to_be_upgraded() {
     let options = Options {
         program: Some(orama_tests::older_release("0.2.9")),
         ..Options::default()

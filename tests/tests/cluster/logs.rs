@@ -1,4 +1,4 @@
-//! What happened is found, wherever it happened.
+//! Searching, tracing and deleting function logs across nodes.
 
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
 
-/// A shop on three nodes whose orders start its mailer.
+/// Deploys `order`, which triggers `mailer`, and returns a client for each of the three nodes.
 async fn shop(cluster: &Cluster) -> Vec<Tenant> {
     let tenant = cluster.node(0).tenant("shop").await;
     let wasm = guests::c("shop");
@@ -26,8 +26,8 @@ async fn shop(cluster: &Cluster) -> Vec<Tenant> {
         .collect()
 }
 
-/// Waits until so many records match.
-async fn until(tenant: &Tenant, query: &str, count: usize) -> Vec<Value> {
+/// Waits until `count` records match the query.
+async fn await_records(tenant: &Tenant, query: &str, count: usize) -> Vec<Value> {
     let deadline = Instant::now() + PATIENCE;
     loop {
         let page = tenant.get(&format!("/v1/logs?{query}")).await;
@@ -42,50 +42,47 @@ async fn until(tenant: &Tenant, query: &str, count: usize) -> Vec<Value> {
 }
 
 #[tokio::test]
-async fn an_order_that_never_arrived_is_found_with_one_command() {
+async fn trace_command_finds_a_failed_event_by_log_text() {
     let cluster = Cluster::start(3, Options::default()).await;
     let tenants = shop(&cluster).await;
     for customer in 4_700..4_730 {
-        let through = &tenants[customer % 3];
-        through
-            .invoke("order", customer.to_string())
-            .await
-            .expect(200);
+        let via = &tenants[customer % 3];
+        via.invoke("order", customer.to_string()).await.expect(200);
     }
-    until(&tenants[1], "function=mailer&limit=500", 30).await;
+    await_records(&tenants[1], "function=mailer&limit=500", 30).await;
 
-    let orama = Orama::of(&tenants[2]);
-    let told = orama
+    let orama = Orama::for_tenant(&tenants[2]);
+    let trace = orama
         .ok(&["trace", "--text", "customer 4711", "--since", "1d"])
         .await;
-    let lines: Vec<&str> = told.lines().collect();
-    let at = |words: &str| {
+    let lines: Vec<&str> = trace.lines().collect();
+    let line_of = |words: &str| {
         let found = lines.iter().position(|line| line.contains(words));
-        found.unwrap_or_else(|| panic!("no {words:?} in\n{told}"))
+        found.unwrap_or_else(|| panic!("no {words:?} in\n{trace}"))
     };
-    let story = [
-        at("─ order  success"),
-        at("order of customer 4711"),
-        at("   └─ mailer  error"),
-        at("error: the function exited with code 1: the mailbox is full"),
-        at("mail to customer 4711"),
+    let positions = [
+        line_of("─ order  success"),
+        line_of("order of customer 4711"),
+        line_of("   └─ mailer  error"),
+        line_of("error: the function exited with code 1: the mailbox is full"),
+        line_of("mail to customer 4711"),
     ];
-    assert!(story.is_sorted(), "{told}");
-    assert!(!told.contains("customer 4712"), "{told}");
+    assert!(positions.is_sorted(), "{trace}");
+    assert!(!trace.contains("customer 4712"), "{trace}");
 
-    // Counted on all nodes.
+    // The call counts include all nodes.
     let listed = tenants[0].get("/v1/functions?calls=1").await.expect(200);
     let listed = listed.json();
-    let of = |name: &str| {
+    let by_function = |name: &str| {
         let functions = listed["functions"].as_array().expect("a list");
-        let found = functions.iter().find(|one| one["name"] == name);
+        let found = functions.iter().find(|item| item["name"] == name);
         let calls = &found.expect("the function")["calls"];
         (calls["count"].as_u64(), calls["failed"].as_u64())
     };
-    assert_eq!(of("order"), (Some(30), Some(0)), "{listed:#}");
-    assert_eq!(of("mailer"), (Some(30), Some(1)), "{listed:#}");
+    assert_eq!(by_function("order"), (Some(30), Some(0)), "{listed:#}");
+    assert_eq!(by_function("mailer"), (Some(30), Some(1)), "{listed:#}");
 
-    // The same, beginning with what failed.
+    // A search by status finds the same failure.
     let failed = orama
         .ok(&["logs", "--status", "failed", "--function", "mailer"])
         .await;
@@ -94,39 +91,42 @@ async fn an_order_that_never_arrived_is_found_with_one_command() {
 }
 
 #[tokio::test]
-async fn a_trace_from_outside_goes_on_through_events() {
+async fn incoming_trace_id_propagates_through_events() {
     let cluster = Cluster::start(3, Options::default()).await;
     let tenants = shop(&cluster).await;
     let header = format!("00-{TRACE}-b7ad6b7169203331-01");
     let order = tenants[1].request(Method::POST, "/v1/functions/order/invoke");
     let reply = order.header("traceparent", &header).body("7").send();
-    let reply = reply.await.expect("an answer");
+    let reply = reply.await.expect("a response");
     let id = reply.headers()["x-request-id"].to_str().unwrap().to_owned();
     assert!(reply.status() == 200 && id.len() == 36, "{id}");
     tenants[0].invoke("order", "8").await.expect(200);
     for trace in [TRACE, &id, &header] {
-        let found = until(&tenants[2], &format!("trace={trace}"), 2).await;
-        let of = |name: &str| found.iter().find(|one| one["function"] == name);
-        assert_eq!(of("order").expect("the order")["request_id"], json!(id));
-        assert!(of("mailer").is_some(), "{found:#?}");
+        let found = await_records(&tenants[2], &format!("trace={trace}"), 2).await;
+        let by_function = |name: &str| found.iter().find(|item| item["function"] == name);
+        assert_eq!(
+            by_function("order").expect("the order")["request_id"],
+            json!(id)
+        );
+        assert!(by_function("mailer").is_some(), "{found:#?}");
     }
-    until(&tenants[0], "", 4).await;
+    await_records(&tenants[0], "", 4).await;
 }
 
 #[tokio::test]
-async fn a_secret_is_taken_out_of_the_logs_of_all_nodes() {
+async fn logs_delete_removes_records_from_all_nodes() {
     let mut cluster = Cluster::start(3, Options::default()).await;
     let tenants = shop(&cluster).await;
     for node in 0..6 {
         tenants[node % 3].invoke("order", "5").await.expect(200);
     }
-    until(&tenants[0], "", 12).await;
-    let orama = Orama::of(&tenants[0]);
-    let unsure = orama.run(&["logs", "delete", "-f"]).await;
-    assert_eq!(unsure.code, 2, "{unsure:?}");
+    await_records(&tenants[0], "", 12).await;
+    let orama = Orama::for_tenant(&tenants[0]);
+    let without_filter = orama.run(&["logs", "delete", "-f"]).await;
+    assert_eq!(without_filter.code, 2, "{without_filter:?}");
     let none = orama.ok(&["logs", "delete", "--before", "1h", "-f"]).await;
     assert_eq!(none, "0 invocation(s) deleted.\n");
-    let some = [
+    let delete_orders = [
         "logs",
         "delete",
         "--function",
@@ -135,22 +135,22 @@ async fn a_secret_is_taken_out_of_the_logs_of_all_nodes() {
         "1h",
         "-f",
     ];
-    assert_eq!(orama.ok(&some).await, "6 invocation(s) deleted.\n");
+    assert_eq!(orama.ok(&delete_orders).await, "6 invocation(s) deleted.\n");
     for tenant in &tenants {
-        let left = until(tenant, "", 6).await;
-        assert!(left.iter().all(|one| one["function"] == "mailer"));
+        let remaining = await_records(tenant, "", 6).await;
+        assert!(remaining.iter().all(|item| item["function"] == "mailer"));
     }
-    // Whoever relies on it learns that a node may still have some.
+    // The command fails and names an unreachable node, which may still have records.
     cluster.kill(2);
     let rest = orama.run(&["logs", "delete", "--all", "-f"]).await;
     assert!(rest.code == 1 && rest.stderr.contains("n3"), "{rest:?}");
 }
 
-/// A node that would ignore a part of a search is not asked. What it can answer is answered all the while, and ids
-/// go through its queue.
+/// An older node would ignore some search filters, so searches are rejected until it is upgraded. Per-function logs
+/// keep working, and trace ids pass through its event queue.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs release 0.2.3; `./check --full` runs it"]
-async fn older_nodes_pass_ids_on_and_searches_wait_for_them() {
+async fn older_nodes_propagate_trace_ids_and_block_log_searches() {
     let older = orama_tests::older_release("0.2.3");
     let options = Options {
         program: Some(older),
@@ -166,30 +166,30 @@ async fn older_nodes_pass_ids_on_and_searches_wait_for_them() {
         cluster.start_node(upgraded).await;
         let new = cluster.node(upgraded).tenant_of(&tenants[0]);
         if upgraded > 0 {
-            let refused = new.get("/v1/logs").await;
-            refused.expect_error(ErrorCode::ServiceUnavailable, &[]);
+            let rejected = new.get("/v1/logs").await;
+            rejected.expect_error(ErrorCode::ServiceUnavailable, &[]);
         }
         let header = format!("00-{TRACE}-b7ad6b7169203331-01");
         let order = new.request(Method::POST, "/v1/functions/order/invoke");
         let reply = order.header("traceparent", &header).body("7").send();
-        assert_eq!(reply.await.expect("an answer").status(), 200);
+        assert_eq!(reply.await.expect("a response").status(), 200);
         customers += 1;
-        // Through nodes of both releases, whichever ran the functions.
+        // Nodes of both releases return the records, wherever the functions ran.
         for node in 0..3 {
-            let through = cluster.node(node).tenant_of(&tenants[0]);
+            let via = cluster.node(node).tenant_of(&tenants[0]);
             for function in ["order", "mailer"] {
                 let deadline = Instant::now() + PATIENCE;
-                while through.logs(function).await.count < customers {
+                while via.logs(function).await.count < customers {
                     assert!(Instant::now() < deadline, "{function} through {node}");
                     tokio::time::sleep(Duration::from_millis(50)).await;
                 }
             }
         }
     }
-    let through = cluster.node(1).tenant_of(&tenants[0]);
+    let via = cluster.node(1).tenant_of(&tenants[0]);
     let deadline = Instant::now() + PATIENCE;
     loop {
-        let page = through.get(&format!("/v1/logs?trace={TRACE}")).await;
+        let page = via.get(&format!("/v1/logs?trace={TRACE}")).await;
         let page = page.expect(200).json();
         // A leader change may deliver an event again. That is another record with the same request id.
         let records = page["invocations"].as_array().expect("a list");

@@ -1,4 +1,4 @@
-//! Several nodes as one platform: how they come together, grow, shrink, fail and return.
+//! Black-box tests of clusters: bootstrap, resizing, upgrades, failover and recovery.
 
 mod alerts;
 mod audit;
@@ -12,21 +12,21 @@ mod last_use;
 mod leader;
 mod limits;
 mod logs;
+mod mesh_admission;
+mod missing_peers;
 mod network;
 mod opentelemetry;
 mod rate_limits;
 mod readiness;
 mod recovery;
+mod rejoin;
 mod releases;
 mod resize;
-mod returning;
 mod router;
 mod scaling;
-mod strangers;
 mod traceparent;
 mod upgrade;
 mod usage;
-mod waiting;
 mod workers;
 mod workflows;
 mod zones;

@@ -59,9 +59,9 @@ fn options(collector: &Collector) -> Options {
 
 /// Waits for the span of a request, and returns its trace id.
 async fn trace_of(collector: &mut Collector, request_id: String) -> String {
-    let is_it = |span: &Span| span.attributes.get("orama.request_id") == Some(&request_id);
-    collector.until(|c| c.spans.iter().any(is_it)).await;
-    let span = collector.spans.iter().find(|span| is_it(span));
+    let matches = |span: &Span| span.attributes.get("orama.request_id") == Some(&request_id);
+    collector.until(|c| c.spans.iter().any(matches)).await;
+    let span = collector.spans.iter().find(|span| matches(span));
     span.unwrap().trace.clone()
 }
 
@@ -72,13 +72,13 @@ async fn forwarded_order() -> Vec<Span> {
     let mut cluster = Cluster::founder(options(&collector)).await;
     let worker = cluster.add_worker().await;
     let tenant = shop(&cluster, &upstream.url).await;
-    let through = cluster.node(worker).tenant_of(&tenant);
+    let via = cluster.node(worker).tenant_of(&tenant);
 
-    // A worker hands the first call of a module to a member, once it has heard that the member has room.
+    // A worker forwards the first call of a module to a member, once the member has reported a free slot.
     let (deadline, mut round) = (Instant::now() + PATIENCE, 0);
     let reply = loop {
         tenant.deploy(order(round)).await;
-        let reply = through.invoke("order", "").await.expect(200);
+        let reply = via.invoke("order", "").await.expect(200);
         if reply.header("x-orama-node") == cluster.name(0) {
             break reply;
         }
@@ -118,7 +118,11 @@ async fn forwarded_order() -> Vec<Span> {
     assert!(span("order").time.contains(&queued.start) && queued.end <= span("mailer").time.start);
     let sent = format!("00-{trace}-{}-01", span("GET").id);
     let fetched = upstream.take();
-    assert!(fetched.iter().any(|one| one.header("traceparent") == sent));
+    assert!(
+        fetched
+            .iter()
+            .any(|item| item.header("traceparent") == sent)
+    );
     collector.spans.retain(|span| span.trace == trace);
     collector.spans
 }
@@ -146,8 +150,8 @@ async fn a_trace_continues_through_an_older_member() {
     node.reconfigure(|builder| builder.binary(orama_binary()));
     cluster.start_node(new).await;
 
-    let through = cluster.node(new).tenant_of(&tenant);
-    let reply = through.invoke("order", "").await.expect(200);
+    let via = cluster.node(new).tenant_of(&tenant);
+    let reply = via.invoke("order", "").await.expect(200);
     let trace = trace_of(&mut collector, reply.request_id()).await;
     let deadline = Instant::now() + PATIENCE;
     let fetched = loop {
@@ -157,8 +161,9 @@ async fn a_trace_continues_through_an_older_member() {
         assert!(Instant::now() < deadline, "the mailer did not run");
         tokio::time::sleep(Duration::from_millis(20)).await;
     };
-    let names = |span: &Span| fetched.header("traceparent") == format!("00-{trace}-{}-01", span.id);
-    collector.until(|c| c.spans.iter().any(names)).await;
+    let is_parent =
+        |span: &Span| fetched.header("traceparent") == format!("00-{trace}-{}-01", span.id);
+    collector.until(|c| c.spans.iter().any(is_parent)).await;
 }
 
 /// Jaeger 1.31, the release that conda-forge has, cannot receive OTLP. So the test stands in for the OpenTelemetry

@@ -43,17 +43,17 @@ async fn calls(node: &Node, outcome: &str) -> f64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nodes_share_counters_and_count_alone_while_the_owner_hangs() {
+async fn nodes_share_counters_and_fall_back_to_local_counts_if_the_owner_hangs() {
     let options = Options {
         env: vec![("ORAMA_TRUSTED_PROXIES".into(), "127.0.0.0/8".into())],
         ..Options::default()
     };
     let mut cluster = Cluster::start(3, options).await;
-    let wanted = Convergence {
+    let expected = Convergence {
         members: 3,
         voters: 3,
     };
-    cluster.converged(wanted).await;
+    cluster.converged(expected).await;
     cluster.add_worker().await;
     let shop = cluster.node(0).tenant("shop").await;
     shop.deploy(two_a_day()).await;
@@ -74,7 +74,7 @@ async fn nodes_share_counters_and_count_alone_while_the_owner_hangs() {
             checked += 1;
         }
     }
-    // The worker owns no counter, yet it rejects a known client without asking.
+    // The worker owns no counter, but rejects a known client without calling the owner.
     let [member, _, hanging, worker] = nodes;
     let before = calls(worker, "").await;
     assert_eq!(admitted(&http, &[worker; 5], client).await, 0);
@@ -94,7 +94,7 @@ async fn nodes_share_counters_and_count_alone_while_the_owner_hangs() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs release 0.2.9; `./check --full` runs it"]
-async fn a_rate_limit_waits_for_older_members_and_workers() {
+async fn rate_limit_requires_all_members_and_workers_to_be_upgraded() {
     let options = Options {
         program: Some(orama_tests::older_release("0.2.9")),
         ..Options::default()

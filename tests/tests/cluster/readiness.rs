@@ -1,6 +1,5 @@
-//! A node that says it is ready does whatever a client asks next: it writes and reads
-//! databases of every data group, takes deploys and runs functions. New nodes are asked
-//! the moment `/readyz` turns true, because that is when something may still be missing.
+//! A ready node can serve any request: reads and writes in every data group, deploys and invocations. The tests send
+//! requests as soon as `/readyz` succeeds, when a missing dependency is most likely to show.
 
 use orama_tests::cluster::{Cluster, Options};
 use orama_tests::sql::Database;
@@ -8,12 +7,12 @@ use orama_tests::{Deploy, Node, guests, size};
 use reqwest::Method;
 use serde_json::json;
 
-/// As the node's default.
+/// The node's default.
 const DATA_GROUPS: u32 = 4;
 
-/// The first requests through a node, none of which may fail. `name` is not used yet.
-async fn serves_at_once(node: &Node, name: &str) {
-    // All groups at the same moment, the shortest way: a namespace would take time to be made.
+/// Sends a node its first requests, which must all succeed. `name` must be unused.
+async fn assert_serves(node: &Node, name: &str) {
+    // Write to all groups first. Creating a namespace would give them time to start.
     let writes = (1..=DATA_GROUPS).map(|group| async move {
         let path = format!("/v1/admin/cluster/groups/{group}/registers/{name}");
         let value = json!({ "value": "first" });
@@ -35,50 +34,50 @@ async fn serves_at_once(node: &Node, name: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn new_nodes_for_themselves_write_at_once() {
+async fn standalone_node_serves_as_soon_as_it_is_ready() {
     for round in 0..size(3, 10) {
         let node = Node::builder().several_data_groups().start().await;
-        serves_at_once(&node, &format!("alone-{round}")).await;
+        assert_serves(&node, &format!("alone-{round}")).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn new_clusters_of_one_write_at_once() {
+async fn single_node_cluster_serves_as_soon_as_it_is_ready() {
     for round in 0..size(3, 10) {
         let cluster = Cluster::founder(Options::default().several_data_groups()).await;
-        serves_at_once(cluster.node(0), &format!("founder-{round}")).await;
+        assert_serves(cluster.node(0), &format!("founder-{round}")).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn new_clusters_of_three_write_at_once_through_every_node() {
+async fn each_node_of_a_new_cluster_serves_as_soon_as_it_is_ready() {
     for round in 0..size(2, 6) {
-        let mut cluster = Cluster::begin_all(3, Options::default().several_data_groups());
-        // Each is the first one in turn: those that are awaited later have had more time.
-        for place in 0..3 {
-            let i = (round + place) % 3;
+        let mut cluster = Cluster::spawn_all(3, Options::default().several_data_groups());
+        // Rotate which node is checked first, because later nodes have had more time to start.
+        for offset in 0..3 {
+            let i = (round + offset) % 3;
             cluster.await_ready(i).await;
-            serves_at_once(cluster.node(i), &format!("three-{round}-{i}")).await;
+            assert_serves(cluster.node(i), &format!("three-{round}-{i}")).await;
         }
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_joins_or_comes_back_writes_at_once() {
+async fn joined_or_restarted_node_serves_as_soon_as_it_is_ready() {
     let mut cluster = Cluster::start(3, Options::default().several_data_groups()).await;
     let joined = cluster.add().await;
-    serves_at_once(cluster.node(joined), "joined").await;
+    assert_serves(cluster.node(joined), "joined").await;
     for i in [0, 1] {
         cluster.kill(i);
         cluster.start_node(i).await;
-        serves_at_once(cluster.node(i), &format!("back-{i}")).await;
+        assert_serves(cluster.node(i), &format!("back-{i}")).await;
     }
     cluster.kill_all();
     for i in 0..cluster.len() {
-        cluster.begin(i);
+        cluster.spawn(i);
     }
     for i in 0..cluster.len() {
         cluster.await_ready(i).await;
-        serves_at_once(cluster.node(i), &format!("again-{i}")).await;
+        assert_serves(cluster.node(i), &format!("again-{i}")).await;
     }
 }

@@ -1,4 +1,4 @@
-//! The promises of every release: its data opens, and its nodes form a cluster with those of the next one.
+//! Compatibility between releases: old data opens, and nodes of adjacent releases form a cluster.
 
 use orama_tests::cluster::{Cluster, Convergence, Options};
 use orama_tests::sql::Database;
@@ -6,14 +6,14 @@ use orama_tests::{Deploy, Node, Tenant, guests, older_release, orama_binary};
 use reqwest::Method;
 use serde_json::{Value, json};
 
-/// Those that `scripts/build-older-release` lists, the newest last.
+/// The releases that `scripts/build-older-release` lists, oldest first.
 const RELEASES: [&str; 6] = ["0.1.0", "0.2.0", "0.2.3", "0.2.5", "0.2.9", "0.2.14"];
-const THREE: Convergence = Convergence {
+const THREE_NODES: Convergence = Convergence {
     members: 3,
     voters: 3,
 };
 
-/// Stores what every release can: a function, a secret and a table.
+/// Stores a function, a secret and a table, which every release supports.
 async fn fill(tenant: &Tenant) {
     let reader = guests::secret_reader(&["malloc"]);
     tenant.deploy(Deploy::new("reader", &reader)).await;
@@ -22,7 +22,7 @@ async fn fill(tenant: &Tenant) {
     Database::of(tenant).exec(create, vec![]).await.done();
 }
 
-/// Reads all of it, and adds the next row.
+/// Verifies the stored data, and inserts another row.
 async fn verify_and_insert(tenant: &Tenant, rows: &mut u64) {
     let secret = tenant.invoke("reader", "TOKEN").await.expect(200);
     assert!(secret.text().contains("hidden"), "{secret:?}");
@@ -76,7 +76,7 @@ async fn each_node_serves_during_a_rolling_upgrade_from_the_previous_release() {
         let node = cluster.node_mut(upgraded);
         node.reconfigure(|builder| builder.binary(orama_binary()));
         cluster.start_node(upgraded).await;
-        cluster.converged(THREE).await;
+        cluster.converged(THREE_NODES).await;
         for writer in 0..3 {
             let [writer, reader] =
                 [writer, (writer + 1) % 3].map(|i| cluster.node(i).tenant_of(&shop));

@@ -1,5 +1,4 @@
-//! 1 → 3 → 5 → 3 nodes under load: no invocation fails but for connections to
-//! a node that is stopped.
+//! Resizes a cluster from 1 to 3, 5 and 3 nodes under load. Only connections to a stopping node may fail.
 
 use std::time::Duration;
 
@@ -8,7 +7,7 @@ use orama_tests::{Deploy, guests};
 use serde_json::json;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nodes_come_and_go_and_no_invocation_fails() {
+async fn resizing_under_load_fails_no_invocation() {
     let mut cluster = Cluster::founder(Options::default().several_data_groups()).await;
     let tenant = cluster.node(0).tenant("resize").await;
     tenant.deploy(Deploy::new("echo", &guests::echo())).await;
@@ -20,39 +19,39 @@ async fn nodes_come_and_go_and_no_invocation_fails() {
             let i = cluster.add().await;
             load.add(&cluster.name(i), cluster.node(i).tenant_of(&tenant));
         }
-        let wanted = Convergence {
+        let expected = Convergence {
             members: size,
             voters,
         };
-        cluster.converged(wanted).await;
+        cluster.converged(expected).await;
         assert!(load.outcomes().failed.is_empty(), "{:?}", load.outcomes());
         println!("{size} nodes, {} invocations", load.outcomes().done);
     }
     // The founder leaves as well: nothing depends on it.
-    for (leaver, left) in [(0, 4), (3, 3)] {
+    for (leaver, remaining) in [(0, 4), (3, 3)] {
         let name = cluster.name(leaver);
-        let through = if leaver == 0 { 1 } else { 2 };
+        let via = if leaver == 0 { 1 } else { 2 };
         load.stopping(&name);
         cluster
-            .operate(through, &format!("/nodes/{name}/leave"), json!({}))
+            .operate(via, &format!("/nodes/{name}/leave"), json!({}))
             .await
             .expect(200);
         cluster
-            .wait_until(through, |status| {
-                let there = status.nodes.iter().any(|n| n.name == name);
-                there.then(|| format!("{name} is still a member"))
+            .wait_until(via, |status| {
+                let is_member = status.nodes.iter().any(|n| n.name == name);
+                is_member.then(|| format!("{name} is still a member"))
             })
             .await;
-        // A node that was removed ends by itself; one that has not yet is told to.
+        // A removed node exits by itself. Send SIGTERM in case it has not yet.
         stop_removed(&mut cluster, leaver).await;
         load.remove(&name);
-        let wanted = Convergence {
-            members: left,
-            // An odd number.
+        let expected = Convergence {
+            members: remaining,
+            // The number of voters is always odd.
             voters: 3,
         };
-        cluster.converged(wanted).await;
-        println!("{left} nodes, {} invocations", load.outcomes().done);
+        cluster.converged(expected).await;
+        println!("{remaining} nodes, {} invocations", load.outcomes().done);
     }
     let outcomes = load.finish(300).await;
     assert!(outcomes.failed.is_empty(), "{:?}", outcomes.failed);
@@ -68,7 +67,7 @@ async fn stop_removed(cluster: &mut Cluster, i: usize) {
     let status = node.wait(Duration::from_secs(40)).await;
     assert!(
         status.success(),
-        "a node that left ends well: {status}\n{}",
+        "a removed node must exit successfully: {status}\n{}",
         node.log_tail()
     );
 }

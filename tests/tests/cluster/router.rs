@@ -1,4 +1,4 @@
-//! Load goes where there is room, and nothing runs twice in silence.
+//! Invocations are forwarded to nodes with a free slot, and are never repeated silently.
 
 use std::time::{Duration, Instant};
 
@@ -7,56 +7,59 @@ use orama_tests::cluster::Cluster;
 use orama_tests::{Deploy, PATIENCE, Reply, Tenant, gate, guests};
 use reqwest::Method;
 
-/// The header that names the node that ran it.
+/// The header that names the node that ran an invocation.
 const RAN_ON: &str = "x-orama-node";
 
-/// Three nodes with one place each, and a function that keeps it for a while.
-async fn crowded(sleep_ms: u64) -> (Cluster, Vec<Tenant>) {
-    let cluster = Cluster::with_one_place_each().await;
+/// Starts three nodes with one concurrency slot each, and deploys a function that sleeps.
+async fn single_slot_cluster(sleep_ms: u64) -> (Cluster, Vec<Tenant>) {
+    let cluster = Cluster::with_one_slot_each().await;
     let tenant = cluster.node(0).tenant("router").await;
     let tenants: Vec<Tenant> = (0..3).map(|i| cluster.node(i).tenant_of(&tenant)).collect();
     tenant
         .deploy(Deploy::new("slow", &guests::sleeper(sleep_ms)))
         .await;
     tenant.deploy(Deploy::new("echo", &guests::echo())).await;
-    // Everywhere loaded: a peer takes only what it need not load first.
-    for through in &tenants {
-        through.invoke("echo", "1").await.output();
-        through.invoke("slow", "").await.output();
+    // Load the modules on every node, because a peer accepts only invocations of loaded modules.
+    for via in &tenants {
+        via.invoke("echo", "1").await.output();
+        via.invoke("slow", "").await.output();
     }
     (cluster, tenants)
 }
 
-/// The name of the node that ran it.
+/// The index of the node that ran an invocation.
 async fn ran_on(cluster: &Cluster, reply: &Reply) -> usize {
-    let said = reply.header(RAN_ON).to_owned();
+    let header = reply.header(RAN_ON).to_owned();
     let status = cluster.status(cluster.running()[0]).await;
-    let node = status.nodes.iter().find(|n| n.name == said || n.id == said);
-    let node = node.unwrap_or_else(|| panic!("{RAN_ON}: {said:?} is no member"));
+    let node = status
+        .nodes
+        .iter()
+        .find(|n| n.name == header || n.id == header);
+    let node = node.unwrap_or_else(|| panic!("{RAN_ON}: {header:?} is no member"));
     cluster.index(&node.name)
 }
 
 async fn records(tenant: &Tenant, function: &str, request: &str) -> Vec<InvocationRecord> {
     let logs = tenant.logs(function).await;
-    let of = logs.invocations.into_iter();
-    of.filter(|r| r.request_id.as_str() == request).collect()
+    let all = logs.invocations.into_iter();
+    all.filter(|r| r.request_id.as_str() == request).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_does_not_fit_runs_on_a_peer() {
-    let (cluster, tenants) = crowded(1).await;
+async fn invocation_without_a_free_slot_is_forwarded() {
+    let (cluster, tenants) = single_slot_cluster(1).await;
     tenants[0].deploy(gate::function("held", "")).await;
     let streams = Deploy::new("streams", &guests::echo()).metadata("stream", true.into());
     tenants[0].deploy(streams).await;
-    idle(&cluster).await;
+    await_idle(&cluster).await;
     let reply = tenants[0].invoke("echo", "2").await;
     assert_eq!(ran_on(&cluster, &reply).await, 0, "local first");
-    idle(&cluster).await;
+    await_idle(&cluster).await;
     let busy = tokio::spawn({
         let tenant = tenants[0].clone();
         async move { tenant.invoke("held", "").await }
     });
-    // Only then: an echo that had the place would send the other call away.
+    // Wait until `held` has the slot. If `echo` got it first, `held` would be forwarded.
     gate::await_guests(&tenants[0], 1).await;
     // An invocation that finds no fresh report of an idle peer waits here, and gets 429 if the slot stays taken.
     let began = Instant::now();
@@ -68,7 +71,7 @@ async fn what_does_not_fit_runs_on_a_peer() {
         assert!(began.elapsed() < PATIENCE, "no peer took it");
     };
     assert_ne!(ran_on(&cluster, &last).await, 0);
-    // A streaming response does not travel between nodes, so this one waits for the slot.
+    // A streaming response cannot be forwarded, so this invocation waits for the slot.
     let streamed = tokio::spawn({
         let tenant = tenants[0].clone();
         async move { tenant.invoke("streams", "4").await }
@@ -92,11 +95,10 @@ async fn what_does_not_fit_runs_on_a_peer() {
     }
 }
 
-/// Sends a slow one through n1 while n1 is full, so that a peer runs it; kills
-/// that peer in the middle. Answers the reply and the request that n1 saw.
-async fn peer_dies(key: Option<&str>) -> (Cluster, Vec<Tenant>, Reply) {
-    let (mut cluster, tenants) = crowded(4_000).await;
-    idle(&cluster).await;
+/// Sends a slow invocation to n1 while its slot is taken, and kills the peer that runs it. Returns n1's response.
+async fn kill_peer_during_invocation(key: Option<&str>) -> (Cluster, Vec<Tenant>, Reply) {
+    let (mut cluster, tenants) = single_slot_cluster(4_000).await;
+    await_idle(&cluster).await;
     let busy = tokio::spawn({
         let tenant = tenants[0].clone();
         async move { tenant.invoke("slow", "").await }
@@ -107,16 +109,16 @@ async fn peer_dies(key: Option<&str>) -> (Cluster, Vec<Tenant>, Reply) {
         request = request.header("Idempotency-Key", key);
     }
     let forwarded = tokio::spawn(async move {
-        let answer = request.body("").send().await.expect("an answer");
+        let response = request.body("").send().await.expect("a response");
         Reply {
-            status: answer.status().as_u16(),
-            headers: answer.headers().clone(),
-            body: answer.bytes().await.expect("a body").to_vec(),
+            status: response.status().as_u16(),
+            headers: response.headers().clone(),
+            body: response.bytes().await.expect("a body").to_vec(),
         }
     });
     let began = Instant::now();
     let victim = loop {
-        if let Some(peer) = runs_a_guest(&cluster, &[1, 2]).await {
+        if let Some(peer) = find_busy_node(&cluster, &[1, 2]).await {
             break peer;
         }
         assert!(
@@ -130,7 +132,7 @@ async fn peer_dies(key: Option<&str>) -> (Cluster, Vec<Tenant>, Reply) {
     (cluster, tenants, reply)
 }
 
-async fn runs_a_guest(cluster: &Cluster, among: &[usize]) -> Option<usize> {
+async fn find_busy_node(cluster: &Cluster, among: &[usize]) -> Option<usize> {
     let status = cluster.status(0).await;
     among.iter().copied().find(|i| {
         let name = cluster.name(*i);
@@ -140,19 +142,18 @@ async fn runs_a_guest(cluster: &Cluster, among: &[usize]) -> Option<usize> {
     })
 }
 
-/// Waits until nobody runs a guest: what is said about load is a moment old,
-/// and a place is free again a moment after the answer.
-async fn idle(cluster: &Cluster) {
+/// Waits until no node reports a running guest. Load reports lag, and a slot is released shortly after the response.
+async fn await_idle(cluster: &Cluster) {
     let began = Instant::now();
-    while runs_a_guest(cluster, &[0, 1, 2]).await.is_some() {
-        assert!(began.elapsed() < PATIENCE, "somebody still runs a guest");
+    while find_busy_node(cluster, &[0, 1, 2]).await.is_some() {
+        assert!(began.elapsed() < PATIENCE, "a guest is still running");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
 
 async fn running(cluster: &Cluster, i: usize) {
     let began = Instant::now();
-    while runs_a_guest(cluster, &[i]).await.is_none() {
+    while find_busy_node(cluster, &[i]).await.is_none() {
         assert!(
             began.elapsed() < Duration::from_secs(3),
             "nothing runs on it"
@@ -161,15 +162,15 @@ async fn running(cluster: &Cluster, i: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_peer_that_dies_with_a_guest_is_reported_and_not_repeated() {
-    let (cluster, tenants, reply) = peer_dies(None).await;
+async fn invocation_on_a_killed_peer_fails_and_is_not_repeated() {
+    let (cluster, tenants, reply) = kill_peer_during_invocation(None).await;
     assert!(reply.status >= 500, "{reply:?}");
     let text = reply.text().to_lowercase();
     assert!(
         text.contains("may have"),
         "it says that the function may have run: {reply:?}"
     );
-    // It is nowhere else: not when asked at once, and not a little later.
+    // The invocation is not repeated on another node, either now or in the next seconds.
     let settled = Instant::now();
     while settled.elapsed() < Duration::from_secs(5) {
         for i in cluster.running() {
@@ -182,7 +183,7 @@ async fn a_peer_that_dies_with_a_guest_is_reported_and_not_repeated() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn with_an_idempotency_key_it_is_run_again() {
-    let (_cluster, _tenants, reply) = peer_dies(Some("order-4711")).await;
+async fn invocation_with_an_idempotency_key_is_retried_when_the_peer_dies() {
+    let (_cluster, _tenants, reply) = kill_peer_during_invocation(Some("order-4711")).await;
     assert_eq!(reply.output(), b"1");
 }

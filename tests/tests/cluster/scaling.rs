@@ -1,4 +1,4 @@
-//! Work that arrives at one node uses the whole cluster, and overload does not waste it.
+//! Load that arrives at one node spreads over the cluster, and overload is queued or shed.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -37,12 +37,12 @@ async fn burst(tenant: &Tenant, function: &str, count: usize) -> Vec<Reply> {
 }
 
 /// Sends bursts, all of which must succeed, until one response is as wanted.
-async fn until_response(tenant: &Tenant, function: &str, wanted: impl Fn(&Reply) -> bool) {
+async fn until_response(tenant: &Tenant, function: &str, condition: impl Fn(&Reply) -> bool) {
     let began = Instant::now();
     loop {
         let replies = burst(tenant, function, 12).await.into_iter();
         let replies: Vec<Reply> = replies.map(|reply| reply.expect(200)).collect();
-        if replies.iter().any(&wanted) {
+        if replies.iter().any(&condition) {
             return;
         }
         assert!(began.elapsed() < PATIENCE, "not among {replies:?}");
@@ -90,7 +90,7 @@ async fn a_busy_node_forwards_to_a_new_worker_and_an_idle_one_does_not() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn invocations_that_wait_are_no_load() {
+async fn sleeping_invocations_do_not_count_as_cpu_load() {
     let (cluster, tenant) = member_and_worker(&[]).await;
     let sleeper = Deploy::new("sleeper", &guests::sleeper(100_000)).timeout(120);
     tenant.deploy(sleeper).await;
@@ -136,7 +136,8 @@ async fn concurrency_limits_the_events_of_one_function_in_the_whole_cluster() {
     }
     for round in 1..=3 {
         gate::await_guests(&tenant, 3).await;
-        // A later event of another function passes the backlog. By then the leader has seen all of that.
+        // A later event of another function overtakes the backlog. Once it has run, the leader has seen the whole
+        // backlog.
         publish(&tenant, "other", 1).await;
         let began = Instant::now();
         while tenant.logs("other").await.invocations.len() < round {
@@ -210,7 +211,11 @@ async fn shedding_rejects_the_heaviest_namespace_and_never_events() {
         _ = flood => unreachable!(),
         () = others => {}
     }
-    assert_eq!(node.metric("orama_events_total").await, 5.0, "none put off");
+    assert_eq!(
+        node.metric("orama_events_total").await,
+        5.0,
+        "no event was postponed"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -227,7 +232,7 @@ async fn shedding_bounds_the_wait_of_a_function_whose_cost_is_unknown() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_stays_busier_closes_connections_and_no_request_fails() {
+async fn busy_node_rebalances_connections_without_failing_requests() {
     let (cluster, tenant) = member_and_worker(&["--workers", "1"]).await;
     tenant.deploy(work().metadata("stream", json!(true))).await;
     let closes = |reply: &Reply| reply.header("connection") == "close";
@@ -240,7 +245,7 @@ async fn a_node_that_stays_busier_closes_connections_and_no_request_fails() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs release 0.2.9; `./check --full` runs it"]
-async fn nodes_of_the_release_before_forward_to_new_ones_and_back() {
+async fn forwarding_works_between_old_and_new_releases() {
     let older = orama_tests::older_release("0.2.9");
     let options = Options {
         program: Some(older),
@@ -264,14 +269,14 @@ async fn nodes_of_the_release_before_forward_to_new_ones_and_back() {
                 }
             }
         }
-        let through = cluster.node(upgraded).tenant_of(&shop);
+        let via = cluster.node(upgraded).tenant_of(&shop);
         for (key, value) in [
             ("concurrency", json!(2)),
             ("spa", json!(true)),
             ("asset_rules", json!(true)),
         ] {
             let deploy = Deploy::new("mail", &guests::echo()).metadata(key, value);
-            let reply = through.try_deploy(deploy).await;
+            let reply = via.try_deploy(deploy).await;
             match upgraded {
                 2 => drop(reply.expect(201)),
                 _ => drop(reply.expect_error(ErrorCode::ServiceUnavailable, &["older"])),

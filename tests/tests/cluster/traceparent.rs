@@ -1,4 +1,4 @@
-//! A `traceparent` reaches the world outside from everything that its request led to, on whichever node that ran.
+//! A request's `traceparent` is sent with all outbound requests that it causes, on any node.
 
 use std::time::{Duration, Instant};
 
@@ -30,19 +30,21 @@ fn fetcher(url: &str, headers: &str, topic: &str) -> Vec<u8> {
 }
 
 /// The `traceparent` of each of the next requests.
-async fn next(upstream: &Upstream, count: usize) -> Vec<String> {
-    let (deadline, mut asked) = (Instant::now() + PATIENCE, Vec::new());
-    while asked.len() < count {
-        assert!(Instant::now() < deadline, "{asked:?}");
+async fn next_traceparents(upstream: &Upstream, count: usize) -> Vec<String> {
+    let (deadline, mut requests) = (Instant::now() + PATIENCE, Vec::new());
+    while requests.len() < count {
+        assert!(Instant::now() < deadline, "{requests:?}");
         tokio::time::sleep(Duration::from_millis(20)).await;
-        asked.extend(upstream.take());
+        requests.extend(upstream.take());
     }
-    let headers = asked.iter().map(|one| one.header("traceparent").to_owned());
+    let headers = requests
+        .iter()
+        .map(|item| item.header("traceparent").to_owned());
     headers.collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn it_goes_to_another_node_through_events_and_out_with_requests() {
+async fn traceparent_propagates_through_forwarding_events_and_fetch() {
     let upstream = Upstream::start(|_| (200, String::new())).await;
     let options = Options {
         args: vec!["--egress-allow".into(), "127.0.0.1".into()],
@@ -51,9 +53,9 @@ async fn it_goes_to_another_node_through_events_and_out_with_requests() {
     let mut cluster = Cluster::founder(options).await;
     let worker = cluster.add_worker().await;
     let tenant = cluster.node(0).tenant("shop").await;
-    let through = cluster.node(worker).tenant_of(&tenant);
+    let via = cluster.node(worker).tenant_of(&tenant);
     let traced = async |path: &str| {
-        let request = through.request(Method::POST, &format!("/v1/functions/{path}"));
+        let request = via.request(Method::POST, &format!("/v1/functions/{path}"));
         let reply = request.header("traceparent", HEADER).send().await.unwrap();
         assert!(reply.status().is_success(), "{reply:?}");
         reply
@@ -63,26 +65,26 @@ async fn it_goes_to_another_node_through_events_and_out_with_requests() {
     let (path, source) = ("/v1/functions/mailer/triggers", json!({"topic": "orders"}));
     tenant.json(Method::POST, path, &source).await.expect(201);
 
-    // A worker hands the first call of a module to a member, once it has heard that the member has room.
+    // A worker forwards the first call of a module to a member, once the member has reported a free slot.
     let (deadline, member) = (Instant::now() + PATIENCE, cluster.name(0));
     for round in 0.. {
         let order = fetcher(&format!("{}/{round}", upstream.url), "", "orders");
         tenant.deploy(Deploy::new("order", &order)).await;
         let reply = traced("order/invoke").await;
-        assert_eq!(next(&upstream, 2).await, [HEADER; 2]);
+        assert_eq!(next_traceparents(&upstream, 2).await, [HEADER; 2]);
         if reply.headers()["x-orama-node"] == member {
             break;
         }
         assert!(Instant::now() < deadline, "no call was forwarded");
     }
     traced("mailer/invoke?async=1").await;
-    assert_eq!(next(&upstream, 1).await, [HEADER]);
+    assert_eq!(next_traceparents(&upstream, 1).await, [HEADER]);
 
-    // None is made up, and a function's own stays.
+    // The node does not invent a `traceparent`, or overwrite the function's own.
     tenant.invoke("order", "").await.expect(200);
-    assert_eq!(next(&upstream, 2).await, [""; 2]);
+    assert_eq!(next_traceparents(&upstream, 2).await, [""; 2]);
     let own = fetcher(&upstream.url, r#"{"TraceParent":"own"}"#, "");
     tenant.deploy(Deploy::new("own", &own)).await;
     traced("own/invoke").await;
-    assert_eq!(next(&upstream, 1).await, ["own"]);
+    assert_eq!(next_traceparents(&upstream, 1).await, ["own"]);
 }

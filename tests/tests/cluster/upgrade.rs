@@ -1,4 +1,4 @@
-//! While a member still has an older release, it gets nothing that it would stop on or ignore.
+//! During a rolling upgrade, features that an older member would fail on or ignore are rejected.
 
 use std::time::Duration;
 
@@ -12,8 +12,8 @@ async fn post(tenant: &Tenant, path: &str, body: &Value) -> Reply {
     tenant.json(Method::POST, path, body).await
 }
 
-/// What releases 0.2.7 and 0.2.8 have brought, one request each.
-async fn what_is_new(tenant: &Tenant) -> Vec<(&'static str, Reply)> {
+/// Sends one request for each feature that releases 0.2.7 and 0.2.8 added.
+async fn use_new_features(tenant: &Tenant) -> Vec<(&'static str, Reply)> {
     let module = guests::constant("new");
     let deploy = |name: &str| Deploy::new(name, &module);
     let sockets = deploy("sockets")
@@ -21,7 +21,7 @@ async fn what_is_new(tenant: &Tenant) -> Vec<(&'static str, Reply)> {
         .metadata("ws_protocols", json!(["chat"]));
     let site = deploy("site").metadata("site", json!(true));
     let greet = tenant.get("/v1/functions/greet").await.json();
-    let together = json!({"functions": [{
+    let atomic_deploy = json!({"functions": [{
         "metadata": {"name": "greet", "timeout_seconds": greet["version"]},
         "wasm_cid": greet["wasm_cid"],
     }]});
@@ -32,7 +32,10 @@ async fn what_is_new(tenant: &Tenant) -> Vec<(&'static str, Reply)> {
         ("a name", tenant.try_deploy(deploy("1st")).await),
         ("subprotocols", tenant.try_deploy(sockets).await),
         ("a site", tenant.try_deploy(site).await),
-        ("together", post(tenant, "/v1/deployments", &together).await),
+        (
+            "together",
+            post(tenant, "/v1/deployments", &atomic_deploy).await,
+        ),
         (
             "a time zone",
             post(tenant, "/v1/functions/greet/triggers", &time).await,
@@ -44,7 +47,7 @@ async fn what_is_new(tenant: &Tenant) -> Vec<(&'static str, Reply)> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs release 0.2.5; `./check --full` runs it"]
-async fn what_an_older_member_cannot_read_is_refused_until_it_is_upgraded() {
+async fn new_features_are_rejected_until_all_members_are_upgraded() {
     let older = orama_tests::older_release("0.2.5");
     let options = Options {
         program: Some(older),
@@ -60,20 +63,23 @@ async fn what_an_older_member_cannot_read_is_refused_until_it_is_upgraded() {
         node.reconfigure(|builder| builder.binary(orama_binary()));
         cluster.start_node(upgraded).await;
         let new = cluster.node(upgraded).tenant_of(&shop);
-        for (what, reply) in what_is_new(&new).await {
+        for (description, reply) in use_new_features(&new).await {
             match upgraded {
-                2 => assert!([200, 201].contains(&reply.status), "{what}: {reply:?}"),
+                2 => assert!(
+                    [200, 201].contains(&reply.status),
+                    "{description}: {reply:?}"
+                ),
                 _ => drop(reply.expect_error(ErrorCode::ServiceUnavailable, &["older"])),
             }
         }
-        // What older releases have goes on, through nodes of both.
+        // Existing features keep working through nodes of both releases.
         for node in 0..3 {
             let tenant = cluster.node(node).tenant_of(&shop);
-            let made = tenant
+            let deployed = tenant
                 .deploy(Deploy::new("greet", &guests::constant("2")))
                 .await;
-            let back = json!({"version": made.version});
-            post(&tenant, "/v1/functions/greet/rollback", &back)
+            let rollback = json!({"version": deployed.version});
+            post(&tenant, "/v1/functions/greet/rollback", &rollback)
                 .await
                 .expect(200);
             assert_eq!(tenant.invoke("greet", "").await.output(), b"2");
@@ -83,26 +89,26 @@ async fn what_an_older_member_cannot_read_is_refused_until_it_is_upgraded() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs release 0.2.5; `./check --full` runs it"]
-async fn a_worker_says_that_older_members_know_no_workers() {
+async fn worker_fails_to_join_members_without_worker_support() {
     let older = orama_tests::older_release("0.2.5");
     let options = Options {
         program: Some(older),
         ..Options::default()
     };
     let mut cluster = Cluster::start(1, options).await;
-    let worker = cluster.begin_worker();
+    let worker = cluster.spawn_worker();
     let node = cluster.node_mut(worker);
-    // The older program does not know the flag.
+    // The older binary does not support `--worker`.
     assert!(!node.wait(Duration::from_secs(10)).await.success());
     node.reconfigure(|builder| builder.binary(orama_binary()));
-    let refusal = node.try_start_again().await.expect_err("it must end");
+    let failure = node.try_start_again().await.expect_err("it must end");
     let words = "upgrade all members first";
-    assert!(refusal.stderr.contains(words), "{}", refusal.stderr);
+    assert!(failure.stderr.contains(words), "{}", failure.stderr);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs release 0.2.5; `./check --full` runs it"]
-async fn pages_domains_and_public_files_wait_for_the_last_older_member() {
+async fn assets_domains_and_public_files_require_upgraded_members() {
     let older = orama_tests::older_release("0.2.5");
     let options = Options {
         program: Some(older),
@@ -114,8 +120,8 @@ async fn pages_domains_and_public_files_wait_for_the_last_older_member() {
     let file = json!({"cid": file.expect(200).json()["cid"]});
     let domain = json!({"domain": "shop.example", "namespace": "shop"});
     let files = [("index.html".to_owned(), b"hi".to_vec())];
-    let pages = orama_proto::asset_archive::pack(&std::collections::BTreeMap::from(files));
-    let pages = String::from_utf8(pages.unwrap()).unwrap();
+    let assets = orama_proto::asset_archive::pack(&std::collections::BTreeMap::from(files));
+    let assets = String::from_utf8(assets.unwrap()).unwrap();
     for upgraded in [0, 1, 2] {
         cluster.stop(upgraded).await;
         let node = cluster.node_mut(upgraded);
@@ -129,7 +135,7 @@ async fn pages_domains_and_public_files_wait_for_the_last_older_member() {
                 .await,
             new.try_deploy(deploy().metadata("own_cors", json!(true)))
                 .await,
-            new.try_deploy(deploy().field("pages", &pages)).await,
+            new.try_deploy(deploy().field("pages", &assets)).await,
             post(&new, "/v1/storage/url", &file).await,
             node.admin(Method::POST, "/v1/admin/domains", Some(domain.clone()))
                 .await,
@@ -146,7 +152,7 @@ async fn pages_domains_and_public_files_wait_for_the_last_older_member() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs release 0.2.5; `./check --full` runs it"]
-async fn scripts_are_refused_until_every_member_can_run_them() {
+async fn scripts_are_rejected_until_every_member_can_run_them() {
     let older = orama_tests::older_release("0.2.5");
     let options = Options {
         program: Some(older),
@@ -180,7 +186,7 @@ async fn scripts_are_refused_until_every_member_can_run_them() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs release 0.2.14; `./check --full` runs it"]
-async fn sql_sessions_wait_for_the_last_older_member_and_replicas_stay_equal() {
+async fn sql_sessions_require_upgraded_members_and_keep_replicas_equal() {
     let options = Options {
         program: Some(orama_tests::older_release("0.2.14")),
         ..Options::default()
@@ -218,7 +224,7 @@ async fn sql_sessions_wait_for_the_last_older_member_and_replicas_stay_equal() {
     }
     // The history replays the older entries under their own rules.
     let query = "SELECT rowid FROM words('fox')";
-    let orama = orama_tests::Orama::of(&cluster.node(0).tenant_of(&shop));
+    let orama = orama_tests::Orama::for_tenant(&cluster.node(0).tenant_of(&shop));
     let at = orama_proto::Timestamp::now().to_string();
     orama.ok(&["db", "exec", "DELETE FROM t"]).await;
     assert_eq!(

@@ -8,7 +8,7 @@ use orama_proto::error::ErrorCode;
 use orama_tests::cluster::{Cluster, Convergence, Options};
 use orama_tests::{Deploy, Orama, PATIENCE, Tenant, guests, orama_binary};
 
-const WHOLE: Convergence = Convergence {
+const THREE_NODES: Convergence = Convergence {
     members: 3,
     voters: 3,
 };
@@ -56,7 +56,7 @@ async fn invocations(tenant: &Tenant, first: Month) -> u64 {
 async fn totals_equal_the_invocations_across_a_rolling_restart_and_a_departed_worker() {
     let first = Month::of(Timestamp::now());
     let mut cluster = Cluster::start(3, Options::default().several_data_groups()).await;
-    cluster.converged(WHOLE).await;
+    cluster.converged(THREE_NODES).await;
     let worker = cluster.add_worker().await;
     let shop = cluster.node(0).tenant("shop").await;
     shop.deploy(Deploy::new("one", &guests::constant("1")))
@@ -72,7 +72,7 @@ async fn totals_equal_the_invocations_across_a_rolling_restart_and_a_departed_wo
         cluster.stop(node).await;
         sent += invoke_everywhere(&cluster, &shop).await;
         cluster.start_node(node).await;
-        cluster.converged(WHOLE).await;
+        cluster.converged(THREE_NODES).await;
     }
     let shop = cluster.node(0).tenant_of(&shop);
     assert_eq!(invocations(&shop, first).await, sent);
@@ -91,7 +91,7 @@ async fn upgraded_nodes_keep_their_counts_until_the_last_member_is_upgraded() {
     shop.deploy(Deploy::new("one", &guests::constant("1")))
         .await;
     for node in 0..3 {
-        cluster.converged(WHOLE).await;
+        cluster.converged(THREE_NODES).await;
         cluster.stop(node).await;
         let binary = |builder: orama_tests::NodeBuilder| builder.binary(orama_binary());
         cluster.node_mut(node).reconfigure(binary);
@@ -118,12 +118,12 @@ async fn upgraded_nodes_keep_their_counts_until_the_last_member_is_upgraded() {
             assert!(verify.as_ref().unwrap().status.success(), "{verify:?}");
         }
     }
-    let everyone_knows = |status: &orama_proto::api::ClusterStatus| {
+    let all_upgraded = |status: &orama_proto::api::ClusterStatus| {
         let older = status.nodes.iter().find(|node| node.version == "0.2.9");
         older.map(|node| format!("{} is not upgraded", node.name))
     };
     for node in 0..3 {
-        cluster.wait_until(node, everyone_knows).await;
+        cluster.wait_until(node, all_upgraded).await;
     }
     let shop = cluster.node(0).tenant_of(&shop);
     assert_eq!(invocations(&shop, first).await, 3);

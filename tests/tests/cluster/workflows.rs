@@ -123,7 +123,7 @@ async fn survives_kills(runs: u64, kills: u64) {
                 tokio::time::sleep(Duration::from_millis(50)).await;
             };
             cluster.kill(leader);
-            // Only a new leader can answer.
+            // This query succeeds only once there is a new leader.
             client.await_count(&begun, effects).await;
             cluster.start_node(leader).await;
         };
@@ -276,7 +276,7 @@ async fn modules_and_sleeping_runs_of_the_previous_release_continue() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs release 0.2.9; `./check --full` runs it"]
-async fn options_and_runs_wait_for_the_last_older_member() {
+async fn async_options_and_runs_require_upgraded_members() {
     let options = Options {
         program: Some(orama_tests::older_release("0.2.9")),
         ..Options::default()

@@ -13,7 +13,7 @@ use serde_json::Value;
 use crate::network::until;
 
 /// The first group whose voters are not in three zones.
-fn crowded(status: &ClusterStatus) -> Option<String> {
+fn unspread_group(status: &ClusterStatus) -> Option<String> {
     let zone = |id: &String| {
         let node = status.nodes.iter().find(|node| node.id == *id)?;
         node.zone.clone()
@@ -27,7 +27,7 @@ fn crowded(status: &ClusterStatus) -> Option<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_goes_on_without_the_zone_that_has_half_of_its_nodes() {
+async fn cluster_survives_losing_the_zone_with_half_of_its_nodes() {
     let options = Options {
         env: vec![("ORAMA_ZONE".into(), "north".into())],
         ..Options::default()
@@ -39,26 +39,28 @@ async fn a_cluster_goes_on_without_the_zone_that_has_half_of_its_nodes() {
         in_zone.reconfigure(|builder| builder.env("ORAMA_ZONE", zone));
         cluster.start_node(node).await;
     }
-    cluster.wait_until(2, crowded).await;
+    cluster.wait_until(2, unspread_group).await;
     let orama = Orama::new()
         .env("ORAMA_API_URL", cluster.node(2).url())
         .env("ORAMA_ADMIN_TOKEN", cluster.node(2).admin_token());
     let shown = orama.ok(&["cluster", "status", "--wait"]).await;
     assert!(shown.contains("ZONE") && shown.contains("west"), "{shown}");
 
-    let (lost, left) = (cluster.node(0).url(), cluster.node(3).url());
-    let (lost, left) = (lost.to_string(), left.to_string());
+    let (lost, surviving) = (cluster.node(0).url(), cluster.node(3).url());
+    let (lost, surviving) = (lost.to_string(), surviving.to_string());
     cluster.kill(0);
     cluster.kill(1);
     let leaderless = |status: &ClusterStatus| {
-        let mut there = status.nodes.iter().filter(|n| n.state == "active");
-        let there: Vec<_> = there.by_ref().map(|node| Some(&node.id)).collect();
-        let is_led = |leader: &Option<String>| there.contains(&leader.as_ref());
+        let mut active = status.nodes.iter().filter(|n| n.state == "active");
+        let active: Vec<_> = active.by_ref().map(|node| Some(&node.id)).collect();
+        let is_led = |leader: &Option<String>| active.contains(&leader.as_ref());
         let all_led = status.groups.iter().all(|group| is_led(&group.leader));
-        (there.len() > 2 || !all_led).then(|| "a group has no leader that is left".to_owned())
+        (active.len() > 2 || !all_led).then(|| "a group has no leader that is left".to_owned())
     };
     cluster.wait_until(2, leaderless).await;
-    let checked = orama.json(&["cluster", "check", "--through", &left]).await;
+    let checked = orama
+        .json(&["cluster", "check", "--through", &surviving])
+        .await;
     assert_eq!(checked["checked"].as_array().map(Vec::len), Some(2));
 
     // The check names a node that does not work, and leaves nothing behind.
@@ -100,7 +102,7 @@ async fn files_move_to_new_zones_and_survive_the_loss_of_the_first() {
     }
     let is_spread = |status: &ClusterStatus| {
         let groups = status.groups[1..].to_vec();
-        crowded(&ClusterStatus {
+        unspread_group(&ClusterStatus {
             groups,
             ..status.clone()
         })
@@ -124,12 +126,9 @@ async fn files_move_to_new_zones_and_survive_the_loss_of_the_first() {
     for north in 0..3 {
         cluster.kill(north);
     }
-    let through = cluster.node(4).tenant_of(&shop);
+    let via = cluster.node(4).tenant_of(&shop);
     for (n, cid) in files.iter().enumerate() {
         let path = format!("/v1/storage/get/{cid}");
-        until(cid, async || {
-            through.get(&path).await.text() == n.to_string()
-        })
-        .await;
+        until(cid, async || via.get(&path).await.text() == n.to_string()).await;
     }
 }

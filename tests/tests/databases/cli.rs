@@ -6,7 +6,7 @@ use orama_tests::{Node, Orama, Tenant};
 use serde_json::json;
 use tokio::io::AsyncWriteExt;
 
-/// What the shell says to these lines, and how it ends.
+/// Pipes lines into `orama db shell`, and returns its stdout, stderr and exit code.
 async fn shell(orama: &Orama, lines: &str) -> (String, String, i32) {
     let mut child = orama
         .command(orama.home(), &["db", "shell"])
@@ -18,17 +18,17 @@ async fn shell(orama: &Orama, lines: &str) -> (String, String, i32) {
     let mut stdin = child.stdin.take().expect("its stdin");
     stdin.write_all(lines.as_bytes()).await.expect("lines");
     drop(stdin);
-    let ended = child.wait_with_output().await.expect("an end");
+    let result = child.wait_with_output().await.expect("an end");
     (
-        String::from_utf8(ended.stdout).expect("UTF-8"),
-        String::from_utf8(ended.stderr).expect("UTF-8"),
-        ended.status.code().unwrap_or(-1),
+        String::from_utf8(result.stdout).expect("UTF-8"),
+        String::from_utf8(result.stderr).expect("UTF-8"),
+        result.status.code().unwrap_or(-1),
     )
 }
 
 async fn tenant(node: &Node, namespace: &str) -> (Tenant, Orama) {
     let tenant = node.tenant(namespace).await;
-    let orama = Orama::of(&tenant);
+    let orama = Orama::for_tenant(&tenant);
     (tenant, orama)
 }
 
@@ -37,17 +37,20 @@ async fn statements_show_tables_and_counts() {
     let node = Node::start().await;
     let (_tenant, orama) = tenant(&node, "people").await;
     let create = "CREATE TABLE t(id INTEGER PRIMARY KEY, name TEXT, v)";
-    let said = orama.ok(&["db", "exec", create]).await;
-    assert!(said.contains("0 rows affected"), "{said}");
+    let output = orama.ok(&["db", "exec", create]).await;
+    assert!(output.contains("0 rows affected"), "{output}");
     let insert = "INSERT INTO t(name, v) VALUES(?, ?), (?, ?)";
-    let said = orama
+    let output = orama
         .ok(&["db", "exec", insert, "Ada", "-1.5", "7 of 9", "null"])
         .await;
-    assert!(said.contains("2 rows affected, last insert id 2"), "{said}");
-    let said = orama
+    assert!(
+        output.contains("2 rows affected, last insert id 2"),
+        "{output}"
+    );
+    let output = orama
         .ok(&["db", "query", "SELECT * FROM t ORDER BY id"])
         .await;
-    let lines: Vec<&str> = said.lines().collect();
+    let lines: Vec<&str> = output.lines().collect();
     assert_eq!(
         lines[..4],
         [
@@ -57,7 +60,7 @@ async fn statements_show_tables_and_counts() {
             " 2  7 of 9  NULL"
         ]
     );
-    assert!(lines[4].starts_with("(2 rows, "), "{said}");
+    assert!(lines[4].starts_with("(2 rows, "), "{output}");
     let body = orama
         .json(&[
             "db",
@@ -80,17 +83,17 @@ async fn statements_show_tables_and_counts() {
         .await;
     assert_eq!(exact["items"], json!([{"n": i64::MAX, "t": "text"}]));
 
-    // Exit codes and words of what went wrong.
-    let said = orama
+    // Errors have the right exit codes and messages.
+    let output = orama
         .run(&["db", "query", "SELECT * FROM nowhere"])
         .await
         .expect_code(1);
-    assert!(said.stderr.contains("nowhere"), "{said:?}");
-    let said = orama
+    assert!(output.stderr.contains("nowhere"), "{output:?}");
+    let output = orama
         .run(&["db", "query", "DELETE FROM t"])
         .await
         .expect_code(1);
-    assert!(said.stderr.contains("/v1/rqlite/exec"), "{said:?}");
+    assert!(output.stderr.contains("/v1/rqlite/exec"), "{output:?}");
     orama.run(&["db", "query"]).await.expect_code(2);
     orama
         .run(&["db", "query", "SELECT 1", "--level", "some"])
@@ -137,7 +140,7 @@ async fn a_shell_runs_a_script_up_to_its_first_error() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_database_goes_out_and_in_again() {
+async fn export_and_import_round_trip() {
     let node = Node::start().await;
     let (_tenant, orama) = tenant(&node, "source").await;
     let mut script = String::from(
@@ -157,14 +160,14 @@ async fn a_database_goes_out_and_in_again() {
     }
     let file = orama.home().join("in.sql");
     std::fs::write(&file, &script).unwrap();
-    let said = orama.ok(&["db", "import", "in.sql"]).await;
+    let output = orama.ok(&["db", "import", "in.sql"]).await;
     assert!(
-        said.contains("Imported 504 statement(s) in 6 transaction(s)."),
-        "{said}"
+        output.contains("Imported 504 statement(s) in 6 transaction(s)."),
+        "{output}"
     );
 
-    let said = orama.ok(&["db", "export", "out.db"]).await;
-    assert!(said.contains("out.db"), "{said}");
+    let output = orama.ok(&["db", "export", "out.db"]).await;
+    assert!(output.contains("out.db"), "{output}");
     let bytes = std::fs::read(orama.home().join("out.db")).unwrap();
     assert!(bytes.starts_with(b"SQLite format 3\0"));
     orama.run(&["db", "export", "out.db"]).await.expect_code(2);
@@ -199,7 +202,7 @@ async fn a_database_goes_out_and_in_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_dump_of_the_sqlite3_shell_concerns_its_own_tables_only() {
+async fn importing_a_sqlite3_dump_affects_only_its_own_tables() {
     let node = Node::start().await;
     let (_tenant, orama) = tenant(&node, "counters").await;
     let file = |name: &str, text: &str| std::fs::write(orama.home().join(name), text).unwrap();
@@ -221,24 +224,24 @@ async fn a_dump_of_the_sqlite3_shell_concerns_its_own_tables_only() {
         "search.sql",
         "CREATE TABLE before(a);\nCREATE VIRTUAL TABLE found USING fts4(text);\n",
     );
-    let refused = orama.run(&["db", "import", "search.sql"]).await;
-    assert!(refused.stderr.contains("virtual tables"), "{refused:?}");
-    let there = "SELECT count(*) AS n FROM sqlite_master WHERE name = 'before'";
-    let there = orama.json(&["db", "query", there]).await;
-    assert_eq!(there["items"], json!([{"n": 0}]));
+    let rejected = orama.run(&["db", "import", "search.sql"]).await;
+    assert!(rejected.stderr.contains("virtual tables"), "{rejected:?}");
+    let tables = "SELECT count(*) AS n FROM sqlite_master WHERE name = 'before'";
+    let tables = orama.json(&["db", "query", tables]).await;
+    assert_eq!(tables["items"], json!([{"n": 0}]));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_never_written_goes_out_and_in_again() {
+async fn empty_database_can_be_exported_and_imported() {
     let node = Node::start().await;
     let (_tenant, orama) = tenant(&node, "unwritten").await;
     for file in ["empty.db", "empty.sql"] {
         orama.ok(&["db", "export", file]).await;
         let path = orama.home().join(file);
         assert!(std::fs::metadata(&path).unwrap().len() > 0, "{file}");
-        let said = orama.ok(&["db", "import", file]).await;
-        assert!(said.contains("Imported 0 statement(s)"), "{said}");
-        // Other tools take it for a database, too.
+        let output = orama.ok(&["db", "import", file]).await;
+        assert!(output.contains("Imported 0 statement(s)"), "{output}");
+        // Plain SQLite can open the export too.
         let conn = rusqlite::Connection::open_in_memory().unwrap();
         match file {
             "empty.db" => {
@@ -261,7 +264,7 @@ async fn what_was_never_written_goes_out_and_in_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_import_that_fails_says_where_and_what_is_in() {
+async fn failed_import_reports_the_line_and_the_applied_statements() {
     let node = Node::start().await;
     let (_tenant, orama) = tenant(&node, "failing").await;
     let mut script = String::from("CREATE TABLE t(a INTEGER PRIMARY KEY);\n");
@@ -270,9 +273,9 @@ async fn an_import_that_fails_says_where_and_what_is_in() {
     }
     script.push_str("INSERT INTO t VALUES(1);\nINSERT INTO t VALUES(1000);\n");
     std::fs::write(orama.home().join("a.sql"), &script).unwrap();
-    let said = orama.run(&["db", "import", "a.sql"]).await.expect_code(1);
+    let output = orama.run(&["db", "import", "a.sql"]).await.expect_code(1);
     for part in ["line 121", "UNIQUE", "100 statement(s) before", "line 101"] {
-        assert!(said.stderr.contains(part), "{part}: {said:?}");
+        assert!(output.stderr.contains(part), "{part}: {output:?}");
     }
     let rows = orama
         .json(&["db", "query", "SELECT max(a) AS m FROM t"])
@@ -284,8 +287,11 @@ async fn an_import_that_fails_says_where_and_what_is_in() {
         ("d.csv", b"a,b", ".sql"),
     ] {
         std::fs::write(orama.home().join(name), content).unwrap();
-        let said = orama.run(&["db", "import", name]).await;
-        assert!(said.code != 0 && said.stderr.contains(words), "{said:?}");
+        let output = orama.run(&["db", "import", name]).await;
+        assert!(
+            output.code != 0 && output.stderr.contains(words),
+            "{output:?}"
+        );
     }
     orama
         .run(&["db", "import", "nowhere.sql"])

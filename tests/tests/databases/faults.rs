@@ -1,11 +1,8 @@
-//! The databases under everything at once: rows as registers, lists that grow
-//! and a bank, through every node, while nodes are killed, paused, cut off,
-//! moved and filled up. What clients saw must be what one machine could have shown them, the bank's
-//! sum is the same in every read, and nothing acknowledged is lost.
+//! Chaos test: the register, list and bank workloads use every node during kills, pauses, partitions, address changes
+//! and full disks. The history must be linearizable, the bank's total constant, and no acknowledged write lost.
 //!
-//! Each fault comes once in the short form that CI runs (about a minute).
-//! `tests/chaos` is the long form. `ORAMA_CHAOS_SECS` sets the length of one
-//! run, `ORAMA_TEST_SEED` replays it.
+//! CI injects each fault once, which takes about a minute. `tests/chaos` runs longer. `ORAMA_CHAOS_SECS` sets the
+//! length of one run, and `ORAMA_TEST_SEED` replays it.
 
 use std::time::{Duration, Instant};
 
@@ -20,24 +17,24 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 const NODES: usize = 3;
-const THREE: Convergence = Convergence {
+const THREE_NODES: Convergence = Convergence {
     members: 3,
     voters: 3,
 };
 /// Their names put them into three different data groups.
 const NAMESPACES: [&str; 3] = ["fault-a", "fault-c", "fault-d"];
-/// Changes of the metadata between two snapshots, a twentieth of a data group's: several in a run.
+/// Low enough for several snapshots in a run. Data groups use twenty times this number of entries.
 const SNAPSHOT_EVERY: &str = "10";
 
-/// What uses one namespace.
-struct Users {
+/// The workloads of one namespace.
+struct Workloads {
     tenant: Tenant,
     rows: Rows,
     lists: Lists,
     bank: Bank,
 }
 
-async fn users(cluster: &Cluster, namespace: &str, recorder: &Recorder) -> Users {
+async fn workloads(cluster: &Cluster, namespace: &str, recorder: &Recorder) -> Workloads {
     let tenant = cluster.node(0).tenant(namespace).await;
     let nodes: Vec<Database> = (0..NODES)
         .map(|i| Database::of(&cluster.node(i).tenant_of(&tenant).with_own_connections()))
@@ -45,7 +42,7 @@ async fn users(cluster: &Cluster, namespace: &str, recorder: &Recorder) -> Users
     for table in [rows::TABLE, lists::TABLE] {
         nodes[0].exec(table, vec![]).await.done();
     }
-    Users {
+    Workloads {
         tenant,
         rows: Rows::new(&nodes, 3, recorder),
         lists: Lists::new(&nodes, recorder),
@@ -61,46 +58,46 @@ async fn chaos(net: Net, length: Duration) {
     let every = ("ORAMA_SNAPSHOT_EVERY".into(), SNAPSHOT_EVERY.into());
     options.env.push(every);
     let mut cluster = Cluster::start(NODES, options).await;
-    cluster.converged(THREE).await;
+    cluster.converged(THREE_NODES).await;
 
     let recorder = Recorder::default();
     let mut all = Vec::new();
     for namespace in NAMESPACES {
-        all.push(users(&cluster, namespace, &recorder).await);
+        all.push(workloads(&cluster, namespace, &recorder).await);
     }
-    // Between two operations of a client.
+    // The pause between two operations of a client.
     let pause = Duration::from_millis(size(75, 25));
     let (stop, stopped) = watch::channel(false);
     let mut clients = JoinSet::new();
-    for (at, users) in all.iter().enumerate() {
+    for (at, workloads) in all.iter().enumerate() {
         for i in 0..2 {
             let name = format!("r{at}{i}");
-            let rows = users.rows.clone();
+            let rows = workloads.rows.clone();
             clients.spawn(rows.client(name, rng.fork(), pause, stopped.clone()));
             let name = format!("l{at}{i}");
-            let lists = users.lists.clone();
+            let lists = workloads.lists.clone();
             clients.spawn(lists.client(name, rng.fork(), pause * 2, stopped.clone()));
-            let bank = users.bank.clone();
+            let bank = workloads.bank.clone();
             clients.spawn(bank.client(rng.fork(), pause * 2, stopped.clone()));
         }
     }
 
     let began = Instant::now();
     tokio::time::sleep(Duration::from_secs(2)).await;
-    let mut decks = 0;
-    while decks == 0 || began.elapsed() < length {
-        for fault in chaos.deck(&mut rng) {
-            chaos.inflict(&mut cluster, fault, &mut rng).await;
+    let mut rounds = 0;
+    while rounds == 0 || began.elapsed() < length {
+        for fault in chaos.shuffled_faults(&mut rng) {
+            chaos.inject(&mut cluster, fault, &mut rng).await;
             // A client ends early only by a panic.
             if let Some(ended) = clients.try_join_next() {
                 ended.expect("a client");
                 panic!("a client ended");
             }
         }
-        decks += 1;
-        cluster.converged(THREE).await;
+        rounds += 1;
+        cluster.converged(THREE_NODES).await;
         println!(
-            "{decks} rounds of faults, {} operations on rows, {:?}",
+            "{rounds} rounds of faults, {} operations on rows, {:?}",
             recorder.len(),
             began.elapsed()
         );
@@ -110,54 +107,58 @@ async fn chaos(net: Net, length: Duration) {
     while let Some(done) = clients.join_next().await {
         done.expect("a client");
     }
-    cluster.converged(THREE).await;
+    cluster.converged(THREE_NODES).await;
 
-    for users in &all {
-        users.rows.final_reads().await;
-        users.lists.final_reads().await;
-        users.bank.verify().await;
+    for workloads in &all {
+        workloads.rows.final_reads().await;
+        workloads.lists.final_reads().await;
+        workloads.bank.verify().await;
         for i in 0..NODES {
-            replicas::caught_up(&Database::of(&cluster.node(i).tenant_of(&users.tenant))).await;
+            replicas::caught_up(&Database::of(&cluster.node(i).tenant_of(&workloads.tenant))).await;
         }
-        let namespace = &users.tenant.namespace;
+        let namespace = &workloads.tenant.namespace;
         let equal = cluster.replicas_equal(0, namespace, NODES, false);
         let found = equal.await;
-        cluster.dumps_equal(&[0, 1, 2], &users.tenant).await;
+        cluster.dumps_equal(&[0, 1, 2], &workloads.tenant).await;
         println!(
             "{namespace}: equal at {} with {}",
             found[0].applied, found[0].hash
         );
     }
     let events = recorder.events();
-    let of = |wanted: fn(&Outcome) -> bool| events.iter().filter(|e| wanted(&e.outcome)).count();
+    let count =
+        |condition: fn(&Outcome) -> bool| events.iter().filter(|e| condition(&e.outcome)).count();
     println!(
-        "rows: {} operations; {} done, {} reads, {} differed, {} refused, {} unknown",
+        "rows: {} operations; {} done, {} reads, {} differed, {} rejected, {} unknown",
         events.len(),
-        of(|o| *o == Outcome::Done),
-        of(|o| matches!(o, Outcome::Saw(_))),
-        of(|o| *o == Outcome::Differed),
-        of(|o| *o == Outcome::Failed),
-        of(|o| *o == Outcome::Unknown),
+        count(|o| *o == Outcome::Done),
+        count(|o| matches!(o, Outcome::Value(_))),
+        count(|o| *o == Outcome::Mismatch),
+        count(|o| *o == Outcome::Failed),
+        count(|o| *o == Outcome::Unknown),
     );
-    let wrong = history::check(&events);
-    if let Some(first) = wrong.first() {
+    let violations = history::check(&events);
+    if let Some(first) = violations.first() {
         panic!(
             "{} rows are wrong (ORAMA_TEST_SEED={seed}); {first}",
-            wrong.len()
+            violations.len()
         );
     }
-    for users in &all {
-        let history = users.lists.history();
-        let wrong = history::lists::check(&history);
+    for workloads in &all {
+        let history = workloads.lists.history();
+        let violations = history::lists::check(&history);
         assert!(
-            wrong.is_empty(),
+            violations.is_empty(),
             "lists are wrong (ORAMA_TEST_SEED={seed}):\n{}",
-            wrong[..wrong.len().min(5)].join("\n")
+            violations[..violations.len().min(5)].join("\n")
         );
         println!("lists: {} operations", history.len());
-        assert!(history.len() > 50, "the load hardly ran");
+        assert!(history.len() > 50, "too few operations succeeded");
     }
-    assert!(of(|o| *o == Outcome::Done) > 100, "the load hardly ran");
+    assert!(
+        count(|o| *o == Outcome::Done) > 100,
+        "too few operations succeeded"
+    );
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! The database as functions use it: every call from Go and from C, values,
-//! failures, own writes at every level, and long runs of single writes.
+//! The database host functions, called from Go and C: values, errors, read-your-writes at every consistency level, and
+//! long sequences of writes.
 
 use std::time::Instant;
 
@@ -15,14 +15,14 @@ async fn tenant(node: &Node, namespace: &str) -> Tenant {
     tenant
 }
 
-/// Makes the calls in one invocation; one answer for each.
+/// Makes the calls in one invocation, and returns the result of each.
 async fn calls(tenant: &Tenant, calls: Value) -> (Vec<Value>, InvocationRecord) {
     let count = calls.as_array().unwrap().len();
     let request = json!({ "calls": calls }).to_string();
     let (reply, record) = expect_success(tenant, "database", request).await;
-    let answers: Vec<Value> = reply.parse();
-    assert_eq!(answers.len(), count);
-    (answers, record)
+    let results: Vec<Value> = reply.parse();
+    assert_eq!(results.len(), count);
+    (results, record)
 }
 
 fn warnings(record: &InvocationRecord) -> Vec<&str> {
@@ -46,10 +46,10 @@ fn query(sql: &str, args: Value) -> Value {
 async fn every_call_works_from_go() {
     let node = Node::start().await;
     let tenant = tenant(&node, "every").await;
-    let (answers, record) = calls(
+    let (results, record) = calls(
         &tenant,
         json!([
-            // Nothing was ever written: there is no table, and no error of another kind.
+            // A query works before the database's first write.
             {"call": "db_query_v2", "sql": "SELECT 1 AS one"},
             exec("CREATE TABLE t (id INTEGER PRIMARY KEY, name TEXT UNIQUE)", json!([])),
             {"call": "db_query", "sql": "SELECT * FROM t"},
@@ -70,31 +70,31 @@ async fn every_call_works_from_go() {
         ]),
     )
     .await;
-    assert_eq!(answers[0], json!({"rows": [{"one": 1}]}));
-    assert_eq!(answers[1]["rows_affected"], 0);
-    assert!(answers[1].get("error").is_none(), "{}", answers[1]);
-    assert_eq!(answers[2], json!([]), "no rows are [], not null");
-    assert_eq!(answers[3], 1);
-    assert_eq!(answers[4], json!({"rows_affected": 2, "last_insert_id": 3}));
+    assert_eq!(results[0], json!({"rows": [{"one": 1}]}));
+    assert_eq!(results[1]["rows_affected"], 0);
+    assert!(results[1].get("error").is_none(), "{}", results[1]);
+    assert_eq!(results[2], json!([]), "no rows are [], not null");
+    assert_eq!(results[3], 1);
+    assert_eq!(results[4], json!({"rows_affected": 2, "last_insert_id": 3}));
     assert_eq!(
-        answers[5],
+        results[5],
         json!([{"id": 1, "name": "a"}, {"id": 2, "name": "b"}])
     );
-    assert_eq!(answers[6], json!({"rows": [{"n": 3}]}));
-    let results = &answers[7]["results"];
-    assert_eq!(answers[7]["committed"], true, "{}", answers[7]);
-    // A query sees what was done before it, and not what came after.
-    assert_eq!(results[0]["rows_affected"], 2);
+    assert_eq!(results[6], json!({"rows": [{"n": 3}]}));
+    let op_results = &results[7]["results"];
+    assert_eq!(results[7]["committed"], true, "{}", results[7]);
+    // A query sees the earlier statements of its transaction, but not the later.
+    assert_eq!(op_results[0]["rows_affected"], 2);
     assert_eq!(
-        results[1],
+        op_results[1],
         json!({"kind": "query", "rows": [{"name": "a"}, {"name": "b!"}, {"name": "c!"}]})
     );
-    assert_eq!(results[3], json!({"kind": "query", "rows": [{"n": 2}]}));
+    assert_eq!(op_results[3], json!({"kind": "query", "rows": [{"n": 2}]}));
     assert_eq!(
-        answers[8],
+        results[8],
         json!({"rows_affected": 1, "last_insert_id": 4, "rows": [{"id": 4, "name": "r"}]})
     );
-    let batch = &answers[9]["results"];
+    let batch = &results[9]["results"];
     assert_eq!(batch[0], json!({"kind": "query", "rows": [{"name": "r"}]}));
     assert_eq!(batch[1]["rows"], json!([]));
     assert_eq!(batch[1]["code"], "INVALID_ARGUMENT");
@@ -104,21 +104,21 @@ async fn every_call_works_from_go() {
             && warnings[0].starts_with("db_query_batch: ops[1]: INVALID_ARGUMENT: "),
         "{warnings:?}"
     );
-    // What a function wrote stays, for every function of the namespace and no other.
-    let (answers, _) = calls(
+    // The writes persist, and are visible only within the namespace.
+    let (results, _) = calls(
         &tenant,
         json!([query("SELECT count(*) AS n FROM t", json!([]))]),
     )
     .await;
-    assert_eq!(answers[0], json!({"rows": [{"n": 3}]}));
+    assert_eq!(results[0], json!({"rows": [{"n": 3}]}));
     let other = self::tenant(&node, "other").await;
-    let (answers, _) = calls(
+    let (results, _) = calls(
         &other,
         json!([query("SELECT count(*) AS n FROM t", json!([]))]),
     )
     .await;
-    assert_eq!(answers[0]["code"], "INVALID_ARGUMENT");
-    assert_eq!(answers[0]["rows"], json!([]));
+    assert_eq!(results[0]["code"], "INVALID_ARGUMENT");
+    assert_eq!(results[0]["rows"], json!([]));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -129,7 +129,7 @@ async fn every_call_works_from_c() {
         .deploy(Deploy::new("database", &guests::c("database")))
         .await;
     let (reply, record) = expect_success(&tenant, "database", "").await;
-    // What a guest writes that is no JSON is wrapped.
+    // Output that is not JSON is wrapped in an object.
     let body = reply.json();
     let output = body["output"].as_str().unwrap();
     let lines: Vec<&str> = output.lines().collect();
@@ -160,10 +160,10 @@ async fn every_call_works_from_c() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn values_come_back_as_they_went() {
+async fn values_round_trip_exactly() {
     let node = Node::start().await;
     let tenant = tenant(&node, "values").await;
-    // Written as text: 64 bits do not pass through a float here either.
+    // The request is written as text, so that 64-bit integers are never converted to floats.
     let values = r#"[null,true,9007199254740993,9223372036854775807,-9223372036854775808,0.1,-1.5e300,"","Žluťoučký 馬 🐎\u0001\"",{"blob":"AP//gA=="}]"#;
     let request = format!(
         r#"{{"calls":[
@@ -201,7 +201,7 @@ async fn failures_have_codes_and_are_in_the_log() {
         .map(|_| json!({"kind": "exec", "sql": insert, "args": [9]}))
         .collect();
     let runaway = "WITH RECURSIVE r(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM r)";
-    let (answers, record) = calls(
+    let (results, record) = calls(
         &tenant,
         json!([
             exec("CREATE TABLE t (id INTEGER PRIMARY KEY)", json!([])),
@@ -226,14 +226,18 @@ async fn failures_have_codes_and_are_in_the_log() {
         ]),
     )
     .await;
-    let rolled_back = &answers[1];
+    let rolled_back = &results[1];
     assert_eq!(rolled_back["committed"], false);
     assert_eq!(rolled_back["failed_index"], 1);
     assert_eq!(rolled_back["code"], "CONSTRAINT_VIOLATION");
     assert_eq!(rolled_back["results"].as_array().unwrap().len(), 2);
     assert_eq!(rolled_back["results"][1]["code"], "CONSTRAINT_VIOLATION");
-    assert_eq!(answers[2], json!({"rows": []}), "nothing of it is left");
-    assert_eq!((&answers[3], &answers[4]), (&json!(0), &Value::Null));
+    assert_eq!(
+        results[2],
+        json!({"rows": []}),
+        "the transaction was rolled back"
+    );
+    assert_eq!((&results[3], &results[4]), (&json!(0), &Value::Null));
     for (index, code, words) in [
         (5, "INVALID_ARGUMENT", "nonsense"),
         (6, "INVALID_ARGUMENT", ""),
@@ -248,30 +252,30 @@ async fn failures_have_codes_and_are_in_the_log() {
         (15, "DEADLINE_EXCEEDED", ""),
         (16, "DEADLINE_EXCEEDED", ""),
     ] {
-        let answer = &answers[index];
-        assert_eq!(answer["code"], code, "{index}: {answer}");
-        let error = answer["error"].as_str().unwrap();
+        let result = &results[index];
+        assert_eq!(result["code"], code, "{index}: {result}");
+        let error = result["error"].as_str().unwrap();
         assert!(
             !error.is_empty() && error.contains(words),
-            "{index}: {answer}"
+            "{index}: {result}"
         );
     }
-    assert_eq!(answers[17], json!({"rows": [{"n": 0}]}));
-    let told = warnings(&record);
-    assert_eq!(told.len(), 15, "{told:?}");
+    assert_eq!(results[17], json!({"rows": [{"n": 0}]}));
+    let logged = warnings(&record);
+    assert_eq!(logged.len(), 15, "{logged:?}");
     assert!(
-        told[0].starts_with("db_transaction: ops[1]: CONSTRAINT_VIOLATION: "),
-        "{told:?}"
+        logged[0].starts_with("db_transaction: ops[1]: CONSTRAINT_VIOLATION: "),
+        "{logged:?}"
     );
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn rows_over_the_cap_are_cut_and_said_to_be() {
+async fn results_over_the_row_limit_are_truncated_with_an_error_code() {
     let node = Node::start().await;
     let tenant = tenant(&node, "caps").await;
     let series =
         "WITH RECURSIVE r(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM r LIMIT ?) SELECT n FROM r";
-    let (answers, record) = calls(
+    let (results, record) = calls(
         &tenant,
         json!([
             query(series, json!([100_000])),
@@ -281,27 +285,28 @@ async fn rows_over_the_cap_are_cut_and_said_to_be() {
         ]),
     )
     .await;
-    let rows = |answer: &Value| answer["rows"].as_array().unwrap().len();
-    assert_eq!(rows(&answers[0]), 100_000);
-    assert!(answers[0].get("code").is_none());
-    assert_eq!(rows(&answers[1]), 100_000);
-    assert_eq!(answers[1]["code"], "PAYLOAD_TOO_LARGE");
+    let rows = |result: &Value| result["rows"].as_array().unwrap().len();
+    assert_eq!(rows(&results[0]), 100_000);
+    assert!(results[0].get("code").is_none());
+    assert_eq!(rows(&results[1]), 100_000);
+    assert_eq!(results[1]["code"], "PAYLOAD_TOO_LARGE");
     assert_eq!(
-        answers[2],
+        results[2],
         Value::Null,
-        "half an answer would be taken for all of it"
+        "a truncated result would look complete"
     );
-    assert_eq!(rows(&answers[3]["results"][0]), 10_000);
-    assert_eq!(answers[3]["results"][0]["code"], "PAYLOAD_TOO_LARGE");
+    assert_eq!(rows(&results[3]["results"][0]), 10_000);
+    assert_eq!(results[3]["results"][0]["code"], "PAYLOAD_TOO_LARGE");
     assert_eq!(
-        answers[3]["results"][1],
+        results[3]["results"][1],
         json!({"kind": "query", "rows": [{"n": 1}, {"n": 2}]})
     );
-    let told = warnings(&record);
+    let logged = warnings(&record);
     assert!(
-        told.iter()
+        logged
+            .iter()
             .any(|line| line.starts_with("db_query: PAYLOAD_TOO_LARGE: ")),
-        "{told:?}"
+        "{logged:?}"
     );
 }
 
@@ -329,7 +334,7 @@ async fn one_invocation_makes_thousands_of_writes() {
         record.memory_used_mb
     );
     assert_eq!(warnings(&record), [""; 0]);
-    let (answers, _) = calls(
+    let (results, _) = calls(
         &tenant,
         json!([query(
             "SELECT count(*) AS n, max(n) AS m FROM steps",
@@ -338,7 +343,7 @@ async fn one_invocation_makes_thousands_of_writes() {
     )
     .await;
     assert_eq!(
-        answers[0],
+        results[0],
         json!({"rows": [{"n": writes, "m": writes - 1}]})
     );
 }
@@ -361,22 +366,22 @@ async fn a_function_sees_its_own_writes_at_every_level_on_every_node() {
     )
     .await;
     let mut from = 0;
-    for place in 0..cluster.len() {
-        // On this node, through its gateway; it may hold the leader, a follower or no replica.
-        let here = cluster.node(place).tenant_of(&first);
+    for node in 0..cluster.len() {
+        // This node may hold the leader, a follower or no replica.
+        let client = cluster.node(node).tenant_of(&first);
         // Each node compiles the module for itself, which takes a while in an unoptimised build.
-        while here.invoke("database", r#"{"calls":[]}"#).await.status == 503 {}
+        while client.invoke("database", r#"{"calls":[]}"#).await.status == 503 {}
         for level in ["none", "weak", "linearizable"] {
             let request = json!({"loop": 50, "from": from, "read": level}).to_string();
-            let (reply, _) = expect_success(&here, "database", request).await;
-            println!("node {place}, {level}: {}", reply.text());
+            let (reply, _) = expect_success(&client, "database", request).await;
+            println!("node {node}, {level}: {}", reply.text());
             from += 50;
         }
     }
-    let (answers, _) = calls(
+    let (results, _) = calls(
         &first,
         json!([query("SELECT count(*) AS n FROM steps", json!([]))]),
     )
     .await;
-    assert_eq!(answers[0], json!({"rows": [{"n": from}]}));
+    assert_eq!(results[0], json!({"rows": [{"n": from}]}));
 }

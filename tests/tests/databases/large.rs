@@ -1,4 +1,4 @@
-//! Tables of hundreds of thousands of rows: they get indexes, are sorted, filled and written out.
+//! Indexing, sorting, importing and exporting tables with hundreds of thousands of rows.
 
 use std::fmt::Write as _;
 
@@ -8,7 +8,7 @@ use serde_json::json;
 
 const ROWS: usize = 400_000;
 
-/// A table `t(id, n)` with this many rows.
+/// Creates a table `t(id, n)` with [`ROWS`] rows.
 async fn fill(orama: &Orama) {
     orama
         .ok(&["db", "exec", "CREATE TABLE t(id INTEGER PRIMARY KEY, n)"])
@@ -24,12 +24,12 @@ async fn fill(orama: &Orama) {
 async fn large_tables_get_indexes_and_are_sorted() {
     let node = Node::start().await;
     let tenant = node.tenant("large").await;
-    let orama = Orama::of(&tenant);
+    let orama = Orama::for_tenant(&tenant);
     fill(&orama).await;
-    // Of so many terms that it takes more steps than other transactions have.
+    // With this many terms, building the index exceeds the step limit of ordinary transactions.
     let terms: Vec<String> = (0..30).map(|k| format!("n + {k}")).collect();
     let index = format!("CREATE INDEX of_n ON t({})", terms.join(", "));
-    // Reads of a node alone do not wait for it.
+    // On a single node, reads do not wait for the index.
     let exec = json!({"sql": index});
     let building = tenant.json(Method::POST, "/v1/rqlite/exec", &exec);
     tokio::pin!(building);
@@ -38,14 +38,14 @@ async fn large_tables_get_indexes_and_are_sorted() {
         let count = json!({"sql": "SELECT count(*) FROM t WHERE id < 10"});
         tokio::select! {
             built = &mut building => break built,
-            answer = tenant.json(Method::POST, "/v1/rqlite/query", &count) => {
-                assert_eq!(answer.status, 200, "{answer:?}");
+            response = tenant.json(Method::POST, "/v1/rqlite/query", &count) => {
+                assert_eq!(response.status, 200, "{response:?}");
                 reads += 1;
             }
         }
     };
     assert_eq!(built.status, 200, "{built:?}");
-    assert!(reads > 1, "{reads} reads were answered meanwhile");
+    assert!(reads > 1, "{reads} reads were served meanwhile");
     // More than 64 MiB to sort, in few rows, so that a busy machine stays within the time limit of a query.
     let ranked = "SELECT max(place) AS last, count(DISTINCT length(wide)) AS lengths FROM (\
         SELECT row_number() OVER (ORDER BY wide) AS place, wide FROM (\
@@ -58,7 +58,7 @@ async fn large_tables_get_indexes_and_are_sorted() {
 async fn any_number_of_rows_is_written_as_csv() {
     let node = Node::start().await;
     let tenant = node.tenant("csv").await;
-    let orama = Orama::of(&tenant);
+    let orama = Orama::for_tenant(&tenant);
     fill(&orama).await;
     let query = "SELECT id, n, 'a,b' AS s FROM t WHERE id <= ? ORDER BY id DESC";
     let few = orama.ok(&["db", "query", query, "5", "--csv"]).await;
@@ -70,10 +70,10 @@ async fn any_number_of_rows_is_written_as_csv() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn rows_go_into_a_table_in_parts() {
+async fn chunked_csv_import_resumes_after_an_error() {
     let node = Node::start().await;
     let tenant = node.tenant("parts").await;
-    let orama = Orama::of(&tenant);
+    let orama = Orama::for_tenant(&tenant);
     for sql in [
         "CREATE TABLE people(id INTEGER PRIMARY KEY, name TEXT NOT NULL, born REAL)",
         "CREATE INDEX of_name ON people(name)",
@@ -95,17 +95,17 @@ async fn rows_go_into_a_table_in_parts() {
         "people",
         "--in-parts",
     ];
-    let refused = orama.run(&import).await.expect_code(1);
+    let rejected = orama.run(&import).await.expect_code(1);
     assert!(
-        refused.stderr.contains("line 9000: NOT NULL"),
-        "{refused:?}"
+        rejected.stderr.contains("line 9000: NOT NULL"),
+        "{rejected:?}"
     );
-    let (_, from) = refused.stderr.split_once("--from ").unwrap();
+    let (_, from) = rejected.stderr.split_once("--from ").unwrap();
     let from = from.split(|c: char| !c.is_ascii_digit()).next().unwrap();
     let from: usize = from.parse().unwrap();
     let count = "SELECT count(*) AS n, max(born) AS last FROM people";
     let rows = orama.json(&["db", "query", count]).await;
-    assert_eq!(rows["items"][0]["n"], from - 2, "{refused:?}");
+    assert_eq!(rows["items"][0]["n"], from - 2, "{rejected:?}");
     std::fs::write(&file, text).unwrap();
     let from = from.to_string();
     let rest = [&import[..], &["--from", &from]].concat();

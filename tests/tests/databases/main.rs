@@ -2,17 +2,17 @@
 //! every replica.
 
 mod cli;
+mod csv_import;
+mod encodings;
 mod faults;
 mod from_functions;
 mod http;
 mod large;
 mod lifecycle;
+mod maintenance;
 mod many;
 mod migrations;
 mod recovery;
 mod replicas;
-mod saved_files;
 mod scrub;
 mod search;
-mod sheets;
-mod upkeep;

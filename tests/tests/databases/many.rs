@@ -1,5 +1,4 @@
-//! Many namespaces, each with a database, on one node: what they cost in
-//! memory and open files. The benchmark measures how fast the node is back.
+//! The memory and open files that many databases need on one node. The benchmarks measure the restart time.
 //!
 //! `ORAMA_SQL_NAMESPACES` sets how many; the benchmark `sql many` takes 2,000.
 
@@ -14,13 +13,13 @@ const ONE: Convergence = Convergence {
     members: 1,
     voters: 1,
 };
-/// Open files beside those of databases.
-const FILES_BESIDE: usize = 150;
+/// The allowance for open files other than databases.
+const OTHER_FILES: usize = 150;
 /// Each of a group's 64 open writers and 64 readers holds a file, its write-ahead log and the shared index.
-const FILES_OF_DATABASES: usize = 4 * 128 * 3;
-/// Of memory, for each database that is not in use; and for those that are.
-const BYTES_EACH: u64 = 64 * 1024;
-const BYTES_BESIDE: u64 = 400 << 20;
+const DATABASE_FILES: usize = 4 * 128 * 3;
+/// The memory allowance for each idle database. `BASE_BYTES` covers the open databases.
+const BYTES_PER_DATABASE: u64 = 64 * 1024;
+const BASE_BYTES: u64 = 400 << 20;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn many_databases_cost_little_and_survive_restarts() {
@@ -33,7 +32,7 @@ async fn many_databases_cost_little_and_survive_restarts() {
     );
     let began = Instant::now();
     let tenants = fill(cluster.node(0), count, 16).await;
-    let made = began.elapsed();
+    let creation_time = began.elapsed();
     let filled = (
         cluster.node(0).resident_bytes(),
         open_files(cluster.node(0).pid()),
@@ -45,7 +44,7 @@ async fn many_databases_cost_little_and_survive_restarts() {
         open_files(cluster.node(0).pid()),
     );
     println!(
-        "{count} databases made in {made:?}; memory {} -> {} MiB, {} after the restart; files {} -> {}, {} after the restart; ready after {took:?}",
+        "{count} databases made in {creation_time:?}; memory {} -> {} MiB, {} after the restart; files {} -> {}, {} after the restart; ready after {took:?}",
         before.0 >> 20,
         filled.0 >> 20,
         restarted.0 >> 20,
@@ -54,19 +53,19 @@ async fn many_databases_cost_little_and_survive_restarts() {
         restarted.1
     );
     assert!(
-        filled.1 < FILES_BESIDE + FILES_OF_DATABASES,
+        filled.1 < OTHER_FILES + DATABASE_FILES,
         "{} open files",
         filled.1
     );
     let grown = filled.0.saturating_sub(before.0);
     assert!(
-        grown < BYTES_BESIDE + BYTES_EACH * count as u64,
+        grown < BASE_BYTES + BYTES_PER_DATABASE * count as u64,
         "{grown} bytes more"
     );
-    // A crash has the log applied again, with the same bound; after a clean stop nobody has asked
-    // for a database yet.
+    // After a crash, replaying the log opens databases, within the same bound. After a clean stop, none is opened until
+    // it is used.
     assert!(
-        restarted.1 < FILES_BESIDE + FILES_OF_DATABASES,
+        restarted.1 < OTHER_FILES + DATABASE_FILES,
         "{} open files after the restart",
         restarted.1
     );

@@ -1,11 +1,11 @@
-//! Migrations as the tools write them do the same whichever way they come in: `orama db import`,
-//! `orama db shell`, and one transaction over HTTP.
+//! Migrations from Prisma and Drizzle have the same effect through `orama db import`, `orama db shell` and an HTTP
+//! transaction.
 
 use orama_tests::{Node, Orama, Tenant};
 use reqwest::Method;
 use serde_json::{Value, json};
 
-/// What there is before: rows that refer to others, and would go with them.
+/// The initial data. Dropping `User` with foreign keys enabled would cascade to `Post`.
 const BEFORE: &str = r#"
 CREATE TABLE "User" ("id" INTEGER NOT NULL PRIMARY KEY AUTOINCREMENT, "email" TEXT NOT NULL);
 CREATE UNIQUE INDEX "User_email_key" ON "User"("email");
@@ -32,7 +32,7 @@ PRAGMA foreign_keys=ON;
 PRAGMA defer_foreign_keys=OFF;
 "#;
 
-/// As earlier versions of it had it.
+/// The same migration from an earlier version of Prisma.
 const PRISMA_2: &str = r#"-- RedefineTables
 PRAGMA foreign_keys=OFF;
 CREATE TABLE "new_User" ("id" INTEGER NOT NULL PRIMARY KEY AUTOINCREMENT, "email" TEXT NOT NULL,
@@ -58,8 +58,8 @@ ALTER TABLE `__new_User` RENAME TO `User`;--> statement-breakpoint
 PRAGMA foreign_keys=ON;--> statement-breakpoint
 CREATE UNIQUE INDEX `User_email_key` ON `User` (`email`);";
 
-/// Something else comes first, as when a schema changes in several places.
-const IN_THE_MIDDLE: &str = r#"-- CreateTable
+/// Precedes the pragmas, as in a migration with several schema changes.
+const EARLIER_CHANGE: &str = r#"-- CreateTable
 CREATE TABLE "Tag" ("name" TEXT NOT NULL PRIMARY KEY);
 "#;
 
@@ -67,8 +67,8 @@ async fn query(orama: &Orama, sql: &str) -> Value {
     orama.json(&["db", "query", sql]).await["items"].clone()
 }
 
-/// The tables are made anew, no row went with the old one, and keys are enforced again.
-async fn migrated(orama: &Orama, what: &str) {
+/// Asserts that the table was recreated, no row was lost, and foreign keys are enforced again.
+async fn assert_migrated(orama: &Orama, description: &str) {
     let rows = query(
         orama,
         "SELECT p.id, u.email, u.role FROM Post p JOIN User u ON u.id = p.authorId ORDER BY p.id",
@@ -78,29 +78,33 @@ async fn migrated(orama: &Orama, what: &str) {
         {"id": 1, "email": "a", "role": "USER"},
         {"id": 2, "email": "b", "role": "USER"},
     ]);
-    assert_eq!(rows, expected, "{what}");
+    assert_eq!(rows, expected, "{description}");
     let index = "SELECT count(*) AS n FROM sqlite_master WHERE name = 'User_email_key'";
-    assert_eq!(query(orama, index).await, json!([{"n": 1}]), "{what}");
-    let lonely = "INSERT INTO Post(authorId) VALUES(9)";
-    let refused = orama.run(&["db", "exec", lonely]).await.expect_code(1);
+    assert_eq!(
+        query(orama, index).await,
+        json!([{"n": 1}]),
+        "{description}"
+    );
+    let orphan = "INSERT INTO Post(authorId) VALUES(9)";
+    let rejected = orama.run(&["db", "exec", orphan]).await.expect_code(1);
     assert!(
-        refused.stderr.contains("FOREIGN KEY"),
-        "{what}: {refused:?}"
+        rejected.stderr.contains("FOREIGN KEY"),
+        "{description}: {rejected:?}"
     );
 }
 
 async fn prepared(node: &Node, namespace: &str) -> (Tenant, Orama) {
     let tenant = node.tenant(namespace).await;
-    let orama = Orama::of(&tenant);
+    let orama = Orama::for_tenant(&tenant);
     std::fs::write(orama.home().join("before.sql"), BEFORE).unwrap();
     orama.ok(&["db", "import", "before.sql"]).await;
     (tenant, orama)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn migrations_run_by_every_entrance() {
+async fn migrations_work_through_import_shell_and_http() {
     let node = Node::start().await;
-    let later = format!("{IN_THE_MIDDLE}{PRISMA}");
+    let later = format!("{EARLIER_CHANGE}{PRISMA}");
     for (name, migration, transactions) in [
         ("prisma", PRISMA, 1),
         ("prisma-2", PRISMA_2, 1),
@@ -110,22 +114,22 @@ async fn migrations_run_by_every_entrance() {
         let (_tenant, orama) = prepared(&node, &format!("{name}-import")).await;
         let file = orama.home().join("migration.sql");
         std::fs::write(&file, migration).unwrap();
-        let said = orama.run(&["db", "import", "migration.sql"]).await;
+        let output = orama.run(&["db", "import", "migration.sql"]).await;
         let words = format!("in {transactions} transaction(s)");
-        assert!(said.stdout.contains(&words), "{name}: {said:?}");
-        // No warning. An import that takes a second says how far it is.
+        assert!(output.stdout.contains(&words), "{name}: {output:?}");
+        // There must be no warning. A slow import may print its progress.
         let is_progress = |line: &str| line.contains(" statements (") && line.ends_with(" %)");
-        assert!(said.stderr.lines().all(is_progress), "{name}: {said:?}");
-        migrated(&orama, name).await;
+        assert!(output.stderr.lines().all(is_progress), "{name}: {output:?}");
+        assert_migrated(&orama, name).await;
 
         let (_tenant, orama) = prepared(&node, &format!("{name}-shell")).await;
         let mut shell = orama.command(orama.home(), &["db", "shell"]);
         shell.stdin(std::fs::File::open(&file).unwrap());
-        let said = shell.output().await.unwrap();
-        assert!(said.status.success(), "{name}: {said:?}");
-        migrated(&orama, name).await;
+        let output = shell.output().await.unwrap();
+        assert!(output.status.success(), "{name}: {output:?}");
+        assert_migrated(&orama, name).await;
     }
-    // As the tools' drivers send it: statement by statement in one transaction.
+    // The tools' drivers send the statements as one transaction.
     let (tenant, orama) = prepared(&node, "http").await;
     let statements: Vec<&str> = PRISMA.split_terminator(";\n").collect();
     let body = json!({"statements": statements});
@@ -133,38 +137,38 @@ async fn migrations_run_by_every_entrance() {
         .json(Method::POST, "/v1/rqlite/transaction", &body)
         .await
         .expect(200);
-    migrated(&orama, "http").await;
+    assert_migrated(&orama, "http").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_migration_that_fails_leaves_all_as_it_was() {
+async fn failed_migration_is_rolled_back() {
     let node = Node::start().await;
     let (_tenant, orama) = prepared(&node, "failing").await;
     let wrong = DRIZZLE.replace("(`email`);", "(`role`);");
     std::fs::write(orama.home().join("migration.sql"), wrong).unwrap();
-    let said = orama
+    let output = orama
         .run(&["db", "import", "migration.sql"])
         .await
         .expect_code(1);
-    assert!(said.stderr.contains("line 12: UNIQUE"), "{said:?}");
+    assert!(output.stderr.contains("line 12: UNIQUE"), "{output:?}");
     let role = "SELECT count(*) AS n FROM pragma_table_info('User') WHERE name = 'role'";
     assert_eq!(query(&orama, role).await, json!([{"n": 0}]));
-    // What no transaction takes is refused in the same words, before anything is sent.
+    // An import rejects a forbidden statement before it sends anything, with the same message as the server.
     let script = "CREATE TABLE t(a);\nPRAGMA journal_mode=WAL;\n";
     std::fs::write(orama.home().join("wal.sql"), script).unwrap();
     let words = "PRAGMA journal_mode is not allowed here";
-    let refused = orama.run(&["db", "import", "wal.sql"]).await.expect_code(1);
-    assert!(refused.stderr.contains(words), "{refused:?}");
-    assert!(refused.stderr.contains("line 2"), "{refused:?}");
-    let refused = orama
+    let rejected = orama.run(&["db", "import", "wal.sql"]).await.expect_code(1);
+    assert!(rejected.stderr.contains(words), "{rejected:?}");
+    assert!(rejected.stderr.contains("line 2"), "{rejected:?}");
+    let rejected = orama
         .run(&["db", "exec", "PRAGMA journal_mode=WAL"])
         .await
         .expect_code(1);
-    assert!(refused.stderr.contains(words), "{refused:?}");
+    assert!(rejected.stderr.contains(words), "{rejected:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_file_of_a_directory_happens_once_and_whole() {
+async fn migrate_applies_each_file_once_and_atomically() {
     let node = Node::start().await;
     let (_tenant, orama) = prepared(&node, "directory").await;
     let dir = orama.home().join("migrations");
@@ -185,15 +189,15 @@ async fn each_file_of_a_directory_happens_once_and_whole() {
     ] {
         assert!(failed.stderr.contains(words), "{failed:?}");
     }
-    migrated(&orama, "migrate").await;
+    assert_migrated(&orama, "migrate").await;
 
     std::fs::write(dir.join("002_orders.sql"), &rows).unwrap();
-    // Two pipelines at once.
+    // Two deploy pipelines migrate concurrently.
     let both = tokio::join!(orama.run(&["db", "migrate"]), orama.run(&["db", "migrate"]));
     both.0.expect_code(0);
     both.1.expect_code(0);
-    let said = orama.ok(&["db", "migrate"]).await;
-    assert!(said.contains("all 2 migration(s)"), "{said}");
+    let output = orama.ok(&["db", "migrate"]).await;
+    assert!(output.contains("all 2 migration(s)"), "{output}");
     let count = ["db", "query", "--csv", "SELECT count(*) AS n FROM orders"];
     assert_eq!(orama.ok(&count).await, "n\r\n131\r\n");
 
@@ -209,8 +213,8 @@ async fn each_file_of_a_directory_happens_once_and_whole() {
     ] {
         let mut command = orama.command(orama.home(), words);
         command.stdin(std::fs::File::open(&file).unwrap());
-        let said = command.output().await.unwrap();
-        assert!(said.status.success(), "{words:?}: {said:?}");
+        let output = command.output().await.unwrap();
+        assert!(output.status.success(), "{words:?}: {output:?}");
     }
     assert_eq!(orama.ok(&count).await, "n\r\n127\r\n");
 }
@@ -218,7 +222,7 @@ async fn each_file_of_a_directory_happens_once_and_whole() {
 #[tokio::test(flavor = "multi_thread")]
 async fn migrations_that_other_tools_have_applied_are_not_run_again() {
     let node = Node::start().await;
-    let orama = Orama::of(&node.tenant("moved").await);
+    let orama = Orama::for_tenant(&node.tenant("moved").await);
     let dir = orama.home().join("migrations");
     let erase = "DROP TABLE IF EXISTS kept;\r\n";
     for (file, sql) in [

@@ -1,22 +1,21 @@
-//! The same random statements on every replica: through all nodes, through
-//! changes of leaders, crashes, snapshots and a replica that begins with nothing,
-//! they leave the same hash and the same bytes everywhere.
+//! Random statements leave all replicas with the same hash and contents, despite leader changes, crashes, snapshots and
+//! a wiped replica.
 //!
-//! `ORAMA_TEST_SEED` replays the statements (their order among clients is the
-//! network's), `ORAMA_SQL_STATEMENTS` (900) sets how many have an answer.
+//! `ORAMA_TEST_SEED` replays the statements, but not their order across clients. `ORAMA_SQL_STATEMENTS` (900) sets how
+//! many must complete.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use orama_tests::cluster::{Cluster, Convergence, Options};
-use orama_tests::sql::workload::{NOTHING_LEFT, SCHEMA, Tally, Workload};
-use orama_tests::sql::{Answer, Database, replicas};
+use orama_tests::sql::workload::{LEFTOVER_QUERIES, SCHEMA, Tally, Workload};
+use orama_tests::sql::{Database, SqlOutcome, replicas};
 use orama_tests::{PATIENCE, Rng, Tenant, seed, setting};
 use tokio::task::JoinSet;
 
 const NODES: usize = 3;
-const THREE: Convergence = Convergence {
+const THREE_NODES: Convergence = Convergence {
     members: 3,
     voters: 3,
 };
@@ -25,65 +24,65 @@ const ONE: Convergence = Convergence {
     voters: 1,
 };
 const CLIENTS: usize = 6;
-/// Two databases, so that what one does cannot leak into the other.
+/// Two databases, to check that no state leaks between them.
 const NAMESPACES: [&str; 2] = ["replica-one", "replica-two"];
 
-/// Clients that make random statements through all nodes until there were enough.
+/// Clients that send a given number of random statements through all nodes.
 struct Load {
     clients: JoinSet<Tally>,
-    made: Arc<AtomicU64>,
+    completed: Arc<AtomicU64>,
 }
 
 impl Load {
     fn start(cluster: &Cluster, tenants: &[Tenant], rng: &mut Rng, statements: u64) -> Self {
         let mut load = Self {
             clients: JoinSet::new(),
-            made: Arc::default(),
+            completed: Arc::default(),
         };
         for client in 0..CLIENTS {
             let tenant = &tenants[client % tenants.len()];
             let nodes: Vec<Database> = (0..NODES)
                 .map(|i| Database::of(&cluster.node(i).tenant_of(tenant).with_own_connections()))
                 .collect();
-            let (mut rng, made) = (rng.fork(), load.made.clone());
+            let (mut rng, completed) = (rng.fork(), load.completed.clone());
             load.clients.spawn(async move {
                 let (mut workload, mut tally) = (Workload::new(rng.fork()), Tally::default());
-                while made.load(Ordering::Relaxed) < statements {
+                while completed.load(Ordering::Relaxed) < statements {
                     let statement = workload.draw();
                     let node = &nodes[rng.below(NODES as u64) as usize];
-                    let answer = match &statement.ops[..] {
-                        [only] => unit(node.exec(&only.sql, only.args.clone()).await),
-                        several => unit(node.transaction(several).await),
+                    let response = match &statement.ops[..] {
+                        [only] => discard_value(node.exec(&only.sql, only.args.clone()).await),
+                        several => discard_value(node.transaction(several).await),
                     };
-                    let ended = match answer {
-                        Answer::Done(()) => Ok(()),
-                        Answer::Failed(status, body) => Err(format!("{status} {body}")),
+                    let result = match response {
+                        SqlOutcome::Done(()) => Ok(()),
+                        SqlOutcome::Failed(status, body) => Err(format!("{status} {body}")),
                         // A slow election must not use up the statements.
-                        Answer::Refused(_) | Answer::Unknown(_) => {
-                            tally.without += 1;
+                        SqlOutcome::Rejected(_) | SqlOutcome::Unknown(_) => {
+                            tally.inconclusive += 1;
                             tokio::time::sleep(Duration::from_millis(50)).await;
                             continue;
                         }
                     };
-                    tally.count(&statement, ended);
-                    made.fetch_add(1, Ordering::Relaxed);
+                    tally.count(&statement, result);
+                    completed.fetch_add(1, Ordering::Relaxed);
                 }
                 tally
             });
         }
         load
     }
-    fn made(&self) -> u64 {
-        self.made.load(Ordering::Relaxed)
+    fn completed(&self) -> u64 {
+        self.completed.load(Ordering::Relaxed)
     }
-    /// Waits until so many statements had an answer.
-    async fn reaches(&self, count: u64) {
+    /// Waits until `count` statements have completed.
+    async fn await_completed(&self, count: u64) {
         let began = Instant::now();
-        while self.made() < count {
+        while self.completed() < count {
             assert!(
                 began.elapsed() < PATIENCE,
-                "the load stands still at {}",
-                self.made()
+                "the load is stuck at {}",
+                self.completed()
             );
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
@@ -97,12 +96,12 @@ impl Load {
     }
 }
 
-fn unit<T>(answer: Answer<T>) -> Answer<()> {
-    match answer {
-        Answer::Done(_) => Answer::Done(()),
-        Answer::Failed(status, body) => Answer::Failed(status, body),
-        Answer::Refused(why) => Answer::Refused(why),
-        Answer::Unknown(why) => Answer::Unknown(why),
+fn discard_value<T>(response: SqlOutcome<T>) -> SqlOutcome<()> {
+    match response {
+        SqlOutcome::Done(_) => SqlOutcome::Done(()),
+        SqlOutcome::Failed(status, body) => SqlOutcome::Failed(status, body),
+        SqlOutcome::Rejected(reason) => SqlOutcome::Rejected(reason),
+        SqlOutcome::Unknown(reason) => SqlOutcome::Unknown(reason),
     }
 }
 
@@ -120,7 +119,7 @@ async fn sum(cluster: &Cluster, metric: &str) -> f64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_same_statements_leave_the_same_bytes() {
+async fn random_statements_keep_replicas_identical() {
     let seed = seed();
     let mut rng = Rng::new(seed);
     let statements = setting("ORAMA_SQL_STATEMENTS", 900);
@@ -129,7 +128,7 @@ async fn the_same_statements_leave_the_same_bytes() {
         ..Options::default()
     };
     let mut cluster = Cluster::start(NODES, options.several_data_groups()).await;
-    cluster.converged(THREE).await;
+    cluster.converged(THREE_NODES).await;
     let (mut tenants, mut tally) = (Vec::new(), Tally::default());
     for namespace in NAMESPACES {
         let tenant = cluster.node(0).tenant(namespace).await;
@@ -149,51 +148,51 @@ async fn the_same_statements_leave_the_same_bytes() {
     }
 
     let load = Load::start(&cluster, &tenants, &mut rng, statements);
-    // Every node leads for a while.
+    // Move the leaders to random nodes.
     for step in 0..NODES as u64 {
-        load.reaches(statements * (step + 1) / 10).await;
+        load.await_completed(statements * (step + 1) / 10).await;
         for group in &groups {
             cluster
                 .make_leader(0, *group, rng.below(NODES as u64) as usize)
                 .await;
         }
     }
-    // A leader dies, and comes back to what the others did meanwhile.
-    load.reaches(statements * 4 / 10).await;
+    // A leader is killed, and catches up after its restart.
+    load.await_completed(statements * 4 / 10).await;
     let leader = cluster.leader(0, groups[0]).await.unwrap_or(0);
     cluster.kill(leader);
-    load.reaches(statements * 5 / 10).await;
+    load.await_completed(statements * 5 / 10).await;
     cluster.start_node(leader).await;
-    // A replica that has nothing gets everything by snapshot, while others write.
-    load.reaches(statements * 6 / 10).await;
+    // A wiped replica catches up from a snapshot while writes continue.
+    load.await_completed(statements * 6 / 10).await;
     let before = sum(&cluster, "orama_raft_snapshot_bytes_total").await;
     let wiped = (leader + 1) % NODES;
     cluster.kill(wiped);
     cluster.wipe(wiped);
     cluster.start_node(wiped).await;
-    cluster.converged(THREE).await;
-    // All at once.
-    load.reaches(statements * 8 / 10).await;
+    cluster.converged(THREE_NODES).await;
+    // All nodes crash together.
+    load.await_completed(statements * 8 / 10).await;
     let built = sum(&cluster, "orama_raft_snapshots_total").await;
     cluster.kill_all();
     for i in 0..NODES {
-        cluster.begin(i);
+        cluster.spawn(i);
     }
     for i in 0..NODES {
         cluster.await_ready(i).await;
     }
     tally.add(load.finish().await);
-    cluster.converged(THREE).await;
+    cluster.converged(THREE_NODES).await;
 
     let (done, failed) = tally.sums();
     println!(
-        "{done} done, {failed} failed, {} without an answer\n{}",
-        tally.without,
+        "{done} done, {failed} failed, {} without a response\n{}",
+        tally.inconclusive,
         tally.table()
     );
-    let wrong = tally.check(8);
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    assert!(done > statements / 3, "the load hardly ran");
+    let unexpected = tally.check(8);
+    assert!(unexpected.is_empty(), "{}", unexpected.join("\n"));
+    assert!(done > statements / 3, "too few operations succeeded");
 
     for tenant in &tenants {
         for i in 0..NODES {
@@ -212,7 +211,7 @@ async fn the_same_statements_leave_the_same_bytes() {
             dump.len()
         );
         assert!(dump.len() > 10_000, "there is hardly anything:\n{dump}");
-        for query in NOTHING_LEFT {
+        for query in LEFTOVER_QUERIES {
             let left = Database::of(tenant).value(query, vec![]).await;
             assert_eq!(left, 0, "{query}");
         }
@@ -223,17 +222,16 @@ async fn the_same_statements_leave_the_same_bytes() {
     assert!(built > 0.0, "no snapshot was made: the test is too short");
 }
 
-/// A replica that joins an old cluster has the same bytes, though it saw no statement but by
-/// snapshot; and then it applies like the others.
+/// A replica that catches up from a snapshot matches the others, and stays equal as it applies later statements.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replica_by_snapshot_is_like_one_by_statements() {
+async fn replica_from_a_snapshot_matches_the_others() {
     let mut rng = Rng::new(seed());
     let options = Options {
         env: vec![("ORAMA_SNAPSHOT_EVERY".into(), "4".into())],
         ..Options::default()
     };
     let mut cluster = Cluster::start(NODES, options).await;
-    cluster.converged(THREE).await;
+    cluster.converged(THREE_NODES).await;
     let tenant = cluster.node(0).tenant("by-snapshot").await;
     let database = Database::of(&tenant);
     for sql in SCHEMA {
@@ -246,7 +244,7 @@ async fn a_replica_by_snapshot_is_like_one_by_statements() {
     cluster.kill(2);
     cluster.wipe(2);
     cluster.start_node(2).await;
-    cluster.converged(THREE).await;
+    cluster.converged(THREE_NODES).await;
     replicas::caught_up(&Database::of(&cluster.node(2).tenant_of(&tenant))).await;
     let received = cluster
         .node(2)
@@ -270,12 +268,12 @@ async fn a_replica_by_snapshot_is_like_one_by_statements() {
     cluster.dumps_equal(&[0, 1, 2], &tenant).await;
 }
 
-/// The exported file holds what the database shows.
+/// The exported file has the same contents as the live database.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_export_is_the_database() {
+async fn export_matches_the_live_database() {
     let mut rng = Rng::new(seed());
     let cluster = Cluster::start(1, Options::default()).await;
-    // Each data group elects for itself.
+    // Wait until each data group has elected its leader.
     cluster.converged(ONE).await;
     let tenant = cluster.node(0).tenant("exported").await;
     let database = Database::of(&tenant);
@@ -299,7 +297,7 @@ async fn an_export_is_the_database() {
     let path = cluster.node(0).scratch().join("export.db");
     std::fs::write(&path, &reply.body).unwrap();
     let file = rusqlite::Connection::open(&path).unwrap();
-    // A CHECK on random() may answer otherwise now than when its row came.
+    // A CHECK with random() may fail now, although it passed when the row was inserted.
     file.pragma_update(None, "ignore_check_constraints", true)
         .unwrap();
     let check: String = file
@@ -308,14 +306,14 @@ async fn an_export_is_the_database() {
     assert_eq!(check, "ok");
     for table in ["people", "notes", "audit", "pairs", "moments"] {
         let sql = format!("SELECT count(*) FROM {table}");
-        let theirs: i64 = file.query_row(&sql, [], |row| row.get(0)).unwrap();
-        assert_eq!(database.value(&sql, vec![]).await, theirs, "{table}");
+        let exported: i64 = file.query_row(&sql, [], |row| row.get(0)).unwrap();
+        assert_eq!(database.value(&sql, vec![]).await, exported, "{table}");
     }
     let sql = "SELECT group_concat(name || token || lucky || born, ',') FROM (SELECT * FROM people ORDER BY id)";
-    let theirs: Option<String> = file.query_row(sql, [], |row| row.get(0)).unwrap();
-    let ours = database.value(sql, vec![]).await;
-    assert_eq!(ours.as_str(), theirs.as_deref());
-    // Nothing of ours is in it that a tenant may not see.
+    let exported: Option<String> = file.query_row(sql, [], |row| row.get(0)).unwrap();
+    let live = database.value(sql, vec![]).await;
+    assert_eq!(live.as_str(), exported.as_deref());
+    // Report how many internal tables the export contains.
     let hidden: i64 = file
         .query_row(
             "SELECT count(*) FROM sqlite_master WHERE name LIKE '\\_orama%' ESCAPE '\\'",

@@ -20,16 +20,16 @@ async fn exec(tenant: &Tenant, sql: &str) {
 }
 
 /// The files with the marker. The exit code is ignored, because the node may delete files meanwhile.
-fn remains(dir: &Path) -> String {
+fn files_with_marker(dir: &Path) -> String {
     let mut grep = Command::new("grep");
     let found = grep.args(["-rlaF", MARKER]).arg(dir).output();
     String::from_utf8(found.unwrap().stdout).unwrap()
 }
 
-async fn erased(dir: &Path) {
+async fn await_erased(dir: &Path) {
     let began = Instant::now();
     loop {
-        let files = remains(dir);
+        let files = files_with_marker(dir);
         if files.is_empty() {
             return;
         }
@@ -62,18 +62,18 @@ async fn a_scrub_erases_deleted_rows_and_the_history() {
     let reader = shop.with_credential(key["api_key"].as_str().unwrap());
     let forbidden = reader.call(Method::POST, "/v1/rqlite/scrub", "").await;
     forbidden.expect_error(ErrorCode::Forbidden, &["admin"]);
-    let orama = Orama::of(&shop);
-    let unasked = orama.run(&["db", "scrub"]).await;
-    assert!(unasked.expect_code(2).stderr.contains("add --yes"));
+    let orama = Orama::for_tenant(&shop);
+    let unconfirmed = orama.run(&["db", "scrub"]).await;
+    assert!(unconfirmed.expect_code(2).stderr.contains("add --yes"));
     let past = ["db", "query", "SELECT text FROM notes", "--at", &before];
     assert!(orama.ok(&past).await.contains(MARKER));
-    assert_ne!(remains(node.data_dir()), "");
+    assert_ne!(files_with_marker(node.data_dir()), "");
 
-    let said = orama.ok(&["db", "scrub", "--yes"]).await;
-    assert!(said.starts_with("Scrubbed the database."), "{said}");
+    let output = orama.ok(&["db", "scrub", "--yes"]).await;
+    assert!(output.starts_with("Scrubbed the database."), "{output}");
     let forgotten = orama.run(&past).await;
     assert!(forgotten.stderr.contains("history"), "{}", forgotten.stdout);
-    erased(node.data_dir()).await;
+    await_erased(node.data_dir()).await;
     let kept = ["db", "query", "SELECT text FROM notes('kept')"];
     assert!(orama.ok(&kept).await.contains("kept"));
     let audit = shop.get("/v1/audit?action=database.scrub&result=success");
@@ -89,11 +89,11 @@ async fn a_node_erases_among_older_members_and_can_be_downgraded_afterwards() {
         ..Options::default()
     };
     let mut cluster = Cluster::start(3, options).await;
-    let (gone, stays) = (
+    let (to_delete, to_keep) = (
         cluster.node(0).tenant("gone").await,
         cluster.node(0).tenant("stays").await,
     );
-    for (tenant, value) in [(&gone, MARKER), (&stays, "kept")] {
+    for (tenant, value) in [(&to_delete, MARKER), (&to_keep, "kept")] {
         exec(tenant, "CREATE TABLE t(a)").await;
         exec(tenant, &format!("INSERT INTO t VALUES ('{value}')")).await;
     }
@@ -104,10 +104,10 @@ async fn a_node_erases_among_older_members_and_can_be_downgraded_afterwards() {
     });
     cluster.start_node(0).await;
     let node = cluster.node(0);
-    assert_ne!(remains(node.data_dir()), "");
+    assert_ne!(files_with_marker(node.data_dir()), "");
     let deleted = node.admin(Method::DELETE, "/v1/admin/namespaces/gone", None);
     deleted.await.expect(200);
-    erased(node.data_dir()).await;
+    await_erased(node.data_dir()).await;
 
     cluster.kill(0);
     cluster.node_mut(0).reconfigure(|builder| {
@@ -117,8 +117,8 @@ async fn a_node_erases_among_older_members_and_can_be_downgraded_afterwards() {
     cluster.start_node(0).await;
     // The downgraded node is now needed for a quorum.
     cluster.stop(1).await;
-    let tenant = cluster.node(0).tenant_of(&stays);
+    let tenant = cluster.node(0).tenant_of(&to_keep);
     exec(&tenant, "INSERT INTO t VALUES ('new')").await;
     let query = ["db", "query", "SELECT a FROM t"];
-    assert!(Orama::of(&tenant).ok(&query).await.contains("kept"));
+    assert!(Orama::for_tenant(&tenant).ok(&query).await.contains("kept"));
 }

@@ -11,7 +11,7 @@ const ROWS: &str = "
     DELETE FROM articles WHERE id = 3;
     CREATE VIRTUAL TABLE tags USING fts5(words, content='', tokenize=porter);
     INSERT INTO tags(rowid, words) VALUES (7, 'they agreed');";
-/// What sqlite3 3.40.1 prints for a contentless table, after the warning with which newer versions begin.
+/// The output of sqlite3 3.40.1 for a contentless table, preceded by the warning that newer versions print.
 const SHELL_DUMP: &str = "/* WARNING: Script requires that SQLITE_DBCONFIG_DEFENSIVE be disabled */
 PRAGMA foreign_keys=OFF;
 BEGIN TRANSACTION;
@@ -37,8 +37,8 @@ fn sql_block(number: usize) -> &'static str {
     block.split("```").next().unwrap()
 }
 
-async fn found(tenant: &Tenant) -> Value {
-    let orama = Orama::of(tenant);
+async fn search_results(tenant: &Tenant) -> Value {
+    let orama = Orama::for_tenant(tenant);
     let articles = orama.json(&["db", "query", sql_block(2), "replica"]).await;
     let tags = ["db", "query", "SELECT rowid AS id FROM tags('agreed')"];
     json!([articles["items"], orama.json(&tags).await["items"]])
@@ -54,7 +54,7 @@ async fn an_index_is_replicated_exported_imported_and_restored() {
     cluster.converged(three).await;
     let node = cluster.node(0);
     let blog = node.tenant("blog").await;
-    let orama = Orama::of(&blog);
+    let orama = Orama::for_tenant(&blog);
     let file = |name: &str| orama.home().join(name).to_str().unwrap().to_owned();
     std::fs::write(file("blog.sql"), [sql_block(1), ROWS].concat()).unwrap();
     orama.ok(&["db", "import", "blog.sql"]).await;
@@ -66,7 +66,10 @@ async fn an_index_is_replicated_exported_imported_and_restored() {
         [{"id": 7}],
     ]);
     for i in 0..3 {
-        assert_eq!(found(&cluster.node(i).tenant_of(&blog)).await, expected);
+        assert_eq!(
+            search_results(&cluster.node(i).tenant_of(&blog)).await,
+            expected
+        );
     }
     let malformed = orama.run(&["db", "query", sql_block(2), "e-mail"]).await;
     assert!(
@@ -78,8 +81,10 @@ async fn an_index_is_replicated_exported_imported_and_restored() {
     for (namespace, name) in [("from-sql", "out.sql"), ("from-file", "out.db")] {
         orama.ok(&["db", "export", name]).await;
         let tenant = node.tenant(namespace).await;
-        Orama::of(&tenant).ok(&["db", "import", &file(name)]).await;
-        assert_eq!(found(&tenant).await, expected, "{name}");
+        Orama::for_tenant(&tenant)
+            .ok(&["db", "import", &file(name)])
+            .await;
+        assert_eq!(search_results(&tenant).await, expected, "{name}");
     }
     let replace = ["--table", "tags", "--replace"];
     let import = [&["db", "import", "out.db"][..], &replace].concat();
@@ -87,8 +92,8 @@ async fn an_index_is_replicated_exported_imported_and_restored() {
 
     let (unfinished, _) = SHELL_DUMP.split_once("COMMIT").unwrap();
     std::fs::write(file("shell.sql"), format!("{unfinished}ROLLBACK;")).unwrap();
-    let refused = orama.run(&["db", "import", "shell.sql"]).await;
-    assert!(refused.stderr.contains("a complete dump"), "{refused:?}");
+    let rejected = orama.run(&["db", "import", "shell.sql"]).await;
+    assert!(rejected.stderr.contains("a complete dump"), "{rejected:?}");
     std::fs::write(file("shell.sql"), SHELL_DUMP).unwrap();
     orama.ok(&["db", "import", "shell.sql"]).await;
     let greeting = ["db", "query", "SELECT rowid AS id FROM cl('hello there')"];
@@ -106,5 +111,5 @@ async fn an_index_is_replicated_exported_imported_and_restored() {
     let restored = operator.json(&restore).await;
     let mut copy = blog.with_credential(restored["api_keys"]["copy"].as_str().unwrap());
     copy.namespace = "copy".into();
-    assert_eq!(found(&copy).await, expected);
+    assert_eq!(search_results(&copy).await, expected);
 }

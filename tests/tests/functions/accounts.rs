@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use app::{App, PASSWORD, credentials, text};
 
-/// Answers the subject of its caller's token.
+/// Returns the subject of its caller's token.
 const CALLER: &str = r#"(module
     (import "wasi_snapshot_preview1" "fd_write" (func $write (param i32 i32 i32 i32) (result i32)))
     (import "env" "get_caller_jwt_subject" (func $caller (result i64)))
@@ -38,14 +38,14 @@ async fn scenarios(language: &str) {
     codes_are_logged_only_on_request(&app).await;
     app.connect_services().await;
     // The retry of its email is due while the other scenarios run.
-    a_mail_outage_is_invisible(&app).await;
+    mail_outage_does_not_change_responses(&app).await;
     users_sign_up_and_confirm(&app).await;
     bad_input_is_rejected(&app).await;
     refresh_tokens_rotate(&app).await;
     a_reset_unlocks_and_revokes(&app).await;
     a_password_change_needs_the_password(&app).await;
-    a_deleted_user_leaves_nothing_to_the_next(&app).await;
-    a_restore_gives_no_account_away(&app).await;
+    new_user_inherits_nothing_from_a_deleted_user(&app).await;
+    restore_does_not_reuse_user_ids(&app).await;
     oauth::providers_sign_users_in(&app).await;
     oauth::only_the_starting_browser_finishes(&app).await;
     oauth::linking_needs_a_verified_address(&app).await;
@@ -75,7 +75,7 @@ async fn codes_are_logged_only_on_request(app: &App) {
     app.logs_with("Your password was changed").await;
 }
 
-async fn a_mail_outage_is_invisible(app: &App) {
+async fn mail_outage_does_not_change_responses(app: &App) {
     app.sign_up("outage@example.com").await;
     for email in ["outage@example.com", "nobody@example.com"] {
         let reply = app.post("/forgot", json!({"email": email})).await;
@@ -268,7 +268,7 @@ async fn a_password_change_needs_the_password(app: &App) {
     assert_eq!(app.me(&after).await.json()["confirmed"], false);
 }
 
-async fn a_restore_gives_no_account_away(app: &App) {
+async fn restore_does_not_reuse_user_ids(app: &App) {
     let before = json!({"at": orama_proto::Timestamp::now()});
     let reverted = app.sign_up("reverted@example.com").await;
     let restore = app
@@ -280,7 +280,7 @@ async fn a_restore_gives_no_account_away(app: &App) {
     app.me(&reverted).await.expect(401);
 }
 
-async fn a_deleted_user_leaves_nothing_to_the_next(app: &App) {
+async fn new_user_inherits_nothing_from_a_deleted_user(app: &App) {
     let email = "flo@example.com";
     let by_sql = app.sign_up(email).await;
     let code = app.code(email, "confirm").await;
@@ -308,7 +308,7 @@ async fn a_deleted_user_leaves_nothing_to_the_next(app: &App) {
 async fn an_api_key_signs_tokens_for_users() {
     let node = Node::start().await;
     let tenant = node.tenant("club").await;
-    let orama = Orama::of(&tenant);
+    let orama = Orama::for_tenant(&tenant);
     let token = orama
         .ok(&["auth", "token", "ada", "--claim", "role=editor"])
         .await;
@@ -318,11 +318,11 @@ async fn an_api_key_signs_tokens_for_users() {
         (&who["subject"], &who["namespace"]),
         (&json!("ada"), &json!("club"))
     );
-    // She is a user, and no owner.
+    // The token has a user's permissions, not an owner's.
     assert_eq!(ada.get("/v1/functions").await.status, 403);
-    let refused = orama.run(&["auth", "token", "club"]).await;
+    let rejected = orama.run(&["auth", "token", "club"]).await;
     assert!(
-        refused.code != 0 && refused.stderr.contains("name of the namespace"),
-        "{refused:?}"
+        rejected.code != 0 && rejected.stderr.contains("name of the namespace"),
+        "{rejected:?}"
     );
 }

@@ -45,8 +45,8 @@ async fn anonymous_callers_cannot_fill_the_database() {
     assert_eq!(kept.len(), 2, "outputs within twice the quota");
     let rejected = node.anonymous(Method::POST, ANONYMOUS, "{}").await;
     rejected.expect_error(ErrorCode::RateLimited, &["anonymous", "quota"]);
-    let stranger = node.tenant("other").await;
-    let rejected = stranger.call(Method::POST, ANONYMOUS, "{}").await;
+    let other_tenant = node.tenant("other").await;
+    let rejected = other_tenant.call(Method::POST, ANONYMOUS, "{}").await;
     rejected.expect_error(ErrorCode::RateLimited, &["anonymous"]);
     assert!(node.metric("orama_async_over_quota_total").await >= 1.0);
 
@@ -57,7 +57,7 @@ async fn anonymous_callers_cannot_fill_the_database() {
     let own = result(&tenant, &own.await.expect(202).json()).await;
     assert!(own["output"].as_str().unwrap().len() >= 200_000);
 
-    let orama = Orama::of(&tenant);
+    let orama = Orama::for_tenant(&tenant);
     orama
         .ok(&["function", "result", &kept[0], "--delete"])
         .await;
@@ -88,8 +88,8 @@ async fn dead_letters_of_anonymous_callers_count_until_they_are_discarded() {
 
     let failed = result(&tenant, &call().await.expect(202).json()).await;
     assert_eq!(failed["status"], "error");
-    let delete = async |what: &str| {
-        let path = format!("/v1/functions/page/{what}");
+    let delete = async |description: &str| {
+        let path = format!("/v1/functions/page/{description}");
         let deleted = tenant.call(Method::DELETE, &path, "").await;
         assert_eq!(deleted.expect(200).json()["count"], 1);
     };
@@ -114,14 +114,15 @@ async fn a_trigger_learns_which_end_user_published() {
     tenant
         .deploy(note.metadata("pubsub_topics", json!(["chat"])))
         .await;
-    Orama::of(&tenant)
+    Orama::for_tenant(&tenant)
         .ok(&["pubsub", "allow", "chat", "--publish"])
         .await;
 
     let ada = node.user(&tenant, "ada \"l\"", json!({})).await;
-    for who in [&ada, &tenant] {
+    for publisher in [&ada, &tenant] {
         let message = json!({"topic": "chat", "data_base64": "aGk="});
-        who.json(Method::POST, "/v1/pubsub/publish", &message)
+        publisher
+            .json(Method::POST, "/v1/pubsub/publish", &message)
             .await
             .expect(200);
     }
@@ -148,8 +149,11 @@ async fn a_restored_copy_is_rejected(node: &Node) {
         .env("ORAMA_BACKUP_KEY", key);
     operator.ok(&["backup", "backup"]).await;
     let restore = ["restore", "backup", "-n", "shop", "--as", "copy"];
-    let said = operator.run(&restore).await.stderr;
-    assert!(said.contains("503") && said.contains("older"), "{said}");
+    let output = operator.run(&restore).await.stderr;
+    assert!(
+        output.contains("503") && output.contains("older"),
+        "{output}"
+    );
     assert!(!operator.ok(&["namespace", "list"]).await.contains("copy"));
 }
 

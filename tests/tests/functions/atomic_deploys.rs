@@ -7,20 +7,20 @@ use orama_tests::{Deploy, Node, Orama, guests};
 use reqwest::Method;
 use serde_json::{Value, json};
 
-/// A project without sources: what a function answers, and its settings.
-fn project(dir: &Path, name: &str, answer: &str, settings: &str) {
+/// Writes a project without sources, with a module that returns `output`.
+fn project(dir: &Path, name: &str, output: &str, settings: &str) {
     let dir = dir.join(name);
     std::fs::create_dir_all(&dir).unwrap();
-    std::fs::write(dir.join("function.wasm"), guests::constant(answer)).unwrap();
+    std::fs::write(dir.join("function.wasm"), guests::constant(output)).unwrap();
     let yaml = format!("name: {name}\n{settings}");
     std::fs::write(dir.join("function.yaml"), yaml).unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_repository_goes_online_whole_or_not_at_all() {
+async fn deploy_of_several_functions_is_atomic() {
     let node = Node::start().await;
     let tenant = node.tenant("shop").await;
-    let orama = Orama::of(&tenant);
+    let orama = Orama::for_tenant(&tenant);
     let shop = orama.home().join("shop");
     project(&shop, "orders", "1", "triggers:\n  - topic: orders:new\n");
     project(&shop.join("more"), "mailer", "1", "env: {SENDER: a}\n");
@@ -44,24 +44,24 @@ async fn a_repository_goes_online_whole_or_not_at_all() {
     let alone = orama.run(&["deploy", "shop/orders", "--no-build"]).await;
     assert!(!alone.stderr.contains("not applied"), "{alone:?}");
     std::fs::remove_dir(shop.join("orders/migrations")).unwrap();
-    // A setting counts as well as the code.
+    // A changed setting also creates a version.
     project(&shop.join("more"), "mailer", "1", "env: {SENDER: b}\n");
     assert_eq!(
         orama.ok(&deploy).await,
         "Deployed mailer version 2 in place of version 1\nUnchanged: orders version 1\n"
     );
 
-    // What one of them lacks, none gets.
+    // If one function is invalid, none is deployed.
     project(&shop.join("more"), "mailer", "3", "");
     let bad = shop.join("broken");
     project(&shop, "broken", "1", "");
     std::fs::write(bad.join("function.wasm"), b"\0asm\x01\0\0\0").unwrap();
-    let refused = orama.run(&deploy).await;
-    assert_ne!(refused.code, 0, "{refused:?}");
+    let rejected = orama.run(&deploy).await;
+    assert_ne!(rejected.code, 0, "{rejected:?}");
     assert_eq!(tenant.versions("mailer").await.len(), 2);
     std::fs::remove_dir_all(bad).unwrap();
 
-    // Nor when somebody else was faster with one.
+    // A version conflict on one function also rejects the whole deploy.
     let stored = tenant
         .request(Method::POST, "/v1/modules")
         .body(guests::constant("4"));
@@ -84,16 +84,19 @@ async fn a_repository_goes_online_whole_or_not_at_all() {
     assert_eq!(done.expect(200).json()["published"][1]["replaces"], 1);
     assert_eq!(tenant.invoke("mailer", "").await.output(), b"4");
     let mailer = shop.join("more/mailer");
-    let one = ["function", "deploy", "--no-build", "--if-version", "2"];
-    let beaten = orama.run_in(&mailer, &one).await.expect_code(8);
-    assert!(beaten.stderr.contains("changed meanwhile"), "{beaten:?}");
+    let conditional = ["function", "deploy", "--no-build", "--if-version", "2"];
+    let conflict = orama.run_in(&mailer, &conditional).await.expect_code(8);
+    assert!(
+        conflict.stderr.contains("changed meanwhile"),
+        "{conflict:?}"
+    );
 
-    // Another tenant gets no module by its content id.
+    // Another tenant cannot deploy the module by its content id.
     let other = node.tenant("other").await;
     for proof in [json!(null), stored["proof"].clone()] {
         let body = json!({"functions": [version("thief", 0, &proof)]});
-        let refused = other.json(Method::POST, path, &body).await;
-        refused.expect_error(
+        let rejected = other.json(Method::POST, path, &body).await;
+        rejected.expect_error(
             ErrorCode::ValidationFailed,
             &["does not belong to this namespace"],
         );
@@ -101,12 +104,12 @@ async fn a_repository_goes_online_whole_or_not_at_all() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_rollback_brings_back_what_came_with_the_version() {
+async fn rollback_restores_the_versions_settings_and_triggers() {
     let node = Node::start().await;
     let tenant = node.tenant("shop").await;
-    let orama = Orama::of(&tenant);
-    let version = |answer: &str, topic: &str| {
-        let module = guests::constant(answer);
+    let orama = Orama::for_tenant(&tenant);
+    let version = |output: &str, topic: &str| {
+        let module = guests::constant(output);
         Deploy::new("orders", &module).metadata("pubsub_topics", json!([topic]))
     };
     let first = version("1", "orders:new").env("SENDER", "a: \"b\"\nc");
@@ -118,19 +121,19 @@ async fn a_rollback_brings_back_what_came_with_the_version() {
         "function", "triggers", "add", "orders", "--topic", "by-hand",
     ];
     orama.ok(&add).await;
-    let back = orama.ok(&["function", "rollback", "orders"]).await;
+    let rollback = orama.ok(&["function", "rollback", "orders"]).await;
     for line in [
         "Started again by: orders:new",
         "Started no longer by: orders:created",
         "Started as before by: by-hand",
     ] {
-        assert!(back.contains(line), "{back}");
+        assert!(rollback.contains(line), "{rollback}");
     }
     let triggers = orama.ok(&["function", "triggers", "list", "orders"]).await;
     assert!(triggers.contains("orders:new") && triggers.contains("by-hand"));
     assert!(!triggers.contains("orders:created"), "{triggers}");
 
-    // Who deployed, and what differs. Values are for those who ask.
+    // The listing shows the author and the changes. Values appear only with `--values`.
     let versions = ["function", "versions", "orders"];
     let listed = orama.ok(&versions).await;
     let line = |start: &str| listed.lines().find(|line| line.starts_with(start)).unwrap();
@@ -146,7 +149,7 @@ async fn a_rollback_brings_back_what_came_with_the_version() {
     let listed = orama.ok(&[&versions[..], &["--values"]].concat()).await;
     assert!(listed.contains(r#"env SENDER - → a: "b"\nc"#), "{listed}");
 
-    // A module comes back with its settings, which deploy it again.
+    // A download includes the settings, so it can be deployed again.
     orama
         .ok(&["function", "download", "orders@1", "copy"])
         .await;

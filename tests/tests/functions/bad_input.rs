@@ -1,5 +1,4 @@
-//! Bad input gets a clear error and loses nothing: after each case the version
-//! that was there before still answers.
+//! Bad input gets a clear error and changes nothing. After each case, the existing version must still work.
 
 use orama_proto::error::ErrorCode;
 use orama_tests::{Deploy, Node, Orama, Reply, Tenant, expect_success, guests, raw};
@@ -8,8 +7,8 @@ use serde_json::json;
 
 const INVALID: ErrorCode = ErrorCode::ValidationFailed;
 
-/// A tenant with one function that must survive everything.
-async fn steady(node: &Node, namespace: &str) -> Tenant {
+/// Creates a tenant with one function that the test must leave unchanged.
+async fn seeded_tenant(node: &Node, namespace: &str) -> Tenant {
     let tenant = node.tenant(namespace).await;
     tenant
         .deploy(Deploy::new("steady", &guests::constant("{\"steady\":1}")))
@@ -17,8 +16,8 @@ async fn steady(node: &Node, namespace: &str) -> Tenant {
     tenant
 }
 
-/// The function is as it was: one version, the same answer.
-async fn unharmed(tenant: &Tenant) {
+/// Asserts that the function still has one version and the same output.
+async fn assert_unchanged(tenant: &Tenant) {
     let (reply, record) = expect_success(tenant, "steady", "").await;
     assert_eq!(reply.text(), "{\"steady\":1}");
     assert_eq!(record.version, 1);
@@ -27,8 +26,8 @@ async fn unharmed(tenant: &Tenant) {
     assert_eq!(tenant.functions().await.len(), 1);
 }
 
-/// A deploy form sent byte by byte; `cut` bytes of its end are missing.
-async fn form(
+/// Sends a raw deploy form without its last `cut` bytes.
+async fn send_form(
     node: &Node,
     tenant: &Tenant,
     parts: &[(&str, Option<&str>, &[u8])],
@@ -47,39 +46,39 @@ async fn form(
     request.extend_from_slice(&body);
     raw::exchange(node.addr(), &request)
         .await
-        .expect("an answer")
+        .expect("a response")
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn broken_forms() {
+async fn malformed_deploy_forms_are_rejected() {
     let node = Node::start().await;
-    let tenant = steady(&node, "forms").await;
+    let tenant = seeded_tenant(&node, "forms").await;
     let wasm = guests::constant("2");
     let file = ("wasm", Some("function.wasm"), wasm.as_slice());
     let name = ("name", None, b"steady".as_slice());
 
-    // Truncated at several places: in the last boundary, in the module, in the head of its part.
+    // The form is truncated in the last boundary, in the module, and in the headers of the module's part.
     for cut in [4, 60, wasm.len() + 60, wasm.len() + 120] {
-        form(&node, &tenant, &[name, file], cut)
+        send_form(&node, &tenant, &[name, file], cut)
             .await
             .expect_error(INVALID, &[]);
     }
-    unharmed(&tenant).await;
+    assert_unchanged(&tenant).await;
 
-    // The client hangs up in the middle: nobody is answered, nothing changes.
+    // A client that disconnects mid-request changes nothing.
     let kind = format!("multipart/form-data; boundary={}", raw::BOUNDARY);
     let mut request = raw::head("POST", "/v1/functions", &tenant.credential, &kind, 100_000);
     request.extend_from_slice(&raw::multipart(&[name, file])[..100]);
     raw::send_and_hang_up(node.addr(), &request).await;
-    unharmed(&tenant).await;
+    assert_unchanged(&tenant).await;
 
-    form(&node, &tenant, &[name], 0)
+    send_form(&node, &tenant, &[name], 0)
         .await
         .expect_error(INVALID, &["WASM file required"]);
-    form(&node, &tenant, &[file], 0)
+    send_form(&node, &tenant, &[file], 0)
         .await
         .expect_error(INVALID, &["Function name required"]);
-    form(
+    send_form(
         &node,
         &tenant,
         &[name, ("metadata", None, b"{broken"), file],
@@ -87,7 +86,7 @@ async fn broken_forms() {
     )
     .await
     .expect_error(INVALID, &["metadata", "JSON"]);
-    form(
+    send_form(
         &node,
         &tenant,
         &[name, ("metadata", None, br#"{"memroy_limit_mb":3}"#), file],
@@ -95,7 +94,7 @@ async fn broken_forms() {
     )
     .await
     .expect_error(INVALID, &["memroy_limit_mb"]);
-    form(
+    send_form(
         &node,
         &tenant,
         &[name, ("is_public", None, b"perhaps"), file],
@@ -108,7 +107,7 @@ async fn broken_forms() {
         .header("content-type", "multipart/form-data")
         .body("x");
     assert_eq!(no_boundary.send().await.unwrap().status(), 400);
-    unharmed(&tenant).await;
+    assert_unchanged(&tenant).await;
 
     // JSON instead of a form.
     let base64 = json!({"name": "steady", "wasm_base64": "AGFzbQEAAAA="});
@@ -123,13 +122,13 @@ async fn broken_forms() {
         .json(Method::POST, "/v1/functions", &json!({"name": "steady"}))
         .await
         .expect_error(INVALID, &["WASM bytecode required"]);
-    unharmed(&tenant).await;
+    assert_unchanged(&tenant).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn broken_modules() {
+async fn invalid_modules_are_rejected() {
     let node = Node::start().await;
-    let tenant = steady(&node, "modules").await;
+    let tenant = seeded_tenant(&node, "modules").await;
     let deploy = async |wasm: &[u8]| tenant.try_deploy(Deploy::new("steady", wasm)).await;
 
     for bytes in [
@@ -143,7 +142,7 @@ async fn broken_modules() {
     deploy(b"this is a text, not a module")
         .await
         .expect_error(INVALID, &["WebAssembly"]);
-    // The head of a component: same magic, another layer.
+    // A component has the same magic number as a module, but a different layer field.
     deploy(b"\0asm\x0d\0\x01\0")
         .await
         .expect_error(INVALID, &["component"]);
@@ -156,20 +155,20 @@ async fn broken_modules() {
         r#"(module (memory (export "memory") 1) (func (export "_start") (drop (i32.add (i32.const 1) (i64.const 2)))))"#,
     );
     deploy(&mistyped).await.expect_error(INVALID, &["type"]);
-    unharmed(&tenant).await;
+    assert_unchanged(&tenant).await;
 
-    // 33 MiB is one too much; the limit is named, and the connection's answer arrives.
+    // The module is 1 MiB over the limit. The client still receives the error, which names the limit.
     let mut huge = guests::constant("x");
     huge.resize(33 * 1024 * 1024, 0);
     let reply = deploy(&huge).await;
     reply.expect_error(ErrorCode::PayloadTooLarge, &["33554432"]);
-    unharmed(&tenant).await;
+    assert_unchanged(&tenant).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn broken_names_and_numbers() {
+async fn invalid_names_and_limits_are_rejected() {
     let node = Node::start().await;
-    let tenant = steady(&node, "numbers").await;
+    let tenant = seeded_tenant(&node, "numbers").await;
     let wasm = guests::constant("2");
     for name in [
         "a/b",
@@ -230,9 +229,9 @@ async fn broken_names_and_numbers() {
             .await;
         reply.expect_error(INVALID, &["metadata"].map(|_| word));
     }
-    unharmed(&tenant).await;
+    assert_unchanged(&tenant).await;
 
-    // Of the others, zero means the default.
+    // For the timeout and the retry delay, zero means the default.
     let zero = Deploy::new("zero", &wasm)
         .timeout(0)
         .field("retry_delay_seconds", 0);
@@ -241,10 +240,10 @@ async fn broken_names_and_numbers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn broken_manifests() {
+async fn invalid_manifests_are_rejected_with_the_reason() {
     let node = Node::start().await;
-    let tenant = steady(&node, "manifests").await;
-    let orama = Orama::of(&tenant);
+    let tenant = seeded_tenant(&node, "manifests").await;
+    let orama = Orama::for_tenant(&tenant);
     let project = orama.home().join("project");
     std::fs::create_dir(&project).unwrap();
     std::fs::write(project.join("function.wasm"), guests::constant("2")).unwrap();
@@ -273,30 +272,30 @@ async fn broken_manifests() {
     ] {
         std::fs::write(project.join("function.yaml"), yaml).unwrap();
         for command in [&["function", "deploy"][..], &["function", "build"]] {
-            let said = orama.run_in(&project, command).await;
-            assert!([1, 2].contains(&said.code), "{yaml}: {said:?}");
+            let output = orama.run_in(&project, command).await;
+            assert!([1, 2].contains(&output.code), "{yaml}: {output:?}");
             for word in words {
                 assert!(
-                    said.stderr.contains(word),
-                    "{yaml}: should say {word:?}: {said:?}"
+                    output.stderr.contains(word),
+                    "{yaml}: should contain {word:?}: {output:?}"
                 );
             }
         }
     }
     let long = format!("name: {}\n", "x".repeat(65));
     std::fs::write(project.join("function.yaml"), long).unwrap();
-    let said = orama.run_in(&project, &["function", "deploy"]).await;
+    let output = orama.run_in(&project, &["function", "deploy"]).await;
     assert!(
-        said.code != 0 && said.stderr.contains("65") && said.stderr.contains("64"),
-        "{said:?}"
+        output.code != 0 && output.stderr.contains("65") && output.stderr.contains("64"),
+        "{output:?}"
     );
-    unharmed(&tenant).await;
+    assert_unchanged(&tenant).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn broken_requests() {
+async fn invalid_versions_routes_and_body_sizes_are_rejected() {
     let node = Node::start().await;
-    let tenant = steady(&node, "requests").await;
+    let tenant = seeded_tenant(&node, "requests").await;
     tenant.deploy(Deploy::new("echo", &guests::echo())).await;
     for version in ["abc", "0", "-1", "1x", "", "1.0", "99999999999999999999999"] {
         tenant
@@ -317,17 +316,17 @@ async fn broken_requests() {
         .await
         .expect_error(ErrorCode::NotFound, &["nobody"]);
 
-    // One byte over 10 MiB: refused, never cut. Also when the length is not announced.
+    // A body over 10 MiB is rejected rather than truncated, with or without a Content-Length.
     let too_large = ErrorCode::PayloadTooLarge;
     tenant
         .invoke("echo", vec![b'x'; 10 * 1024 * 1024 + 1])
         .await
         .expect_error(too_large, &["10485760"]);
-    let pieces: Vec<Result<Vec<u8>, std::io::Error>> =
+    let chunks: Vec<Result<Vec<u8>, std::io::Error>> =
         (0..321).map(|_| Ok(vec![b'x'; 32 * 1024])).collect();
     let chunked = tenant
         .request(Method::POST, "/v1/functions/echo/invoke")
-        .body(reqwest::Body::wrap_stream(futures::stream::iter(pieces)))
+        .body(reqwest::Body::wrap_stream(futures::stream::iter(chunks)))
         .send()
         .await
         .unwrap();
@@ -335,7 +334,7 @@ async fn broken_requests() {
     let (reply, _) = expect_success(&tenant, "echo", "7").await;
     assert_eq!(reply.text(), "7");
 
-    // The router's own answers have the same shape.
+    // The router's own errors use the same envelope.
     for (method, path, code) in [
         (Method::GET, "/", ErrorCode::NotFound),
         (Method::GET, "/v1/nothing", ErrorCode::NotFound),
@@ -370,9 +369,9 @@ async fn broken_requests() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn another_namespaces_key() {
+async fn key_cannot_access_functions_of_another_namespace() {
     let node = Node::start().await;
-    let ours = steady(&node, "ours").await;
+    let ours = seeded_tenant(&node, "ours").await;
     let theirs = node.tenant("theirs").await;
     let wasm = guests::constant("stolen");
     for by_metadata in [false, true] {
@@ -387,7 +386,7 @@ async fn another_namespaces_key() {
             .await
             .expect_error(ErrorCode::Forbidden, &["namespace"]);
     }
-    // Neither a header nor a query decides whose functions are meant.
+    // Neither a header nor a query parameter can select another namespace.
     let reply = theirs
         .request(Method::DELETE, "/v1/functions/steady?namespace=ours")
         .header("X-Namespace", "ours")
@@ -410,9 +409,9 @@ async fn another_namespaces_key() {
     node.anonymous(Method::DELETE, "/v1/functions/steady", "")
         .await
         .expect_error(ErrorCode::Unauthorized, &[]);
-    // A public path's name is no way around the gate.
+    // A path that looks like a public route still requires authentication.
     node.anonymous(Method::DELETE, "/v1/functions/secrets/invoke", "")
         .await
         .expect_error(ErrorCode::Unauthorized, &[]);
-    unharmed(&ours).await;
+    assert_unchanged(&ours).await;
 }

@@ -1,5 +1,5 @@
-//! What `orama function build` makes a module from, and when it compiles, with real compilers.
-//! A script that hands everything to Go stands in for TinyGo.
+//! The inputs and rebuild rules of `orama function build`, with real compilers. A script that calls Go stands in for
+//! TinyGo.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -21,24 +21,24 @@ fn replace(file: &Path, from: &str, to: &str) {
     fs::write(file, text.replace(from, to)).unwrap();
 }
 
-/// Gives a file the time of a copy or a backup that kept it.
+/// Sets an old modification time, as a restore from a backup would.
 fn make_old(file: &Path) {
     let file = fs::File::options().write(true).open(file).unwrap();
     file.set_modified(SystemTime::UNIX_EPOCH).unwrap();
 }
 
-/// Builds; answers whether that was needed.
+/// Builds, and returns whether the module was recompiled.
 async fn built(orama: &Orama, dir: &Path) -> bool {
-    let said = orama.ok_in(dir, &["function", "build"]).await;
+    let output = orama.ok_in(dir, &["function", "build"]).await;
     assert_ne!(
-        said.contains("Built "),
-        said.contains("up to date"),
-        "{said}"
+        output.contains("Built "),
+        output.contains("up to date"),
+        "{output}"
     );
-    said.contains("Built ")
+    output.contains("Built ")
 }
 
-fn has(dir: &Path, text: &str) -> bool {
+fn module_contains(dir: &Path, text: &str) -> bool {
     let module = fs::read(dir.join("function.wasm")).unwrap();
     module
         .windows(text.len())
@@ -46,7 +46,7 @@ fn has(dir: &Path, text: &str) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn functions_that_share_a_target_directory_stay_apart() {
+async fn functions_can_share_a_cargo_target_directory() {
     let orama = Orama::new().with_rust();
     let shared = orama.home().join("shared");
     let orama = orama.env("CARGO_TARGET_DIR", shared.to_str().unwrap());
@@ -63,12 +63,12 @@ async fn functions_that_share_a_target_directory_stay_apart() {
     for dir in [&a, &b] {
         assert!(built(&orama, dir).await);
     }
-    assert!(has(&a, "Hello") && has(&a, "the input is no JSON"));
-    assert!(has(&b, "Goodbye") && has(&b, "bb expects JSON"));
+    assert!(module_contains(&a, "Hello") && module_contains(&a, "the input is no JSON"));
+    assert!(module_contains(&b, "Goodbye") && module_contains(&b, "bb expects JSON"));
     for dir in [&a, &b] {
         assert!(
             !built(&orama, dir).await,
-            "the second build has the first one's work"
+            "the second build must be up to date"
         );
     }
     // The directory may also be in the settings of the function.
@@ -78,17 +78,17 @@ async fn functions_that_share_a_target_directory_stay_apart() {
         fs::write(dir.join("function.yaml"), yaml + flags).unwrap();
         assert!(built(&orama, dir).await);
     }
-    assert!(has(&a, "Hello") && has(&b, "Goodbye"));
+    assert!(module_contains(&a, "Hello") && module_contains(&b, "Goodbye"));
 
-    // A backup that is put back has the time of the backup, which is older than the build.
+    // A changed file triggers a build even if its modification time is older than the last build.
     replace(&a.join("src/main.rs"), "Hello", "Welcome");
     make_old(&a.join("src/main.rs"));
     assert!(built(&orama, &a).await);
-    assert!(has(&a, "Welcome"));
+    assert!(module_contains(&a, "Welcome"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn functions_of_one_workspace_build_and_compilers_are_heard() {
+async fn workspace_members_build_and_compiler_errors_are_shown() {
     let orama = Orama::new().with_rust();
     let root = "[workspace]\nmembers = [\"hall\", \"door\"]\nresolver = \"2\"\n\n[profile.small]\ninherits = \"release\"\n";
     fs::write(orama.home().join("Cargo.toml"), root).unwrap();
@@ -107,11 +107,11 @@ async fn functions_of_one_workspace_build_and_compilers_are_heard() {
     let failed = orama.run_in(&hall, &["function", "build", "--json"]).await;
     let failed = failed.expect_code(6);
     assert!(failed.stderr.contains("src/main.rs"), "{failed:?}");
-    let said: serde_json::Value = serde_json::from_str(&failed.stdout).unwrap();
-    assert_eq!(said["exit_code"], 6);
+    let output: serde_json::Value = serde_json::from_str(&failed.stdout).unwrap();
+    assert_eq!(output["exit_code"], 6);
 }
 
-/// Makes a `tinygo` that compiles by Go, and notes that in the file it answers.
+/// Creates a fake `tinygo` that calls Go. Returns the file in which it logs each build.
 fn stand_in_for_tinygo(bin: &Path) -> PathBuf {
     let (program, compiled) = (bin.join("tinygo"), bin.join("compiled"));
     let text = format!(
@@ -136,7 +136,7 @@ exec go "$@"
     compiled
 }
 
-const GROWS: &str = r#"package main
+const GO_WITH_DEPENDENCIES: &str = r#"package main
 
 import (
 	_ "embed"
@@ -154,7 +154,7 @@ func main() {
 "#;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn go_is_compiled_when_something_that_goes_in_has_changed() {
+async fn go_is_rebuilt_only_when_an_input_changes() {
     let orama = Orama::new();
     let bin = orama.home().join("bin");
     let compiled = stand_in_for_tinygo(&bin);
@@ -169,21 +169,21 @@ async fn go_is_compiled_when_something_that_goes_in_has_changed() {
     let orama = orama.env("PATH", path);
     let dir = project(&orama, "grows", "go").await;
     let main = dir.join("function.go");
-    fs::write(&main, GROWS).unwrap();
+    fs::write(&main, GO_WITH_DEPENDENCIES).unwrap();
     replace(
         &dir.join("go.mod"),
         "require orama/fn v0.0.0",
         "require orama/fn v0.0.0\n\nrequire example.com/words v0.0.0\n\nreplace example.com/words => ../words",
     );
-    let neighbour = orama.home().join("words");
-    fs::create_dir(&neighbour).unwrap();
+    let dependency = orama.home().join("words");
+    fs::create_dir(&dependency).unwrap();
     fs::write(
-        neighbour.join("go.mod"),
+        dependency.join("go.mod"),
         "module example.com/words\n\ngo 1.21\n",
     )
     .unwrap();
     fs::write(
-        neighbour.join("words.go"),
+        dependency.join("words.go"),
         "package words\n\nconst Word = \"first\"\n",
     )
     .unwrap();
@@ -191,7 +191,7 @@ async fn go_is_compiled_when_something_that_goes_in_has_changed() {
 
     assert!(built(&orama, &dir).await);
     assert!(!built(&orama, &dir).await);
-    // Another time is no other content.
+    // A changed modification time alone triggers no build.
     make_old(&main);
     assert!(!built(&orama, &dir).await);
     let yaml = dir.join("function.yaml");
@@ -199,7 +199,7 @@ async fn go_is_compiled_when_something_that_goes_in_has_changed() {
     assert!(!built(&orama, &dir).await);
 
     let changes: [(&Path, &str, &str); 4] = [
-        (&neighbour.join("words.go"), "first", "second"),
+        (&dependency.join("words.go"), "first", "second"),
         (&dir.join("word.txt"), "embedded", "changed"),
         (&yaml, "memory: 32", "build: {flags: -tags=paid}"),
         (&yaml, "build:", "ws_persistent: true\nbuild:"),
@@ -210,8 +210,8 @@ async fn go_is_compiled_when_something_that_goes_in_has_changed() {
         assert!(built(&orama, &dir).await, "{from} became {to}");
         assert!(!built(&orama, &dir).await);
     }
-    assert!(has(&dir, "second") && has(&dir, "changed"));
-    // What the environment says, and a module that is not the one that was built.
+    assert!(module_contains(&dir, "second") && module_contains(&dir, "changed"));
+    // Changed compiler variables trigger a build, and so does a replaced module.
     let orama = orama.env("GOFLAGS", "-tags=other");
     assert!(built(&orama, &dir).await);
     fs::write(dir.join("function.wasm"), guests::constant("1")).unwrap();
@@ -220,7 +220,7 @@ async fn go_is_compiled_when_something_that_goes_in_has_changed() {
     assert_eq!(compiled.lines().count(), 7, "{compiled}");
 }
 
-const SAYS_A_WORD: &str = r#"package main
+const PRINTS_WORD: &str = r#"package main
 
 import (
 	"fmt"
@@ -232,11 +232,11 @@ func main() { fmt.Print(words.Word) }
 "#;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_module_made_by_hand_is_older_than_a_neighbour_that_changed() {
+async fn prebuilt_module_is_rebuilt_when_a_dependency_is_newer() {
     let node = Node::start().await;
     let tenant = node.tenant("neighbours").await;
-    let orama = Orama::of(&tenant).with_rust();
-    // In Go a package of the same module, in Rust a crate beside the project.
+    let orama = Orama::for_tenant(&tenant).with_rust();
+    // The dependency is a package of the same module in Go, and a sibling crate in Rust.
     let dir = project(&orama, "in-go", "go").await;
     let package = dir.join("cmd");
     fs::create_dir(&package).unwrap();
@@ -245,7 +245,7 @@ async fn a_module_made_by_hand_is_older_than_a_neighbour_that_changed() {
     let code = "package words\n\nconst Word = \"built\"\n";
     fs::create_dir(dir.join("words")).unwrap();
     fs::write(dir.join("words/words.go"), code).unwrap();
-    fs::write(package.join("function.go"), SAYS_A_WORD).unwrap();
+    fs::write(package.join("function.go"), PRINTS_WORD).unwrap();
 
     let rust = project(&orama, "in-rust", "rust").await;
     let crate_beside = orama.home().join("fn-of-all");
@@ -275,30 +275,30 @@ async fn a_module_made_by_hand_is_older_than_a_neighbour_that_changed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn builds_of_one_project_take_turns() {
+async fn concurrent_builds_of_one_project_are_serialized() {
     let orama = Orama::new();
     let dir = project(&orama, "busy", "go").await;
     fs::write(dir.join("made"), guests::constant("1")).unwrap();
-    // Fails when another one is at work.
+    // This command fails if two builds overlap.
     let command = "mkdir working && sleep 1 && cp made function.wasm && rmdir working";
     let yaml = format!("name: busy\nbuild: {{command: {command}}}\n");
     fs::write(dir.join("function.yaml"), yaml).unwrap();
     let build = || orama.run_in(&dir, &["function", "build"]);
     let (one, other) = tokio::join!(build(), build());
     assert_eq!((one.code, other.code), (0, 0), "{one:?} {other:?}");
-    let waits = |said: &str| said.contains("Waiting for another build");
+    let waits = |output: &str| output.contains("Waiting for another build");
     assert_ne!(waits(&one.stderr), waits(&other.stderr));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_home_that_may_not_be_written_is_none() {
+async fn build_works_without_a_writable_home() {
     let orama = Orama::new();
     let dir = project(&orama, "homeless", "go").await;
     // Without imports, because Go starts with an empty cache.
     let code = "package main\n\nfunc main() { println(\"Hello\") }\n";
     fs::write(dir.join("function.go"), code).unwrap();
     for expected in ["Built ", "up to date"] {
-        // Nobody, root included, can make a directory there.
+        // Not even root can create a directory below /dev/null.
         let mut command = orama.command(&dir, &["function", "build"]);
         command
             .env("HOME", "/dev/null")
@@ -306,10 +306,10 @@ async fn a_home_that_may_not_be_written_is_none() {
             .env("TMPDIR", orama.home())
             .env_remove("GOCACHE");
         let output = command.output().await.unwrap();
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success(), "{said}");
-        let said = String::from_utf8_lossy(&output.stdout);
-        assert!(said.contains(expected), "{said}");
+        let printed = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success(), "{printed}");
+        let printed = String::from_utf8_lossy(&output.stdout);
+        assert!(printed.contains(expected), "{printed}");
     }
-    assert!(has(&dir, "Hello"));
+    assert!(module_contains(&dir, "Hello"));
 }

@@ -154,9 +154,9 @@ impl Shop {
 
     async fn expect_failure(&self, id: &str, words: &[&str]) {
         let error = self.reaches(id, "failed").await["run"]["error"].clone();
-        let says = |word: &&str| error.as_str().unwrap().contains(*word);
+        let mentions = |word: &&str| error.as_str().unwrap().contains(*word);
         assert!(
-            words.iter().all(says),
+            words.iter().all(mentions),
             "{id}: {error} lacks one of {words:?}"
         );
     }

@@ -1,4 +1,4 @@
-//! Messages that start functions: every one that was acknowledged, whatever happens to the nodes.
+//! Triggers, asynchronous invocations and dead letters. Acknowledged messages are delivered despite node failures.
 
 use std::time::{Duration, Instant};
 
@@ -44,7 +44,7 @@ async fn acknowledged_messages_reach_their_function_while_nodes_are_killed() {
     let (mut next, kills) = (0, size(4, 8));
     let mut down: Option<usize> = None;
     while next < messages {
-        // One node is gone at most times, another one each time.
+        // One random node is down most of the time.
         if next % (messages / kills) < BATCH {
             if let Some(i) = down.take() {
                 cluster.start_node(i).await;
@@ -55,12 +55,12 @@ async fn acknowledged_messages_reach_their_function_while_nodes_are_killed() {
         }
         let batch: Vec<u64> = (next..next + BATCH).collect();
         next += BATCH;
-        // A client whose node refuses the connection takes another one.
+        // Like a real client, use only nodes that accept connections.
         let alive: Vec<usize> = (0..3).filter(|i| Some(*i) != down).collect();
-        let through = &tenants[alive[rng.below(2) as usize]];
-        let one = |n: &u64| message("job:note", format!("{{\"n\":{n}}}").as_bytes());
-        let body = json!({"messages": batch.iter().map(one).collect::<Vec<_>>()});
-        let request = through.request(Method::POST, "/v1/pubsub/publish-batch");
+        let via = &tenants[alive[rng.below(2) as usize]];
+        let to_message = |n: &u64| message("job:note", format!("{{\"n\":{n}}}").as_bytes());
+        let body = json!({"messages": batch.iter().map(to_message).collect::<Vec<_>>()});
+        let request = via.request(Method::POST, "/v1/pubsub/publish-batch");
         let sent = request.timeout(Duration::from_secs(15)).json(&body).send();
         if sent.await.is_ok_and(|reply| reply.status() == 200) {
             acknowledged.extend(batch);
@@ -76,11 +76,11 @@ async fn acknowledged_messages_reach_their_function_while_nodes_are_killed() {
     cluster.converged(three).await;
 
     let database = Database::of(&tenants[0]);
-    let wanted = json!(acknowledged).to_string();
+    let expected = json!(acknowledged).to_string();
     let missing = "SELECT count(*) FROM json_each(?) WHERE value NOT IN (SELECT n FROM seen)";
     let deadline = Instant::now() + PATIENCE;
     loop {
-        match database.value(missing, vec![json!(wanted)]).await {
+        match database.value(missing, vec![json!(expected)]).await {
             left if left == 0 => break,
             left if Instant::now() > deadline => panic!("{left} events never came"),
             _ => tokio::time::sleep(Duration::from_millis(100)).await,
@@ -103,13 +103,13 @@ async fn acknowledged_messages_reach_their_function_while_nodes_are_killed() {
 }
 
 #[tokio::test]
-async fn triggers_messages_and_later_calls_over_http() {
+async fn http_api_manages_triggers_messages_and_async_invocations() {
     let node = NodeBuilder::default().start().await;
     let tenant = node.tenant("shop").await;
     tenant.deploy(Deploy::new("echo", &guests::echo())).await;
     let path = "/v1/functions/echo/triggers";
 
-    // As the command line sends it, and twice.
+    // The CLI sends this body. Adding the trigger twice is idempotent.
     let body = json!({"topic": "calls:invite", "cron_expression": ""});
     let added = trigger(&tenant, "echo", body.clone()).await;
     assert_eq!(added["topic"], "calls:invite");
@@ -171,21 +171,21 @@ async fn triggers_messages_and_later_calls_over_http() {
     );
     assert_eq!(sent["failed"][0]["index"], 1);
 
-    let until = Instant::now() + Duration::from_secs(20);
+    let deadline = Instant::now() + Duration::from_secs(20);
     while tenant.logs("echo").await.invocations.len() < 4 {
-        assert!(Instant::now() < until, "the functions were not started");
+        assert!(Instant::now() < deadline, "the functions were not started");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     let removed = format!("{path}/{}", added["trigger_id"].as_str().unwrap());
-    let gone = tenant.call(Method::DELETE, &removed, "").await.expect(200);
-    assert_eq!(gone.json(), json!({"message": "Trigger removed"}));
+    let deleted = tenant.call(Method::DELETE, &removed, "").await.expect(200);
+    assert_eq!(deleted.json(), json!({"message": "Trigger removed"}));
     let twice = tenant.call(Method::DELETE, &removed, "").await;
     twice.expect_error(ErrorCode::NotFound, &["rigger"]);
     assert_eq!(tenant.get(path).await.expect(200).json()["count"], 0);
 
-    let asked = "/v1/functions/echo/invoke?async=1";
+    let async_path = "/v1/functions/echo/invoke?async=1";
     let accepted = tenant
-        .call(Method::POST, asked, "\"later\"")
+        .call(Method::POST, async_path, "\"later\"")
         .await
         .expect(202)
         .json();
@@ -211,13 +211,13 @@ async fn triggers_messages_and_later_calls_over_http() {
 }
 
 #[tokio::test]
-async fn the_command_line_sees_to_triggers_and_dead_letters() {
+async fn cli_manages_triggers_and_dead_letters() {
     let node = NodeBuilder::default().start().await;
     let tenant = node.tenant("shop").await;
-    let orama = Orama::of(&tenant);
+    let orama = Orama::for_tenant(&tenant);
     let dir = orama.home().join("job");
     std::fs::create_dir(&dir).unwrap();
-    // It has no table to write to yet, and so it fails.
+    // The function fails, because its table does not exist yet.
     std::fs::write(dir.join("function.wasm"), guests::c("event")).unwrap();
     let deploy = async |triggers: &str| {
         let yaml = format!("name: job\nretry: {{count: 1, delay: 1}}\n{triggers}");
@@ -238,7 +238,7 @@ async fn the_command_line_sees_to_triggers_and_dead_letters() {
     assert_eq!(
         deploy("").await,
         ["job:*", "0 3 * * *"],
-        "what is not said stays"
+        "omitting `triggers` keeps them"
     );
     assert_eq!(deploy("triggers: []\n").await, Vec::<String>::new());
 
@@ -247,18 +247,18 @@ async fn the_command_line_sees_to_triggers_and_dead_letters() {
     deploy("triggers: []\n").await;
 
     let triggers = ["function", "triggers"];
-    let said = async |args: &[&str]| orama.ok(&[&triggers[..], args].concat()).await;
+    let run_triggers = async |args: &[&str]| orama.ok(&[&triggers[..], args].concat()).await;
     assert!(
-        said(&["list", "job"])
+        run_triggers(&["list", "job"])
             .await
             .contains("No triggers for function \"job\".")
     );
-    let added = said(&["add", "job", "--topic", "job:one"]).await;
+    let added = run_triggers(&["add", "job", "--topic", "job:one"]).await;
     assert!(
         added.starts_with("Trigger added: job:one → job (id: "),
         "{added}"
     );
-    said(&["add", "job", "--schedule", "*/5 * * * *"]).await;
+    run_triggers(&["add", "job", "--schedule", "*/5 * * * *"]).await;
     let fridays = ["--schedule", "0 0 13 * FRI", "--timezone", "Asia/Tokyo"];
     let add = [&["function", "triggers", "add", "job"], &fridays[..]].concat();
     let added = orama.run(&add).await.expect_code(0);
@@ -268,7 +268,7 @@ async fn the_command_line_sees_to_triggers_and_dead_letters() {
     // The thirteenth begins in Tokyo at 15:00 UTC of the day before.
     let at = next["next_run_at"].as_str().unwrap();
     assert!(at.contains("-12T15:00:00"), "{next}");
-    said(&["delete", "job", next["id"].as_str().unwrap()]).await;
+    run_triggers(&["delete", "job", next["id"].as_str().unwrap()]).await;
     let wrong = [
         "function",
         "triggers",
@@ -288,14 +288,14 @@ async fn the_command_line_sees_to_triggers_and_dead_letters() {
     assert!(several.stdout.contains("cron(*/5 * * * *)"), "{several:?}");
     let cron = orama.json(&["function", "triggers", "list", "job"]).await;
     let cron = cron["triggers"][1]["id"].as_str().unwrap().to_owned();
-    said(&["delete", "job", &cron]).await;
+    run_triggers(&["delete", "job", &cron]).await;
 
     let sent = message("job:one", b"{\"n\":7}");
     tenant
         .json(Method::POST, "/v1/pubsub/publish", &sent)
         .await
         .expect(200);
-    let letters = loop {
+    let dead_letters = loop {
         let listed = orama
             .json(&["function", "dead-letters", "list", "job"])
             .await;
@@ -304,8 +304,10 @@ async fn the_command_line_sees_to_triggers_and_dead_letters() {
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     };
-    assert_eq!(letters["dead_letters"][0]["attempts"], 2);
-    let event = letters["dead_letters"][0]["event_id"].as_str().unwrap();
+    assert_eq!(dead_letters["dead_letters"][0]["attempts"], 2);
+    let event = dead_letters["dead_letters"][0]["event_id"]
+        .as_str()
+        .unwrap();
     let shown = orama
         .ok(&["function", "dead-letters", "show", "job", event])
         .await;
@@ -333,8 +335,12 @@ async fn the_command_line_sees_to_triggers_and_dead_letters() {
         Vec::new(),
     );
     assert_eq!(seen.await, event);
-    // The only one needs no id.
-    assert!(said(&["delete", "job"]).await.contains("Trigger removed"));
+    // A function's only trigger can be deleted without its id.
+    assert!(
+        run_triggers(&["delete", "job"])
+            .await
+            .contains("Trigger removed")
+    );
 
     let later = orama.json(&["function", "invoke", "job", "--async"]).await;
     let id = later["invocation_id"].as_str().unwrap();
@@ -350,14 +356,17 @@ async fn the_command_line_sees_to_triggers_and_dead_letters() {
 }
 
 #[tokio::test]
-async fn calls_and_schedules_go_on_in_a_database_that_is_full() {
+async fn async_invocations_and_schedules_work_when_the_database_is_full() {
     let small = NodeBuilder::default().env("ORAMA_DATABASE_MAX_BYTES", "1500000");
     let node = small.start().await;
     let tenant = node.tenant("shop").await;
     tenant.deploy(Deploy::new("echo", &guests::c("echo"))).await;
-    let ended = async |input: String| {
-        let asked = "/v1/functions/echo/invoke?async=1";
-        let accepted = tenant.call(Method::POST, asked, input).await.expect(202);
+    let run_async = async |input: String| {
+        let async_path = "/v1/functions/echo/invoke?async=1";
+        let accepted = tenant
+            .call(Method::POST, async_path, input)
+            .await
+            .expect(202);
         let accepted = accepted.json();
         let id = accepted["invocation_id"].as_str().unwrap();
         loop {
@@ -369,8 +378,8 @@ async fn calls_and_schedules_go_on_in_a_database_that_is_full() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    // There is room for the input, and none for the output beside it.
-    let state = ended("x".repeat(900_000)).await;
+    // The database has space for the input, but not for the output as well.
+    let state = run_async("x".repeat(900_000)).await;
     assert_eq!(state["status"], "success");
     let error = state["error"].as_str().unwrap_or_default();
     assert!(

@@ -1,5 +1,4 @@
-//! Guests made by clang with wasi-libc: each is checked for its answer, its
-//! record, and that the next invocation is unharmed.
+//! Guests built by clang with wasi-libc. The tests check the response, the record, and that the next invocation works.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -20,8 +19,8 @@ async fn op(tenant: &Tenant, request: &str) -> Reply {
     expect_success(tenant, "ops", request).await.0
 }
 
-/// The next invocation is unharmed.
-async fn unharmed(tenant: &Tenant) {
+/// Asserts that the next invocation succeeds.
+async fn assert_still_works(tenant: &Tenant) {
     assert_eq!(op(tenant, "alloc 1").await.text(), r#"{"mib":1}"#);
 }
 
@@ -59,7 +58,7 @@ async fn data_passes_unchanged() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn output_has_its_limit() {
+async fn output_size_is_limited() {
     let node = Node::start().await;
     let tenant = ops(&node, "output").await;
     assert_eq!(op(&tenant, "output 10485760").await.body.len(), 10_485_760);
@@ -71,11 +70,11 @@ async fn output_has_its_limit() {
         &["output too large", "10485760"],
     )
     .await;
-    unharmed(&tenant).await;
+    assert_still_works(&tenant).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn failures_tell_their_reason() {
+async fn failures_report_their_cause() {
     let node = Node::start().await;
     let tenant = ops(&node, "failures").await;
 
@@ -87,7 +86,7 @@ async fn failures_tell_their_reason() {
         &["code 3", "words on stderr"],
     )
     .await;
-    unharmed(&tenant).await;
+    assert_still_works(&tenant).await;
     let (_, record) = expect_failure(&tenant, "ops", "abort", FAILED, &["unreachable"]).await;
     assert!(
         record
@@ -96,7 +95,7 @@ async fn failures_tell_their_reason() {
             .any(|l| l.message == "about to abort"),
         "{record:?}"
     );
-    unharmed(&tenant).await;
+    assert_still_works(&tenant).await;
     let long = "x".repeat(300);
     for (request, words) in [
         ("assert", "Assertion failed: !\"the answer is known\""),
@@ -106,17 +105,17 @@ async fn failures_tell_their_reason() {
         let (_, record) = expect_failure(&tenant, "ops", request, FAILED, &[words]).await;
         let logged = |l: &LogLine| l.level == LogLevel::Error && l.message.contains(words);
         assert!(record.wasm_logs.iter().any(logged), "{record:?}");
-        unharmed(&tenant).await;
+        assert_still_works(&tenant).await;
     }
     expect_failure(&tenant, "ops", "recurse", FAILED, &["trapped"]).await;
-    unharmed(&tenant).await;
+    assert_still_works(&tenant).await;
 
-    // 300 MB under the limit of 64: refused memory is the guest's to handle…
+    // Allocations beyond the limit of 64 MB fail, and the guest may handle that.
     let reply = op(&tenant, "alloc 300").await;
     let got = reply.json()["mib"].as_u64().unwrap();
     assert!((32..64).contains(&got), "{reply:?}");
-    unharmed(&tenant).await;
-    // …and the reason when it does not.
+    assert_still_works(&tenant).await;
+    // If the guest aborts instead, the error names the memory limit.
     expect_failure(
         &tenant,
         "ops",
@@ -125,7 +124,7 @@ async fn failures_tell_their_reason() {
         &["memory limit exceeded (64 MB)"],
     )
     .await;
-    unharmed(&tenant).await;
+    assert_still_works(&tenant).await;
     tenant
         .deploy(Deploy::new("roomy", &guests::c("ops")).memory(256))
         .await;
@@ -137,7 +136,7 @@ async fn failures_tell_their_reason() {
     );
     tenant.deploy(Deploy::new("endless", &endless)).await;
     expect_failure(&tenant, "endless", "", FAILED, &["stack"]).await;
-    unharmed(&tenant).await;
+    assert_still_works(&tenant).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -166,11 +165,11 @@ async fn an_infinite_loop_is_stopped() {
     )
     .await;
     assert!((1_000..=3_000).contains(&record.duration_ms), "{record:?}");
-    unharmed(&tenant).await;
+    assert_still_works(&tenant).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn time_and_chance_are_real() {
+async fn guests_get_real_clocks_and_randomness() {
     let node = Node::start().await;
     let tenant = ops(&node, "clocks").await;
     let (_, record) = expect_success(&tenant, "ops", "sleep 300").await;
@@ -180,12 +179,12 @@ async fn time_and_chance_are_real() {
         op(&tenant, "clock").await.json(),
     );
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
-    for answer in [&one, &two] {
-        let wall = Duration::from_millis(answer["unix_ms"].as_u64().unwrap());
-        assert!(now.abs_diff(wall) < Duration::from_secs(10), "{answer}");
+    for response in [&one, &two] {
+        let wall = Duration::from_millis(response["unix_ms"].as_u64().unwrap());
+        assert!(now.abs_diff(wall) < Duration::from_secs(10), "{response}");
         assert!(
-            answer["elapsed_ns"].as_u64().unwrap() >= 20_000_000,
-            "{answer}"
+            response["elapsed_ns"].as_u64().unwrap() >= 20_000_000,
+            "{response}"
         );
     }
     assert_ne!(one["crypto"], two["crypto"]);
@@ -212,7 +211,7 @@ async fn stderr_is_in_the_log() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_host_function_under_each_module_name() {
+async fn host_functions_work_under_every_import_module_name() {
     let node = Node::start().await;
     let tenant = node.tenant("hosts").await;
     tenant
@@ -246,10 +245,10 @@ async fn each_host_function_under_each_module_name() {
             );
         }
     }
-    // Pointers out of memory answer 0 and harm nothing.
+    // Host functions return 0 for out-of-bounds pointers.
     assert_eq!(
         op(&tenant, "out_of_bounds").await.json(),
         json!({"secret": 0, "env": 0})
     );
-    unharmed(&tenant).await;
+    assert_still_works(&tenant).await;
 }

@@ -1,5 +1,5 @@
-//! Guests made by the stock Go toolchain: each is checked for its answer, its
-//! record, and that the next invocation is unharmed.
+//! Guests built by the standard Go toolchain. The tests check the response, the record, and that the next invocation
+//! works.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -25,8 +25,8 @@ async fn op(tenant: &Tenant, request: Value) -> Value {
     body
 }
 
-/// The next invocation is unharmed.
-async fn unharmed(tenant: &Tenant) {
+/// Asserts that the next invocation succeeds.
+async fn assert_still_works(tenant: &Tenant) {
     assert_eq!(
         op(tenant, json!({"op": "text", "text": "\"well\""})).await,
         "well"
@@ -34,7 +34,7 @@ async fn unharmed(tenant: &Tenant) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_specifications_minimal_function_answers() {
+async fn minimal_function_from_the_specification_runs() {
     let node = Node::start().await;
     let tenant = node.tenant("minimal").await;
     tenant
@@ -90,7 +90,7 @@ async fn data_passes_unchanged() {
         1225
     );
 
-    // Its name is all the arguments it gets, and there is no environment but the variable that tells of a snapshot.
+    // The only argument is the function's name. Without a snapshot, which sets one variable, the environment is empty.
     let deploy = Deploy::new("nostdin", &guests::go("ops")).env("SHOWN", "only through get_env");
     tenant
         .deploy(deploy.metadata("snapshot", json!(false)))
@@ -101,7 +101,7 @@ async fn data_passes_unchanged() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn output_has_its_limit() {
+async fn output_size_is_limited() {
     let node = Node::start().await;
     let tenant = ops(&node, "output").await;
     const LIMIT: usize = 10 * 1024 * 1024;
@@ -124,11 +124,11 @@ async fn output_has_its_limit() {
         &["output too large", "10485760"],
     )
     .await;
-    unharmed(&tenant).await;
+    assert_still_works(&tenant).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn failures_tell_their_reason() {
+async fn failures_report_their_cause() {
     let node = Node::start().await;
     let tenant = ops(&node, "failures").await;
 
@@ -140,13 +140,13 @@ async fn failures_tell_their_reason() {
         &["code 3", "words on stderr"],
     )
     .await;
-    assert_eq!(record.output_size, 15, "what it wrote is counted");
-    unharmed(&tenant).await;
+    assert_eq!(record.output_size, 15, "output before the exit is counted");
+    assert_still_works(&tenant).await;
 
     let (_, record) = expect_failure(
         &tenant,
         "ops",
-        // So deep that the stack trace is longer than an error can carry.
+        // At this depth, the stack trace does not fit into the error message.
         r#"{"op":"panic","text":"now","n":90}"#,
         FAILED,
         &["code 2", "panic: boom: now"],
@@ -162,7 +162,7 @@ async fn failures_tell_their_reason() {
         stderr.iter().any(|l| l.contains("panic: boom: now")),
         "{stderr:?}"
     );
-    unharmed(&tenant).await;
+    assert_still_works(&tenant).await;
 
     let (error, _) = expect_failure(&tenant, "ops", r#"{"op":"recurse"}"#, FAILED, &[]).await;
     assert!(
@@ -170,7 +170,7 @@ async fn failures_tell_their_reason() {
         "{}",
         error.message
     );
-    unharmed(&tenant).await;
+    assert_still_works(&tenant).await;
 
     let (_, record) = expect_failure(
         &tenant,
@@ -181,7 +181,7 @@ async fn failures_tell_their_reason() {
     )
     .await;
     assert!((32..=64).contains(&record.memory_used_mb), "{record:?}");
-    unharmed(&tenant).await;
+    assert_still_works(&tenant).await;
     tenant
         .deploy(Deploy::new("roomy", &guests::go("ops")).memory(256))
         .await;
@@ -191,7 +191,7 @@ async fn failures_tell_their_reason() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_infinite_loop_is_stopped_and_starves_nobody() {
+async fn infinite_loops_time_out_without_starving_other_invocations() {
     let node = Node::start().await;
     let tenant = ops(&node, "loops").await;
     tenant
@@ -210,22 +210,22 @@ async fn an_infinite_loop_is_stopped_and_starves_nobody() {
         let mut slowest = Duration::ZERO;
         for _ in 0..20 {
             let began = Instant::now();
-            unharmed(&tenant).await;
+            assert_still_works(&tenant).await;
             slowest = slowest.max(began.elapsed());
         }
         slowest
     };
-    let (ended, slowest) = tokio::join!(futures::future::join_all(loops), others);
-    for (_, record) in ended {
+    let (timed_out, slowest) = tokio::join!(futures::future::join_all(loops), others);
+    for (_, record) in timed_out {
         assert!((2_000..=5_000).contains(&record.duration_ms), "{record:?}");
     }
     println!("slowest call beside four infinite loops: {slowest:?}");
-    // Behind one of them a call would wait until its time is over.
+    // If a loop blocked its thread, a call would wait for the loop's whole timeout.
     assert!(slowest < Duration::from_millis(1_900), "{slowest:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn time_and_chance_are_real() {
+async fn guests_get_real_clocks_and_randomness() {
     let node = Node::start().await;
     let tenant = ops(&node, "clocks").await;
     let (reply, record) = expect_success(&tenant, "ops", r#"{"op":"sleep","n":300}"#).await;
@@ -240,15 +240,15 @@ async fn time_and_chance_are_real() {
         .duration_since(UNIX_EPOCH)
         .unwrap()
         .as_millis() as u64;
-    for answer in [&one, &two] {
-        let wall = answer["unix_ms"].as_u64().unwrap();
-        assert!(now.abs_diff(wall) < 10_000, "{answer}");
+    for response in [&one, &two] {
+        let wall = response["unix_ms"].as_u64().unwrap();
+        assert!(now.abs_diff(wall) < 10_000, "{response}");
         assert!(
-            answer["elapsed_ns"].as_u64().unwrap() >= 20_000_000,
-            "{answer}"
+            response["elapsed_ns"].as_u64().unwrap() >= 20_000_000,
+            "{response}"
         );
-        assert!(answer["spins"].as_u64().unwrap() > 0);
-        assert_ne!(answer["crypto"], answer["crypto2"]);
+        assert!(response["spins"].as_u64().unwrap() > 0);
+        assert_ne!(response["crypto"], response["crypto2"]);
     }
     assert!(two["unix_ms"].as_u64() > one["unix_ms"].as_u64());
     assert_ne!(one["crypto"], two["crypto"]);
@@ -273,11 +273,11 @@ async fn stderr_is_in_the_log() {
             (LogLevel::Error, "second: ž")
         ]
     );
-    unharmed(&tenant).await;
+    assert_still_works(&tenant).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_host_function_under_each_module_name() {
+async fn host_functions_work_under_every_import_module_name() {
     let node = Node::start().await;
     let tenant = node.tenant("hosts").await;
     let hostcalls = Deploy::new("hostcalls", &guests::go("hostcalls"))
@@ -316,16 +316,16 @@ async fn each_host_function_under_each_module_name() {
                 ]
             );
         }
-        // What is not there is empty; nobody has no wallet.
+        // Missing values are empty, and an anonymous caller has no wallet.
         let nothing = json!({"module": module, "claim": "none", "env": "NONE", "secret": "NONE"});
         let path = "/v1/invoke/hosts/hostcalls";
         let reply = node
             .anonymous(reqwest::Method::POST, path, nothing.to_string())
             .await;
         reply.output();
-        let answer = reply.json();
+        let response = reply.json();
         for field in ["wallet", "subject", "claim", "env", "secret"] {
-            assert_eq!(answer[field], "", "{module} {field}");
+            assert_eq!(response[field], "", "{module} {field}");
         }
     }
 }

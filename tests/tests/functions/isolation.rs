@@ -9,7 +9,7 @@ use orama_proto::invocation::LogLevel;
 use orama_tests::{Deploy, Node, Rng, Tenant, guests, raise_open_files, seed, setting, size};
 use serde_json::json;
 
-/// Kept under the 500 records that one logs query answers.
+/// Stays below the 500 records that one logs query returns.
 const CALLS_PER_FUNCTION: usize = 400;
 const FUNCTIONS: usize = 3;
 const CONCURRENCY: usize = 64;
@@ -24,7 +24,7 @@ struct Caller {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn two_namespaces_never_meet() {
+async fn concurrent_invocations_share_no_caller_secrets_or_logs() {
     raise_open_files();
     let mut rng = Rng::new(seed());
     let calls = setting(
@@ -109,7 +109,7 @@ async fn two_namespaces_never_meet() {
                 };
                 let reply = caller.tenant.invoke(&format!("f{f}"), input).await;
                 reply.output();
-                let answer = reply.json();
+                let response = reply.json();
                 for (field, expected) in [
                     ("wallet", &caller.wallet),
                     ("subject", &caller.subject),
@@ -118,7 +118,7 @@ async fn two_namespaces_never_meet() {
                     ("env", &caller.env),
                     ("request_id", &reply.request_id()),
                 ] {
-                    assert_eq!(answer[field], **expected, "{field} of {answer}");
+                    assert_eq!(response[field], **expected, "{field} of {response}");
                 }
                 (
                     caller.tenant.namespace.clone(),

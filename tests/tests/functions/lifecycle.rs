@@ -1,5 +1,4 @@
-//! The life of a function on one node: deploy, invoke, versions, rollback,
-//! disable, delete, logs, and all of it again after a restart.
+//! A function's lifecycle on one node: deploy, invoke, versions, rollback, disable, delete, logs and restarts.
 
 use std::time::Duration;
 
@@ -13,7 +12,7 @@ use serde_json::{Value, json};
 const NOT_FOUND: ErrorCode = ErrorCode::NotFound;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_function_lives_and_ends() {
+async fn function_can_be_deployed_rolled_back_disabled_and_deleted() {
     let node = Node::start().await;
     let tenant = node.tenant("acme").await;
     assert_eq!(
@@ -21,7 +20,7 @@ async fn a_function_lives_and_ends() {
         json!({"functions": [], "count": 0})
     );
 
-    // The deploy form as Orama's own command line writes it, byte by byte.
+    // The exact deploy form that the CLI sends.
     let body = raw::multipart(&[
         ("name", None, b"greet"),
         ("is_public", None, b"false"),
@@ -49,9 +48,9 @@ async fn a_function_lives_and_ends() {
         .await
         .unwrap();
     assert_eq!(reply.status(), 201);
-    let said: Value = reply.json().await.unwrap();
-    let first = &said["function"];
-    assert_eq!(said["message"], "Function deployed successfully");
+    let response: Value = reply.json().await.unwrap();
+    let first = &response["function"];
+    assert_eq!(response["message"], "Function deployed successfully");
     assert_eq!(first["version"], 1);
     assert_eq!(first["memory_limit_mb"], 32);
     assert_eq!(first["timeout_seconds"], 7);
@@ -59,7 +58,7 @@ async fn a_function_lives_and_ends() {
     assert_eq!(first["created_by"], "acme");
     assert_eq!(first["env_keys"], json!(["EMPTY", "GREETING"]));
     assert!(
-        !said.to_string().contains("hello"),
+        !response.to_string().contains("hello"),
         "values of the environment are never shown"
     );
     assert!(first["wasm_cid"].as_str().unwrap().starts_with("bafkrei"));
@@ -85,7 +84,7 @@ async fn a_function_lives_and_ends() {
     );
     assert!(second.env_keys.is_empty(), "settings belong to the version");
 
-    // Every version by its number, the latest without one.
+    // `name@N` selects a version, and a bare name selects the latest.
     for (name, expected, version) in [
         ("greet", "{\"v\":2}", 2),
         ("greet@1", "{\"v\":1}", 1),
@@ -172,7 +171,7 @@ async fn a_function_lives_and_ends() {
     assert_eq!(on.json()["enabled"], true);
     assert_eq!(tenant.invoke("greet", "").await.output(), b"{\"v\":1}");
 
-    // One version alone goes; the next lower is the latest.
+    // Deleting the latest version activates the previous version.
     tenant
         .call(Method::DELETE, "/v1/functions/greet@4", "")
         .await
@@ -183,12 +182,12 @@ async fn a_function_lives_and_ends() {
         .expect_error(NOT_FOUND, &[]);
     assert_eq!(tenant.invoke("greet", "").await.output(), b"{\"v\":2}");
 
-    // Delete: everything about it is 404, but the logs stay.
-    let gone = tenant
+    // A deleted function returns 404 on every route except its logs.
+    let deleted = tenant
         .call(Method::DELETE, "/v1/functions/greet", "")
         .await
         .expect(200);
-    assert_eq!(gone.json()["message"], "Function deleted successfully");
+    assert_eq!(deleted.json()["message"], "Function deleted successfully");
     for name in ["greet", "greet@1", "greet@2", "greet@3"] {
         tenant.invoke(name, "").await.expect_error(NOT_FOUND, &[]);
         tenant
@@ -210,11 +209,11 @@ async fn a_function_lives_and_ends() {
         "logs outlive the function"
     );
 
-    // A redeploy goes on counting.
-    let reborn = tenant
+    // Version numbers continue after a delete.
+    let redeployed = tenant
         .deploy(Deploy::new("greet", &guests::constant("5")))
         .await;
-    assert_eq!(reborn.version, 5);
+    assert_eq!(redeployed.version, 5);
     assert_eq!(tenant.invoke("greet", "").await.output(), b"5");
     tenant
         .invoke("greet@1", "")
@@ -223,12 +222,12 @@ async fn a_function_lives_and_ends() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn answers_have_their_shapes() {
+async fn json_output_is_returned_unchanged_and_other_output_is_wrapped() {
     let node = Node::start().await;
     let tenant = node.tenant("shapes").await;
     tenant.deploy(Deploy::new("echo", &guests::echo())).await;
 
-    // JSON goes out as it is, whatever kind of value it is.
+    // Any JSON value is returned unchanged.
     for text in [
         "{\"a\": [1, 2.50]}",
         "[]",
@@ -242,7 +241,7 @@ async fn answers_have_their_shapes() {
         assert_eq!(reply.text(), text);
         assert_eq!(record.output_size, text.len() as u64);
     }
-    // Anything else is wrapped; so is what only begins like JSON.
+    // Other output is wrapped, including malformed JSON.
     for text in [
         "",
         "plain words",
@@ -258,7 +257,7 @@ async fn answers_have_their_shapes() {
         assert_eq!(body["duration_ms"], record.duration_ms);
         assert!(body.get("output_base64").is_none(), "{body}");
     }
-    // Bytes that are no text come a second time in base64.
+    // Output that is not UTF-8 is also returned in base64.
     let (reply, _) = expect_success(&tenant, "echo", vec![0xff, 0x00, 0xfe, b'a']).await;
     let body = reply.json();
     assert_eq!(body["output"], "\u{fffd}\u{0}\u{fffd}a");
@@ -270,7 +269,7 @@ async fn answers_have_their_shapes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn logs_tell_both_generations() {
+async fn logs_response_has_both_records_and_lines() {
     let node = Node::start().await;
     let tenant = node.tenant("logged").await;
     tenant.deploy(Deploy::new("talk", &guests::c("ops"))).await;
@@ -286,7 +285,7 @@ async fn logs_tell_both_generations() {
         assert_eq!(lines, [(LogLevel::Info, marker), (LogLevel::Error, marker)]);
         ids.push(reply.request_id());
     }
-    // One body for both clients, newest first.
+    // The body has both `invocations` and `logs`, for new and old clients. Both are sorted newest first.
     let logs = tenant.logs("talk").await;
     assert_eq!(logs.name, "talk");
     let seen: Vec<_> = logs
@@ -337,7 +336,7 @@ async fn logs_tell_both_generations() {
         .await
         .expect_error(ErrorCode::ValidationFailed, &["limit"]);
 
-    // Lines and their number have limits; what is over is counted, not lost in silence.
+    // The number and length of log lines are limited, and dropped lines are counted.
     let (_, record) = expect_success(&tenant, "talk", "log 1100 10").await;
     assert_eq!(record.wasm_logs.len(), 1_000);
     assert_eq!(record.dropped_log_lines, 100);
@@ -351,7 +350,7 @@ async fn logs_tell_both_generations() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restart_keeps_all_and_compiles_nothing() {
+async fn restart_keeps_all_state_and_recompiles_nothing() {
     let mut node = Node::builder().own_compiler().start().await;
     let tenant = node.tenant("kept").await;
     let user = node.user(&tenant, "alice", json!({})).await;
@@ -385,15 +384,15 @@ async fn a_restart_keeps_all_and_compiles_nothing() {
         .await
         .expect(200);
     tenant.set_secret("KEY", "value").await;
-    let (said, record) = expect_success(&tenant, "first", "before").await;
+    let (response, record) = expect_success(&tenant, "first", "before").await;
     let before = (
         tenant.functions().await,
         tenant.versions("third").await,
         tenant.secrets().await,
     );
 
-    for gentle in [true, false] {
-        if gentle {
+    for graceful in [true, false] {
+        if graceful {
             node.stop().await;
         } else {
             node.kill();
@@ -428,7 +427,7 @@ async fn a_restart_keeps_all_and_compiles_nothing() {
         let kept = kept
             .invocations
             .iter()
-            .find(|r| r.request_id.as_str() == said.request_id());
+            .find(|r| r.request_id.as_str() == response.request_id());
         assert_eq!(kept, Some(&record), "records survive a restart");
     }
     assert!(

@@ -1,12 +1,13 @@
-//! Functions from outside: what they are made of, what starts them, what they reach and how they end.
+//! Black-box tests of functions: builds, deploys, triggers, host functions and failures.
 
 mod accounts;
 mod async_results;
 mod atomic_deploys;
 mod bad_input;
 mod builds;
-mod callers_leave;
+mod client_disconnects;
 mod durable;
+mod event_backlog;
 mod events;
 mod guests_c;
 mod guests_go;
@@ -16,13 +17,13 @@ mod lifecycle;
 mod modules;
 mod orama_network;
 mod outbound;
-mod own_tests;
-mod packages;
+mod project_tests;
 mod projects;
 mod push;
 mod response_headers;
 mod responses;
 mod scripts;
+mod sdks;
 mod sites;
 mod sleepers;
 mod snapshots;
@@ -30,5 +31,4 @@ mod sockets;
 mod static_assets;
 mod static_assets_browser;
 mod streaming_server;
-mod waiting_events;
 mod workflow_commands;

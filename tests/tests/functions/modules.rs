@@ -1,4 +1,4 @@
-//! What runs and how it ends: limits, imports, allocators, modes, retries.
+//! WebAssembly modules: limits, imports, allocators, reactors and retries.
 
 use std::time::{Duration, Instant};
 
@@ -38,10 +38,10 @@ async fn a_busy_loop_times_out() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn memory_has_its_limit() {
+async fn memory_limit_is_enforced() {
     let node = Node::start().await;
     let tenant = node.tenant("memory").await;
-    // Grow past the limit answers -1; the answer is 'R' for refused, 'G' for granted.
+    // `memory.grow` returns -1 past the limit. The guest prints 'R' for rejected or 'G' for granted.
     let grow = |pages: u32| {
         guests::wat(&format!(
             r#"(module
@@ -55,7 +55,7 @@ async fn memory_has_its_limit() {
                     (drop (call $write (i32.const 1) (i32.const 0) (i32.const 1) (i32.const 8)))))"#
         ))
     };
-    // 1 MiB is 16 pages: one is there, 15 more fit.
+    // 1 MiB is 16 pages, so the initial page leaves room for 15 more.
     tenant
         .deploy(Deploy::new("fits", &grow(15)).memory(1))
         .await;
@@ -67,7 +67,7 @@ async fn memory_has_its_limit() {
     let (_, record) = expect_success(&tenant, "fits", "").await;
     assert_eq!(record.memory_used_mb, 1);
 
-    // A declared minimum over the limit is refused at deploy.
+    // A declared minimum over the limit is rejected at deploy.
     let big = guests::wat(r#"(module (memory (export "memory") 17) (func (export "_start")))"#);
     tenant
         .try_deploy(Deploy::new("big", &big).memory(1))
@@ -87,7 +87,7 @@ async fn imports_and_allocators_are_checked_at_deploy() {
         ))
     };
     let invalid = ErrorCode::ValidationFailed;
-    // A module may import from the known modules alone; the error names the other.
+    // Only known modules may be imported, and the error names the unknown module.
     tenant
         .try_deploy(Deploy::new(
             "foreign",
@@ -128,7 +128,7 @@ async fn imports_and_allocators_are_checked_at_deploy() {
         .expect_error(invalid, &["memory"]);
     assert!(tenant.functions().await.is_empty());
 
-    // Which allocator is used; none at all is refused where one is needed.
+    // `orama_alloc` is preferred to `malloc`. A module that needs an allocator and has neither is rejected.
     tenant.set_secret("KEY", "value").await;
     for (name, exports, used) in [
         ("only-malloc", &["malloc"][..], "m"),
@@ -150,10 +150,10 @@ async fn imports_and_allocators_are_checked_at_deploy() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_reactor_is_a_function_too() {
+async fn reactor_modules_can_be_invoked() {
     let node = Node::start().await;
     let tenant = node.tenant("reactor").await;
-    // `handle` answers its input; length in the high half. `_initialize` leaves a mark in front.
+    // `handle` echoes its input, with the length in the high 32 bits. `_initialize` writes a `!` before it.
     let reactor = guests::wat(
         r#"(module
             (memory (export "memory") 1)
@@ -172,7 +172,7 @@ async fn a_reactor_is_a_function_too() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn failed_attempts_are_repeated() {
+async fn failed_attempts_are_retried() {
     let node = Node::start().await;
     let tenant = node.tenant("retries").await;
     let ops = guests::go("ops");
@@ -184,7 +184,7 @@ async fn failed_attempts_are_repeated() {
         )
         .await;
 
-    // It fails, waits, and succeeds.
+    // The first attempt fails, and the retry succeeds.
     let until = std::time::SystemTime::now()
         .duration_since(std::time::UNIX_EPOCH)
         .unwrap()
@@ -208,13 +208,13 @@ async fn failed_attempts_are_repeated() {
         "a pause of about a second, with jitter: {pause} µs"
     );
 
-    // It fails to the end: the last reason is answered.
+    // If all attempts fail, the last error is returned.
     let reply = tenant.invoke("again", r#"{"op":"exit","n":3}"#).await;
     reply.expect_error(ErrorCode::FunctionExecutionFailed, &["code 3"]);
     let records = await_records(&tenant, "again", &reply.request_id(), 2).await;
     assert!(records.iter().all(|r| r.status == InvocationStatus::Error));
 
-    // A timeout is not repeated.
+    // A timeout is not retried.
     tenant
         .deploy(
             Deploy::new("slow", &ops)

@@ -62,7 +62,7 @@ async fn only_listed_functions_invoke_a_function_and_errors_have_codes() {
     shop.deploy(room()).await;
     let mut per_frame = Socket::open(&ada, "inner").await;
     let mut persistent = Socket::open(&ada, "room@1").await;
-    assert_eq!(persistent.ask("hi").await, "hi");
+    assert_eq!(persistent.exchange("hi").await, "hi");
 
     let assets = BTreeMap::from([("a.txt".to_owned(), b"asset".to_vec())]);
     let assets = String::from_utf8(asset_archive::pack(&assets).unwrap()).unwrap();
@@ -136,8 +136,8 @@ async fn only_listed_functions_invoke_a_function_and_errors_have_codes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_restriction_holds_for_forwarded_invocations() {
-    let cluster = Cluster::with_one_place_each().await;
+async fn invocable_by_applies_to_forwarded_invocations() {
+    let cluster = Cluster::with_one_slot_each().await;
     let shop = cluster.node(0).tenant("shop").await;
     let inner = Deploy::new("inner", &guests::constant("7"));
     shop.deploy(behind_router(inner)).await;
@@ -175,7 +175,7 @@ async fn the_restriction_holds_for_forwarded_invocations() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs release 0.2.9; `./check --full` runs it"]
-async fn invocable_by_waits_for_older_workers_too() {
+async fn invocable_by_requires_upgraded_workers() {
     let options = Options {
         program: Some(orama_tests::older_release("0.2.9")),
         ..Options::default()
@@ -190,7 +190,7 @@ async fn invocable_by_waits_for_older_workers_too() {
         cluster.start_node(upgraded).await;
         let new = cluster.node(upgraded).tenant_of(&shop);
         let inner = Deploy::new("inner", &guests::constant("7"));
-        // So does a module that imports a host function which the worker lacks.
+        // A module that imports a host function which the worker lacks is rejected too.
         let fetches = guests::wat(
             r#"(module (import "env" "fetch_start" (func (param i32 i32 i32 i32) (result i32)))
                  (memory (export "memory") 1) (func (export "_start")))"#,

@@ -1,11 +1,11 @@
-//! Functions and the world outside, with the real binary.
+//! Outbound HTTP requests from functions.
 
 use orama_proto::invocation::LogLevel;
 use orama_tests::{Deploy, Node, Upstream, await_record, guests};
 use serde_json::json;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_function_hands_on_what_it_fetches() {
+async fn function_can_proxy_an_upstream_response() {
     let upstream = Upstream::start(|_| (418, "tea".into())).await;
     let open = vec!["--egress-allow".into(), "127.0.0.1".into()];
     let node = Node::builder().args(open).start().await;
@@ -21,7 +21,7 @@ async fn a_function_hands_on_what_it_fetches() {
     assert!(!reply.header("x-duration-ms").is_empty());
     assert_eq!(upstream.take()[0].line, "GET /pot?size=1");
 
-    // Without the setting its output is answered as ever, and the log says why.
+    // Without `raw_http_response`, the normal output is returned, and the log has a warning.
     tenant.deploy(proxy()).await;
     let reply = tenant.invoke("proxy", url).await.expect(200);
     assert_eq!(reply.json()["status"], 418);
@@ -36,7 +36,7 @@ async fn a_function_hands_on_what_it_fetches() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_keeps_its_own_network_from_functions() {
+async fn loopback_addresses_are_blocked_by_default() {
     let upstream = Upstream::start(|_| (200, "secret".into())).await;
     let node = Node::start().await;
     let tenant = node.tenant("curious").await;

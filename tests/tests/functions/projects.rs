@@ -18,7 +18,7 @@ async fn project(orama: &Orama, name: &str, files: &[(&str, &str)]) -> PathBuf {
     dir
 }
 
-/// Writes files that look old: what is newer must not decide.
+/// Writes files with an old modification time, which must not affect whether they are compiled.
 fn write(dir: &Path, files: &[(&str, &str)]) {
     for (file, text) in files {
         let path = dir.join(file);
@@ -35,7 +35,7 @@ async fn deployed_output(orama: &Orama, tenant: &Tenant, dir: &Path, input: &str
     output(tenant, name, input).await
 }
 
-/// What a function wrote that is no JSON.
+/// Invokes a function whose output is not JSON, and returns that output.
 async fn output(tenant: &Tenant, name: &str, input: &str) -> String {
     let reply = tenant.invoke(name, input).await.expect(200);
     reply.json()["output"].as_str().unwrap().to_owned()
@@ -61,10 +61,10 @@ func main() {
 "#;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn values_of_env_reach_the_function_as_they_are_written() {
+async fn env_values_reach_the_function_verbatim() {
     let node = Node::start().await;
     let tenant = node.tenant("values").await;
-    let orama = Orama::of(&tenant);
+    let orama = Orama::for_tenant(&tenant);
     let yaml = "name: reads\nenv:\n  ZIP: 01234\n  COUNTRY: NO\n  RELEASE: 1.10\n  PHONE: +49123\n  COMMIT: 12e4567\n  NOTHING:\n";
     let files = [("function.go", READS_ENV), ("function.yaml", yaml)];
     let dir = project(&orama, "reads", &files).await;
@@ -76,10 +76,10 @@ async fn values_of_env_reach_the_function_as_they_are_written() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_folder_of_a_project_belongs_to_it_and_names_may_begin_with_digits() {
+async fn deploy_works_from_a_subfolder_and_with_a_leading_digit_in_the_name() {
     let node = Node::start().await;
     let tenant = node.tenant("shop").await;
-    let orama = Orama::of(&tenant);
+    let orama = Orama::for_tenant(&tenant);
     let dir = project(&orama, "2nd_try", &[]).await;
     orama.ok_in(dir.join("fn"), &["function", "deploy"]).await;
     let greeting = tenant.invoke("2nd_try", "{}").await.expect(200);
@@ -89,10 +89,10 @@ async fn a_folder_of_a_project_belongs_to_it_and_names_may_begin_with_digits() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_deploy_publishes_what_the_compiler_finds_changed() {
+async fn deploy_picks_up_changed_embeds_and_dependencies() {
     let node = Node::start().await;
     let tenant = node.tenant("changed").await;
-    let orama = Orama::of(&tenant);
+    let orama = Orama::for_tenant(&tenant);
     let code = r#"package main
 
 import (
@@ -113,7 +113,7 @@ func main() { fmt.Print(greeting, " ", words.Name) }
         ("go.mod", module),
         ("greeting.txt", "Hello"),
         ("../words/go.mod", "module example.com/words\n\ngo 1.21\n"),
-        // A workspace that has others and not this one.
+        // This workspace does not list the function's module.
         ("../go.work", "go 1.21\n\nuse ./words\n"),
         (
             "../words/words.go",
@@ -133,7 +133,7 @@ func main() { fmt.Print(greeting, " ", words.Name) }
         )],
     );
     assert_eq!(deployed().await, "Salut Monde");
-    // What is there is taken as it is when somebody says so.
+    // `--no-build` deploys the existing module.
     write(&dir, &[("greeting.txt", "Hallo")]);
     orama
         .ok_in(&dir, &["function", "deploy", "--no-build"])
@@ -142,10 +142,10 @@ func main() { fmt.Print(greeting, " ", words.Name) }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_module_made_by_hand_is_deployed_until_a_source_is_newer() {
+async fn prebuilt_module_is_deployed_until_a_source_is_newer() {
     let node = Node::start().await;
     let tenant = node.tenant("by-hand").await;
-    let orama = Orama::of(&tenant);
+    let orama = Orama::for_tenant(&tenant);
     let code = |word: &str| {
         format!("package main\n\nimport \"fmt\"\n\nfunc main() {{ fmt.Print({word:?}) }}\n")
     };
@@ -161,7 +161,7 @@ async fn a_module_made_by_hand_is_deployed_until_a_source_is_newer() {
         .await;
     assert_eq!(output(&tenant, "handy", "").await, "built");
 
-    // As release 0.1 left its modules: without a mark, dated to the begin of the build.
+    // Release 0.1 wrote modules without a marker, and backdated them to the start of the build.
     std::fs::remove_file(dir.join("function.wasm")).unwrap();
     std::fs::write(dir.join("function.wasm"), guests::constant("old")).unwrap();
     let module = std::fs::File::options()
@@ -182,10 +182,10 @@ async fn a_module_made_by_hand_is_deployed_until_a_source_is_newer() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn several_files_need_no_module_and_a_handler_becomes_a_reactor() {
+async fn go_builds_without_go_mod_and_as_a_reactor() {
     let node = Node::start().await;
     let tenant = node.tenant("files").await;
-    let orama = Orama::of(&tenant);
+    let orama = Orama::for_tenant(&tenant);
     let main = "package main\n\nfunc main() { print2(word) }\n";
     let rest =
         "package main\n\nimport \"fmt\"\n\nfunc print2(word string) { fmt.Print(word, word) }\n";
@@ -232,19 +232,19 @@ func main() {}
 async fn the_printed_address_of_a_public_function_works_for_anyone() {
     let node = Node::start().await;
     let tenant = node.tenant("open").await;
-    let orama = Orama::of(&tenant);
+    let orama = Orama::for_tenant(&tenant);
     let dir = project(
         &orama,
         "open-door",
         &[("function.yaml", "name: open-door\npublic: yes\n")],
     )
     .await;
-    let said = orama.ok_in(&dir, &["function", "deploy"]).await;
+    let printed = orama.ok_in(&dir, &["function", "deploy"]).await;
     let after = |label: &str| {
-        let line = said
+        let line = printed
             .lines()
             .find_map(|line| line.trim().strip_prefix(label));
-        line.unwrap_or_else(|| panic!("{label}: {said}"))
+        line.unwrap_or_else(|| panic!("{label}: {printed}"))
             .trim()
             .to_owned()
     };
@@ -267,9 +267,9 @@ async fn the_printed_address_of_a_public_function_works_for_anyone() {
     assert!(body.contains("Hello, World!"), "{output:?}");
 }
 
-/// A way to the node that holds back what comes from it until `open` is true, and reads at
-/// most `limit` bytes.
-async fn gate(node: &Node, limit: usize) -> (String, watch::Sender<bool>) {
+/// Starts a proxy to the node. It holds responses back until `open` is true, and stops reading after `limit` request
+/// bytes.
+async fn stalling_proxy(node: &Node, limit: usize) -> (String, watch::Sender<bool>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let (open, opened) = watch::channel(false);
@@ -313,36 +313,36 @@ impl Running {
         let pid = rustix::process::Pid::from_raw(pid).unwrap();
         rustix::process::kill_process(pid, rustix::process::Signal::INT).unwrap();
     }
-    /// Reads stderr until it has said this.
+    /// Reads stderr until it contains `words`.
     async fn until(&mut self, words: &str) {
         let stderr = self.0.stderr.as_mut().unwrap();
-        let mut said = Vec::new();
-        while !String::from_utf8_lossy(&said).contains(words) {
+        let mut output = Vec::new();
+        while !String::from_utf8_lossy(&output).contains(words) {
             let mut buffer = [0; 1024];
             let read = tokio::time::timeout(PATIENCE, stderr.read(&mut buffer));
             let read = read.await.unwrap_or(Ok(0)).unwrap();
             assert!(
                 read > 0,
                 "never said {words:?}: {}",
-                String::from_utf8_lossy(&said)
+                String::from_utf8_lossy(&output)
             );
-            said.extend_from_slice(&buffer[..read]);
+            output.extend_from_slice(&buffer[..read]);
         }
     }
-    /// Its exit code and the rest of what it said on stderr.
-    async fn end(self) -> (Option<i32>, String) {
+    /// Waits for the exit, and returns the exit code and the rest of stderr.
+    async fn finish(self) -> (Option<i32>, String) {
         let output = tokio::time::timeout(Duration::from_secs(20), self.0.wait_with_output());
         let output = output.await.expect("it ends soon").unwrap();
-        let said = String::from_utf8(output.stderr).unwrap();
-        (output.status.code(), said)
+        let printed = String::from_utf8(output.stderr).unwrap();
+        (output.status.code(), printed)
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_interrupted_deploy_says_what_is_true() {
+async fn interrupted_deploy_reports_whether_it_was_published() {
     let node = Node::start().await;
     let tenant = node.tenant("stopped").await;
-    let orama = Orama::of(&tenant);
+    let orama = Orama::for_tenant(&tenant);
     let yaml = "name: stopped\nbuild: {command: touch begun; exec sleep 600}\n";
     let dir = project(&orama, "stopped", &[("function.yaml", yaml)]).await;
     let start = |url: &str, words: &[&str]| {
@@ -350,19 +350,19 @@ async fn an_interrupted_deploy_says_what_is_true() {
         Running(orama.command(&dir, &words).spawn().unwrap())
     };
 
-    // While it compiles.
+    // Interrupt the build.
     let deploy = start(&node.url(), &[]);
     while !dir.join("begun").exists() {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     deploy.interrupt();
-    let (code, said) = deploy.end().await;
+    let (code, output) = deploy.finish().await;
     assert!(
-        code == Some(130) && said.contains("nothing was deployed"),
-        "{code:?} {said}"
+        code == Some(130) && output.contains("nothing was deployed"),
+        "{code:?} {output}"
     );
 
-    // While it uploads: more than the sockets on the way hold.
+    // Interrupt the upload. The module is larger than the socket buffers.
     let mut large = guests::constant("1");
     let section = 16 << 20;
     large.extend([
@@ -375,20 +375,20 @@ async fn an_interrupted_deploy_says_what_is_true() {
     ]);
     large.resize(large.len() + section - 1, 0);
     std::fs::write(dir.join("function.wasm"), &large).unwrap();
-    let (url, _closed) = gate(&node, 1 << 20).await;
+    let (url, _closed) = stalling_proxy(&node, 1 << 20).await;
     let mut deploy = start(&url, &["--no-build"]);
     deploy.until("Deploying stopped").await;
     deploy.interrupt();
-    let (code, said) = deploy.end().await;
+    let (code, output) = deploy.finish().await;
     assert!(
-        code == Some(130) && said.contains("nothing was deployed"),
-        "{code:?} {said}"
+        code == Some(130) && output.contains("nothing was deployed"),
+        "{code:?} {output}"
     );
     assert!(tenant.functions().await.is_empty());
 
-    // When the gateway has it all.
+    // Interrupt after the gateway has received the whole module.
     std::fs::write(dir.join("function.wasm"), guests::constant("1")).unwrap();
-    let (url, open) = gate(&node, usize::MAX).await;
+    let (url, open) = stalling_proxy(&node, usize::MAX).await;
     let mut deploy = start(&url, &["--no-build"]);
     while tenant.functions().await.is_empty() {
         tokio::time::sleep(Duration::from_millis(10)).await;
@@ -396,9 +396,9 @@ async fn an_interrupted_deploy_says_what_is_true() {
     deploy.interrupt();
     deploy.until("has the module already").await;
     open.send_replace(true);
-    let (code, said) = deploy.end().await;
+    let (code, output) = deploy.finish().await;
     assert!(
-        code == Some(130) && said.contains("stopped version 1 is published"),
-        "{code:?} {said}"
+        code == Some(130) && output.contains("stopped version 1 is published"),
+        "{code:?} {output}"
     );
 }

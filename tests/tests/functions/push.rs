@@ -1,9 +1,9 @@
-//! Push notifications, from the settings over HTTP to what the service is asked.
+//! Push notifications: settings, devices, and the requests to the providers.
 
 use orama_proto::api::push::{DeviceList, PushConfig};
 use orama_proto::error::ErrorCode;
 use orama_tests::cluster::{Cluster, Options};
-use orama_tests::{Asked, Deploy, Node, Tenant, Upstream, expect_success, guests};
+use orama_tests::{Deploy, Node, RecordedRequest, Tenant, Upstream, expect_success, guests};
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -11,14 +11,14 @@ const CONFIG: &str = "/v1/push/config";
 const DEVICES: &str = "/v1/push/devices";
 const SEND: &str = "/v1/push/send";
 
-/// ntfy and Expo on one address. The topic `broken` fails, the app of the token `dead` is gone.
+/// Mocks ntfy and Expo. The topic `broken` fails, and the token `dead` is reported as unregistered.
 async fn services() -> Upstream {
-    Upstream::start(|asked: &Asked| match &*asked.line {
+    Upstream::start(|received: &RecordedRequest| match &*received.line {
         "POST /broken" => (403, r#"{"code":40301,"error":"forbidden"}"#.into()),
-        "POST /expo" if asked.body.contains("dead") => {
-            let gone =
+        "POST /expo" if received.body.contains("dead") => {
+            let unregistered =
                 json!({"data": {"status": "error", "details": {"error": "DeviceNotRegistered"}}});
-            (200, gone.to_string())
+            (200, unregistered.to_string())
         }
         "POST /expo" => (
             200,
@@ -62,12 +62,12 @@ async fn settings_change_field_by_field_and_show_no_credential() {
     let unset: PushConfig = shop.get(CONFIG).await.expect(200).parse();
     assert!(unset.ntfy_base_url.is_none() && !unset.has_ntfy_auth_token);
     let send = json!({"user_id": "ada", "title": "t"});
-    // Expo wants no credential.
+    // Expo needs no credential.
     let expo = json!({"user_id": "", "title": "t", "push_token": "ExponentPushToken[a]"});
     shop.json(Method::POST, SEND, &expo).await.expect(200);
-    let asked = services.take().remove(0);
+    let received = services.take().remove(0);
     assert_eq!(
-        (&*asked.line, asked.header("authorization")),
+        (&*received.line, received.header("authorization")),
         ("POST /expo", "")
     );
     let unconfigured = shop.json(Method::POST, SEND, &send).await;
@@ -80,7 +80,7 @@ async fn settings_change_field_by_field_and_show_no_credential() {
     assert_eq!(config.ntfy_base_url.as_ref(), Some(&services.url));
     assert!(config.has_ntfy_auth_token && !config.has_expo_access_token);
     assert_eq!(config.updated_by.as_deref(), Some("shop"));
-    // What is absent or null stays, the empty text clears.
+    // An absent or null field keeps its value. An empty string clears it.
     let config: PushConfig = set(json!({"ntfy_base_url": null, "expo_access_token": "x"}))
         .await
         .parse();
@@ -99,7 +99,7 @@ async fn settings_change_field_by_field_and_show_no_credential() {
     let ntfy = json!({"user_id": "", "push_token": "a", "body": "b", "data": {"room": 1}});
     let sent = shop.json(Method::POST, SEND, &ntfy).await.expect(200);
     assert!(sent.text().contains("cannot send data"), "{sent:?}");
-    for (url, why) in [
+    for (url, reason) in [
         ("http://10.0.0.1", "private address"),
         ("http://metadata.google.internal/", "metadata"),
         ("ntfy.sh", "url"),
@@ -109,7 +109,7 @@ async fn settings_change_field_by_field_and_show_no_credential() {
         let rejected = set(json!({"ntfy_base_url": url})).await;
         rejected.expect_error(
             ErrorCode::ValidationFailed,
-            &["ntfy_base_url rejected", why],
+            &["ntfy_base_url rejected", reason],
         );
     }
     let cleared = shop.call(Method::DELETE, CONFIG, "").await.expect(200);
@@ -119,7 +119,7 @@ async fn settings_change_field_by_field_and_show_no_credential() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_users_devices_get_notifications_until_they_are_gone() {
+async fn notifications_reach_a_users_registered_devices() {
     let services = services().await;
     let node = node(&services).await;
     let shop = node.tenant("shop").await;
@@ -145,14 +145,17 @@ async fn a_users_devices_get_notifications_until_they_are_gone() {
     let send = json!({"user_id": "ada", "title": "Grüße", "body": "nö"});
     let sent = shop.json(Method::POST, SEND, &send).await.expect(200);
     assert_eq!(sent.json(), json!({"status": "ok"}));
-    let mut asked = services.take();
-    asked.sort_by_key(|asked| (asked.line.clone(), asked.body.clone()));
-    let lines: Vec<_> = asked.iter().map(|asked| asked.line.as_str()).collect();
+    let mut received = services.take();
+    received.sort_by_key(|received| (received.line.clone(), received.body.clone()));
+    let lines: Vec<_> = received
+        .iter()
+        .map(|received| received.line.as_str())
+        .collect();
     assert_eq!(lines, ["POST /ada-phone", "POST /expo", "POST /expo"]);
-    let told = (asked[0].header("title"), asked[0].body.as_str());
-    assert_eq!(told, ("=?UTF-8?B?R3LDvMOfZQ==?=", "nö"));
-    assert_eq!(asked[1].header("authorization"), "Bearer tk_expo");
-    // The app of one was gone.
+    let notification = (received[0].header("title"), received[0].body.as_str());
+    assert_eq!(notification, ("=?UTF-8?B?R3LDvMOfZQ==?=", "nö"));
+    assert_eq!(received[1].header("authorization"), "Bearer tk_expo");
+    // The unregistered device was removed.
     assert_eq!(devices(&ada).await, ["phone", "watch"]);
 
     register(&ada, "watch", "ntfy", "broken").await;
@@ -160,21 +163,23 @@ async fn a_users_devices_get_notifications_until_they_are_gone() {
     let words = ["1 of 2 devices", "watch", "ntfy: forbidden"];
     failed.expect_error(ErrorCode::UpstreamFailed, &words);
 
-    let theirs = bob
+    let by_other_user = bob
         .call(Method::DELETE, &format!("{DEVICES}/{phone}"), "")
         .await;
-    theirs.expect_error(ErrorCode::NotFound, &[]);
+    by_other_user.expect_error(ErrorCode::NotFound, &[]);
     ada.call(Method::DELETE, &format!("{DEVICES}/{phone}"), "")
         .await
         .expect(200);
     assert_eq!(devices(&ada).await, ["watch"]);
-    // Nobody to tell is no failure.
-    let nobody = json!({"user_id": "bob", "title": "t"});
-    shop.json(Method::POST, SEND, &nobody).await.expect(200);
+    // Sending to a user without devices succeeds.
+    let without_devices = json!({"user_id": "bob", "title": "t"});
+    shop.json(Method::POST, SEND, &without_devices)
+        .await
+        .expect(200);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_specifications_call_push_handler_sends_to_its_own_table() {
+async fn call_push_example_from_the_specification_sends_a_notification() {
     let services = services().await;
     let node = node(&services).await;
     let shop = node.tenant("shop").await;
@@ -205,16 +210,16 @@ async fn the_specifications_call_push_handler_sends_to_its_own_table() {
         .map(|line| line.message.as_str())
         .collect();
     assert_eq!(lines, ["Push sent to ada"]);
-    let asked = services.take().remove(0);
+    let received = services.take().remove(0);
     assert_eq!(
-        (asked.line.as_str(), asked.body.as_str()),
+        (received.line.as_str(), received.body.as_str()),
         ("POST /ada-phone", "key k1")
     );
-    assert_eq!(asked.header("priority"), "high");
+    assert_eq!(received.header("priority"), "high");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_change_counts_at_once_on_all_nodes() {
+async fn config_change_applies_immediately_on_all_nodes() {
     let (first, second) = (services().await, services().await);
     let options = Options {
         args: vec!["--egress-allow".into(), "127.0.0.1".into()],
@@ -229,17 +234,14 @@ async fn a_change_counts_at_once_on_all_nodes() {
         } else {
             (&second, &first)
         };
-        let through = |node: usize| cluster.node(node % 3).tenant_of(&shop);
+        let via = |node: usize| cluster.node(node % 3).tenant_of(&shop);
         let config = json!({"ntfy_base_url": now.url});
-        through(round)
+        via(round)
             .json(Method::PUT, CONFIG, &config)
             .await
             .expect(200);
         for node in 0..3 {
-            through(node)
-                .json(Method::POST, SEND, &send)
-                .await
-                .expect(200);
+            via(node).json(Method::POST, SEND, &send).await.expect(200);
         }
         assert_eq!((now.take().len(), before.take().len()), (3, 0));
     }

@@ -4,7 +4,7 @@ use orama_tests::{Deploy, Node, guests};
 use reqwest::Method;
 use serde_json::json;
 
-use super::static_assets::{OWN, get, node, send, values};
+use super::static_assets::{SHOP_HOST, get, node, send, values};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_function_sets_its_own_headers_within_the_operators_limits() {
@@ -25,13 +25,13 @@ async fn a_function_sets_its_own_headers_within_the_operators_limits() {
         .deploy(deploy("stream").metadata("stream", json!(true)))
         .await;
 
-    let asked = "baggage,hx-request,last-event-id,x-requested-with";
-    let preflight = format!("Access-Control-Request-Headers: {asked}\r\n");
-    let preflight = send(&node, "OPTIONS", OWN, "/", &preflight)
+    let requested = "baggage,hx-request,last-event-id,x-requested-with";
+    let preflight = format!("Access-Control-Request-Headers: {requested}\r\n");
+    let preflight = send(&node, "OPTIONS", SHOP_HOST, "/", &preflight)
         .await
         .expect(204);
-    assert_eq!(preflight.header("access-control-allow-headers"), asked);
-    let plain = get(&node, OWN, "/", "").await;
+    assert_eq!(preflight.header("access-control-allow-headers"), requested);
+    let plain = get(&node, SHOP_HOST, "/", "").await;
     assert!(
         plain
             .header("access-control-expose-headers")
@@ -45,7 +45,9 @@ async fn a_function_sets_its_own_headers_within_the_operators_limits() {
             ("GET", "1234", "0"),
         ] {
             let declared = format!("X-Set-Content-Length: {declared}\r\n");
-            let reply = send(&node, method, OWN, path, &declared).await.expect(200);
+            let reply = send(&node, method, SHOP_HOST, path, &declared)
+                .await
+                .expect(200);
             assert_eq!(
                 (&*values(&reply, "content-length"), reply.text()),
                 (length, ""),
@@ -59,7 +61,7 @@ async fn a_function_sets_its_own_headers_within_the_operators_limits() {
         values(&reply.expect(200), name)
     };
     let shared = "a=1; Domain=example.com";
-    assert_eq!(set(&node, OWN, "set-cookie", shared).await, shared);
+    assert_eq!(set(&node, SHOP_HOST, "set-cookie", shared).await, shared);
     node.tenant("other").await;
     for (domain, namespace) in [
         ("shop.example", "shop"),
@@ -78,9 +80,9 @@ async fn a_function_sets_its_own_headers_within_the_operators_limits() {
     node.reconfigure(|builder| builder.env("ORAMA_ISOLATE_COOKIES", "true"));
     node.start_again().await;
     for (host, cookie, expected) in [
-        (OWN, shared, "a=1"),
+        (SHOP_HOST, shared, "a=1"),
         (
-            OWN,
+            SHOP_HOST,
             "domain=1;dOmAiN = .Example.COM.; Path=/; Domain=com",
             "domain=1; Path=/",
         ),
@@ -98,7 +100,10 @@ async fn a_function_sets_its_own_headers_within_the_operators_limits() {
         (r#""cookies""#, ""),
         (r#""*", "cookies""#, r#""cache", "storage""#),
     ] {
-        assert_eq!(set(&node, OWN, "clear-site-data", kinds).await, expected);
+        assert_eq!(
+            set(&node, SHOP_HOST, "clear-site-data", kinds).await,
+            expected
+        );
     }
 }
 
@@ -118,7 +123,7 @@ pub(super) async fn redirects_keep_the_prefix(node: &Node, name: &str) {
     ] {
         let below = get(node, "example.com", &format!("{prefix}/a?{target}"), "").await;
         assert_eq!(below.expect(302).header("location"), expected);
-        let site = get(node, OWN, &format!("/a?{target}"), "").await;
+        let site = get(node, SHOP_HOST, &format!("/a?{target}"), "").await;
         assert_eq!(site.expect(302).header("location"), target);
     }
 }

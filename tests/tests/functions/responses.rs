@@ -6,17 +6,17 @@ use orama_tests::{Deploy, Node, Socket, Tenant, await_record, guests};
 use reqwest::{Method, Response};
 use serde_json::json;
 
-fn answers(name: &str) -> Deploy {
+fn responder(name: &str) -> Deploy {
     let deploy = Deploy::new(name, &guests::c("answers")).public();
     deploy.field("retry_delay_seconds", 1)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn callers_read_the_words_that_are_meant_for_them() {
+async fn internal_error_details_are_shown_only_to_the_owner() {
     let node = Node::start().await;
     let tenant = node.tenant("shop").await;
     tenant
-        .deploy(answers("again").field("retry_count", 2))
+        .deploy(responder("again").field("retry_count", 2))
         .await;
     let taken = node
         .anonymous(Method::POST, "/v1/invoke/shop/again", "taken")
@@ -35,18 +35,18 @@ async fn callers_read_the_words_that_are_meant_for_them() {
         (InvocationStatus::Success, 1)
     );
 
-    tenant.deploy(answers("once")).await;
+    tenant.deploy(responder("once")).await;
     let failed = ErrorCode::FunctionExecutionFailed;
-    let of_owner = tenant.invoke("once", "broken").await;
-    of_owner.expect_error(failed, &["hunter2"]);
+    let owner_reply = tenant.invoke("once", "broken").await;
+    owner_reply.expect_error(failed, &["hunter2"]);
     let path = "/v1/invoke/shop/once";
-    let (person, other) = (
+    let (user, other) = (
         node.user(&tenant, "ada", json!({})).await,
         node.tenant("other").await,
     );
     for reply in [
         node.anonymous(Method::POST, path, "broken").await,
-        person.call(Method::POST, path, "broken").await,
+        user.call(Method::POST, path, "broken").await,
         other.call(Method::POST, path, "broken").await,
     ] {
         reply.expect_error(failed, &[&reply.request_id()]);
@@ -64,20 +64,20 @@ async fn callers_read_the_words_that_are_meant_for_them() {
     );
 }
 
-/// An answer of which the beginning has come.
-async fn begun(tenant: &Tenant, function: &str, input: &'static str) -> Response {
+/// Starts a streaming invocation, and reads its first bytes.
+async fn start_stream(tenant: &Tenant, function: &str, input: &'static str) -> Response {
     let request = tenant.request(Method::POST, &format!("/v1/invoke/shop/{function}"));
     let mut response = request.body(input).send().await.unwrap();
     assert_eq!(response.headers()["content-type"], "text/event-stream");
-    let mut came = Vec::new();
-    while came.len() < 8 {
-        came.extend(response.chunk().await.unwrap().unwrap());
+    let mut received = Vec::new();
+    while received.len() < 8 {
+        received.extend(response.chunk().await.unwrap().unwrap());
     }
-    assert_eq!(&came[..8], b"one two ");
+    assert_eq!(&received[..8], b"one two ");
     response
 }
 
-async fn go_on(tenant: &Tenant, key: &str) {
+async fn release(tenant: &Tenant, key: &str) {
     let entry = json!({"dmap": "default", "key": key, "value": 1});
     tenant
         .json(Method::POST, "/v1/cache/put", &entry)
@@ -93,17 +93,17 @@ fn request_id(response: &Response) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_answer_begins_before_it_ends() {
+async fn responses_stream_while_the_function_runs() {
     let node = Node::start().await;
     let tenant = node.tenant("shop").await;
-    let streaming = |name| answers(name).metadata("stream", json!(true));
+    let streaming = |name| responder(name).metadata("stream", json!(true));
     tenant
         .deploy(streaming("parts").field("retry_count", 1).timeout(120))
         .await;
     let record = async |id: &str| -> InvocationRecord { await_record(&tenant, "parts", id).await };
 
-    // A caller who leaves ends the function.
-    let id = request_id(&begun(&tenant, "parts", "wait for ever").await);
+    // A client's disconnect cancels the function.
+    let id = request_id(&start_stream(&tenant, "parts", "wait for ever").await);
     assert!(
         record(&id)
             .await
@@ -111,14 +111,14 @@ async fn an_answer_begins_before_it_ends() {
             .contains("the caller disconnected")
     );
 
-    let response = begun(&tenant, "parts", "wait").await;
-    go_on(&tenant, "wait").await;
+    let response = start_stream(&tenant, "parts", "wait").await;
+    release(&tenant, "wait").await;
     assert_eq!(response.text().await.unwrap(), "three");
 
-    // A failure breaks the answer off, and nothing is tried again.
-    let response = begun(&tenant, "parts", "wait and fail").await;
+    // A failure aborts the stream, and is not retried.
+    let response = start_stream(&tenant, "parts", "wait and fail").await;
     let id = request_id(&response);
-    go_on(&tenant, "wait and fail").await;
+    release(&tenant, "wait and fail").await;
     assert!(response.bytes().await.is_err());
     let failed = record(&id).await;
     assert_eq!(
@@ -126,7 +126,7 @@ async fn an_answer_begins_before_it_ends() {
         (InvocationStatus::Error, 1)
     );
 
-    // It may be longer than other answers, and before it begins it may fail as they do.
+    // A stream may exceed the output limit. Before its first byte, the function can still return an error status.
     let long = tenant.invoke("parts", "long").await.expect(200);
     assert_eq!(long.body.len(), 13 + 120 * 100_000);
     assert_eq!(
@@ -137,20 +137,20 @@ async fn an_answer_begins_before_it_ends() {
     let head = tenant.call(Method::HEAD, "/v1/invoke/shop/parts", "").await;
     assert_eq!(head.expect(200).header("content-type"), "text/event-stream");
 
-    // One who does not read holds the function back until its time is over: only what fits into buffers is sent.
+    // A client that does not read blocks the function until its timeout. Only the buffered data is sent.
     tenant.deploy(streaming("hasty").timeout(2)).await;
-    let mut response = begun(&tenant, "hasty", "endless").await;
+    let mut response = start_stream(&tenant, "hasty", "endless").await;
     let late = await_record(&tenant, "hasty", &request_id(&response)).await;
     assert_eq!(late.status, InvocationStatus::Timeout);
     let mut buffered = 0;
-    while let Ok(piece) = response.chunk().await {
-        buffered += piece.expect("the answer is broken off").len();
+    while let Ok(chunk) = response.chunk().await {
+        buffered += chunk.expect("the stream must abort, not end").len();
     }
     assert!(buffered < 64 << 20, "{buffered}");
 
-    // Without the setting, the same function answers at its end.
+    // Without `stream`, the same function's response is buffered.
     tenant
-        .deploy(answers("whole").metadata("raw_http_response", json!(true)))
+        .deploy(responder("whole").metadata("raw_http_response", json!(true)))
         .await;
     let whole = tenant.invoke("whole", "").await.expect(200);
     assert_eq!(

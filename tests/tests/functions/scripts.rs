@@ -3,9 +3,9 @@
 mod crypto_intl;
 mod database;
 mod disk;
-mod endings;
 mod engine;
 mod example;
+mod failures;
 mod fetch;
 mod lifetime;
 mod like_node;
@@ -38,31 +38,31 @@ macro_rules! scenarios {
 }
 
 scenarios! {
-    projects::new_ones_run_without_any_tool(tenant),
-    projects::mistakes_are_shown_with_their_lines(tenant),
+    projects::new_projects_deploy_without_external_tools(tenant),
+    projects::script_errors_name_the_source_line(tenant),
     own_auth::functions_get_their_headers_and_no_platform_credential(node, tenant),
-    platform::all_of_it_is_reached(node, tenant),
-    platform::clients_have_an_instance_each(tenant),
-    platform::an_answer_begins_before_it_ends(tenant),
+    platform::scripts_can_use_every_platform_service(node, tenant),
+    platform::each_websocket_client_gets_its_own_instance(tenant),
+    platform::script_responses_can_stream(tenant),
     database::the_binding_behaves_like_d1(tenant),
-    sql_session::calls_share_what_one_connection_would(tenant),
+    sql_session::sql_calls_of_an_invocation_share_connection_state(tenant),
     sql_session::foreign_keys_are_turned_off_or_the_pragma_is_rejected(tenant),
     workers::requests_and_responses_behave_as_on_cloudflare(tenant),
     workers::a_custom_bundle_runs_in_production_mode(tenant),
     database::statements_keep_their_order_and_block_nothing(node, tenant),
-    crypto_intl::node_crypto_computes_what_node_does(tenant),
-    crypto_intl::they_work_at_the_top_level_and_name_their_limits(tenant),
+    crypto_intl::node_crypto_results_match_node(tenant),
+    crypto_intl::crypto_and_intl_work_at_the_top_level_and_report_limits(tenant),
     example::the_shopping_list_works(node),
     engine::recursion_is_deep_and_ends_in_a_range_error(tenant),
     engine::async_context_errors_and_logs_are_as_in_node(tenant),
-    engine::the_top_level_gets_its_environment_and_stores_none(node, tenant),
-    endings::the_top_level_is_no_call(tenant),
-    endings::each_has_a_clear_answer(tenant),
+    engine::top_level_reads_secrets_without_storing_them_in_snapshots(node, tenant),
+    failures::top_level_errors_and_io_fail_the_deploy(tenant),
+    failures::handler_failures_have_clear_errors(tenant),
     lifetime::triggers_reach_their_handlers_or_are_reported(tenant),
-    fetch::requests_are_concurrent_streams(node, tenant),
-    like_node::programs_answer_alike(tenant),
+    fetch::fetch_requests_run_concurrently_and_stream(node, tenant),
+    like_node::programs_give_the_same_results_as_in_node(tenant),
     npm::a_worker_in_a_monorepo_is_bundled(tenant),
-    web_apis::they_survive_the_snapshot_and_bad_input(tenant),
+    web_apis::web_apis_survive_snapshots_and_bad_input(tenant),
 }
 
 #[tokio::test(flavor = "multi_thread")]

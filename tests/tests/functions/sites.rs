@@ -1,5 +1,5 @@
-//! Functions that read their request and answer a whole site, below their name and on a host of their own. They are
-//! those of `docs/guides/web-apps.md`.
+//! The functions of `docs/guides/web-apps.md`, which serve a whole site, both below their invoke path and on their own
+//! host.
 
 use orama_proto::ErrorCode;
 use orama_tests::{Deploy, Node, Orama, Tenant, guests, orama_binary};
@@ -8,7 +8,7 @@ use reqwest::{Client, Method};
 
 use crate::streaming_server::{StreamingServer, TOKENS};
 
-const PAGE: &str = include_str!("../../../docs/guides/web-apps.md");
+const GUIDE: &str = include_str!("../../../docs/guides/web-apps.md");
 
 /// One more route for the Go program. `/form` redirects to it.
 const FORM: &str = r#"package main
@@ -39,14 +39,14 @@ const REDIRECT: &str = r#"fn main() {
 /// The page's blocks in a language.
 fn blocks(language: &str) -> Vec<&'static str> {
     let fence = format!("```{language}\n");
-    let begins = PAGE.split(&fence).skip(1);
-    begins
+    let starts = GUIDE.split(&fence).skip(1);
+    starts
         .map(|code| code.split_once("```").unwrap().0)
         .collect()
 }
 
 /// Runs the commands that the page shows for the function at `$SHOP`, and compares what they print.
-async fn transcripts_hold(tenant: &Tenant, orama: &Orama) {
+async fn check_transcripts(tenant: &Tenant, orama: &Orama) {
     let mut transcripts = blocks("text");
     transcripts.retain(|block| block.contains("$SHOP"));
     assert_eq!(transcripts.len(), 2);
@@ -107,69 +107,69 @@ async fn deploy(orama: &Orama, name: &str, language: &str, file: &str, yaml: &st
     orama.ok_in(&dir, &["function", "deploy"]).await;
 }
 
-struct Answer {
+struct HttpResponse {
     status: u16,
     headers: HeaderMap,
     body: String,
 }
 
-async fn answer(request: reqwest::RequestBuilder) -> Answer {
-    let answer = request.send().await.unwrap();
-    Answer {
-        status: answer.status().as_u16(),
-        headers: answer.headers().clone(),
-        body: answer.text().await.unwrap(),
+async fn send(request: reqwest::RequestBuilder) -> HttpResponse {
+    let response = request.send().await.unwrap();
+    HttpResponse {
+        status: response.status().as_u16(),
+        headers: response.headers().clone(),
+        body: response.text().await.unwrap(),
     }
 }
 
-/// What somebody without a credential gets.
-async fn ask(tenant: &Tenant, method: Method, host: &str, path: &str) -> Answer {
+/// Sends an anonymous request.
+async fn fetch(tenant: &Tenant, method: Method, host: &str, path: &str) -> HttpResponse {
     let request = Client::new().request(method, format!("{}{path}", tenant.url()));
-    answer(request.header("host", host).body("ball")).await
+    send(request.header("host", host).body("ball")).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_program_for_net_http_is_a_site() {
+async fn go_net_http_program_serves_a_site() {
     guests::prepare_go_for_http();
     let node = Node::builder().args(vec!["--base-domain".into(), "example.com".into()]);
     let node = node.env("ORAMA_EGRESS_ALLOW", "127.0.0.1/32").start().await;
     let tenant = node.tenant("shop").await;
     let own = "ns-shop.example.com";
-    let none = ask(&tenant, Method::GET, own, "/").await;
+    let none = fetch(&tenant, Method::GET, own, "/").await;
     assert!(none.status == 404 && none.body.contains("site: true"));
-    let orama = Orama::of(&tenant);
+    let orama = Orama::for_tenant(&tenant);
     let settings = "site: true\nstream: true\nown_cors: true\n";
     deploy(&orama, "page", "go", "function.go", settings).await;
-    transcripts_hold(&tenant, &orama).await;
+    check_transcripts(&tenant, &orama).await;
     the_default_client_works(&tenant).await;
 
-    for (host, above) in [(own, ""), ("other", "/v1/invoke/shop/page")] {
-        let ask = async |method: Method, path: &str| {
-            ask(&tenant, method, host, &format!("{above}{path}")).await
+    for (host, prefix) in [(own, ""), ("other", "/v1/invoke/shop/page")] {
+        let fetch = async |method: Method, path: &str| {
+            fetch(&tenant, method, host, &format!("{prefix}{path}")).await
         };
-        let page = ask(Method::GET, "/").await;
+        let page = fetch(Method::GET, "/").await;
         assert_eq!((page.status, &*page.body), (200, "<h1>Shop</h1>"));
         let kind = &page.headers["content-type"];
         assert_eq!(kind, "text/html; charset=utf-8");
-        let item = ask(Method::GET, "/items/a%2Fb?colour=red%20one").await;
+        let item = fetch(Method::GET, "/items/a%2Fb?colour=red%20one").await;
         let expected = "item a/b in red one\n";
         assert_eq!((item.status, &*item.body), (200, expected));
-        let put = ask(Method::PUT, "/items/7").await;
+        let put = fetch(Method::PUT, "/items/7").await;
         assert_eq!((put.status, &*put.body), (201, "7 is now a ball\n"));
         assert_eq!(put.headers["set-cookie"], "last=7");
-        let form = ask(Method::GET, "/form").await;
+        let form = fetch(Method::GET, "/form").await;
         assert_eq!((form.status, &*form.body), (422, "\n<p>127.0.0.1"));
         assert_eq!(&form.headers["content-type"], kind);
-        // What the function does not know is its own answer, too.
-        let missing = ask(Method::GET, "/nothing").await;
+        // The function also serves the 404 for unknown paths.
+        let missing = fetch(Method::GET, "/nothing").await;
         let expected = "404 page not found\n";
         assert_eq!((missing.status, &*missing.body), (404, expected));
-        assert_eq!(ask(Method::DELETE, "/items/7").await.status, 405);
-        let events = ask(Method::GET, "/countdown").await;
+        assert_eq!(fetch(Method::DELETE, "/items/7").await.status, 405);
+        let events = fetch(Method::GET, "/countdown").await;
         assert_eq!(events.body, "data: 3\n\ndata: 2\n\ndata: 1\n\n");
         assert_eq!(events.headers["transfer-encoding"], "chunked");
         // The function names no origin here, and the platform adds none.
-        let preflight = ask(Method::OPTIONS, "/basket").await;
+        let preflight = fetch(Method::OPTIONS, "/basket").await;
         assert_eq!(
             (preflight.status, &preflight.headers["vary"]),
             (204, &"Origin".parse().unwrap())
@@ -180,8 +180,8 @@ async fn a_program_for_net_http_is_a_site() {
                 .contains_key("access-control-allow-origin")
         );
     }
-    // Endpoints of the platform stay what they are, and so does the site when others are deployed.
-    let health = ask(&tenant, Method::GET, own, "/health").await;
+    // The site does not shadow the platform's endpoints, and deploying another function does not replace it.
+    let health = fetch(&tenant, Method::GET, own, "/health").await;
     assert!(
         health.headers["content-type"] == "application/json",
         "{}",
@@ -189,7 +189,7 @@ async fn a_program_for_net_http_is_a_site() {
     );
     tenant.deploy(Deploy::new("other", &guests::echo())).await;
     assert_eq!(
-        ask(&tenant, Method::GET, own, "/").await.body,
+        fetch(&tenant, Method::GET, own, "/").await.body,
         "<h1>Shop</h1>"
     );
 }
@@ -198,13 +198,13 @@ async fn a_program_for_net_http_is_a_site() {
 async fn a_function_in_rust_reads_its_request() {
     let node = super::static_assets::node().await;
     let tenant = node.tenant("shop").await;
-    let orama = Orama::of(&tenant).with_rust();
+    let orama = Orama::for_tenant(&tenant).with_rust();
     deploy(&orama, "hook", "rust", "src/main.rs", "").await;
     let path = "/v1/invoke/shop/hook/github?q=a+b";
     let request = tenant.request(Method::POST, path);
-    let told = answer(request.header("x-signature", "s").body("{ }")).await;
+    let response = send(request.header("x-signature", "s").body("{ }")).await;
     let expected = "POST /github from 127.0.0.1: 3 bytes, signed \"s\"\n";
-    assert_eq!((told.status, &*told.body), (202, expected));
+    assert_eq!((response.status, &*response.body), (202, expected));
     let unsigned = tenant.call(Method::POST, path, "").await;
     unsigned.expect_error(ErrorCode::Unauthorized, &["the signature is missing"]);
 

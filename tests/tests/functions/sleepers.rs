@@ -1,5 +1,4 @@
-//! 1,000 invocations that wait one second each, started together: waiting
-//! costs memory, and no thread.
+//! Starts 1,000 concurrent invocations that sleep for a second. A waiting invocation uses memory, but no thread.
 
 use std::time::{Duration, Instant};
 
@@ -9,7 +8,7 @@ use orama_tests::{Deploy, Node, guests, raise_open_files};
 const SLEEPERS: usize = 1_000;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_thousand_sleepers_are_done_in_three_seconds() {
+async fn a_thousand_invocations_sleep_concurrently_without_extra_threads() {
     raise_open_files();
     let node = Node::start().await;
     let tenant = node.tenant("sleepers").await;
@@ -28,12 +27,12 @@ async fn a_thousand_sleepers_are_done_in_three_seconds() {
             "sleep",
             "sleep 1000",
             SLEEPERS,
-            // One after the other they would take a quarter of an hour.
+            // Run sequentially, they would take a quarter of an hour.
             Some(Duration::from_secs(10)),
         ),
         ("gosleep", r#"{"op":"sleep","n":1000}"#, 200, None),
     ] {
-        // Connections, pools and caches are there before the measurement.
+        // Warm up connections, pools and caches.
         let warm = if name == "sleep" {
             "sleep 1"
         } else {

@@ -1,4 +1,4 @@
-//! Functions that start from a snapshot answer as those that start from their beginning.
+//! A function behaves the same with and without a startup snapshot.
 
 use std::collections::HashSet;
 use std::time::{Duration, Instant, SystemTime};
@@ -13,8 +13,8 @@ async fn start(tenant: &Tenant, name: &str) -> StartInfo {
     info.start.expect("how it starts")
 }
 
-/// How a function starts that was not called yet. Only on a machine so busy that the deploy gave up waiting for the
-/// snapshot does this wait.
+/// Returns a function's start information once no snapshot is in progress. This waits only if the machine is so busy
+/// that the deploy did not wait for the snapshot.
 pub async fn settled(tenant: &Tenant, name: &str) -> StartInfo {
     let began = Instant::now();
     while began.elapsed() < orama_tests::PATIENCE {
@@ -24,11 +24,11 @@ pub async fn settled(tenant: &Tenant, name: &str) -> StartInfo {
         }
         tokio::time::sleep(Duration::from_millis(25)).await;
     }
-    panic!("nothing came of the snapshot of {name}");
+    panic!("the snapshot of {name} never finished");
 }
 
 #[tokio::test]
-async fn a_snapshot_does_what_its_program_does() {
+async fn function_behaves_the_same_with_a_snapshot() {
     let mut node = NodeBuilder::default().start().await;
     let tenant = node.tenant("fast").await;
     let module = guests::go("ops");
@@ -42,7 +42,7 @@ async fn a_snapshot_does_what_its_program_does() {
     let started = settled(&tenant, "plain").await;
     assert!(!started.snapshot, "{started:?}");
     assert!(started.reason.unwrap().contains("snapshot: false"));
-    // What the compiler kept of the module for its snapshot is gone: module and snapshot are left.
+    // The compiler's intermediate code was deleted. Only the module and the snapshot remain.
     let compiled = std::fs::read_dir(node.data_dir().join("compiled")).unwrap();
     let files = compiled.flat_map(|engine| std::fs::read_dir(engine.unwrap().path()).unwrap());
     let code = files.filter(|file| file.as_ref().unwrap().path().extension().unwrap() == "cwasm");
@@ -67,7 +67,7 @@ async fn a_snapshot_does_what_its_program_does() {
         let [fast, plain] = ["ops", "plain"].map(|name| tenant.invoke(name, request.to_string()));
         let (fast, plain) = (fast.await, plain.await);
         assert_eq!(fast.status, plain.status, "{request}");
-        let same = |text: &str| {
+        let normalize = |text: &str| {
             let mut reply: Value = serde_json::from_str(text).unwrap_or_else(|_| json!(text));
             let id = reply["error"]["request_id"]
                 .as_str()
@@ -78,16 +78,19 @@ async fn a_snapshot_does_what_its_program_does() {
             }
             reply.to_string().replace("plain", "ops").replace(&id, "")
         };
-        assert_eq!(same(fast.text()), same(plain.text()), "{request}");
+        assert_eq!(normalize(fast.text()), normalize(plain.text()), "{request}");
     }
 
-    // It is on the disk, and is there again after a restart before anybody calls.
+    // After a restart, the snapshot is loaded from disk before the first invocation.
     node.kill();
     node.start_again().await;
     let tenant = node.tenant_of(&tenant);
     let began = Instant::now();
     while !start(&tenant, "ops").await.snapshot {
-        assert!(began.elapsed() < orama_tests::PATIENCE, "it is made anew");
+        assert!(
+            began.elapsed() < orama_tests::PATIENCE,
+            "the snapshot was not loaded"
+        );
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     tenant.invoke("ops", empty).await.expect(200);
@@ -95,7 +98,7 @@ async fn a_snapshot_does_what_its_program_does() {
 }
 
 #[tokio::test]
-async fn instances_of_a_snapshot_share_no_chance() {
+async fn instances_of_a_snapshot_get_different_random_numbers() {
     let node = NodeBuilder::default().start().await;
     let tenant = node.tenant("chance").await;
     let module = guests::go("chance");
@@ -106,28 +109,28 @@ async fn instances_of_a_snapshot_share_no_chance() {
     let mut numbers = HashSet::new();
     let (mut orders, mut choices) = (HashSet::new(), HashSet::new());
     for _ in 0..calls {
-        let answer = tenant.invoke("chance", "").await.expect(200).json();
-        for number in answer["numbers"].as_array().unwrap() {
+        let response = tenant.invoke("chance", "").await.expect(200).json();
+        for number in response["numbers"].as_array().unwrap() {
             assert!(
                 numbers.insert(number.as_u64().unwrap()),
                 "{number} came twice"
             );
         }
-        orders.insert(answer["order"].to_string());
-        choices.insert(answer["chosen"].to_string());
-        assert_eq!(answer["sum"], 132);
+        orders.insert(response["order"].to_string());
+        choices.insert(response["chosen"].to_string());
+        assert_eq!(response["sum"], 132);
         let now = SystemTime::now()
             .duration_since(SystemTime::UNIX_EPOCH)
             .unwrap();
-        let age = now.as_millis() as u64 - answer["now"].as_u64().unwrap();
+        let age = now.as_millis() as u64 - response["now"].as_u64().unwrap();
         assert!(age < 10_000, "its clock is {age} ms late");
-        assert!(answer["slept"].as_u64().unwrap() >= 1000);
+        assert!(response["slept"].as_u64().unwrap() >= 1000);
     }
     println!(
         "{} orders, {} choices in {calls} calls",
         orders.len(),
         choices.len()
     );
-    // A map begins at a random place of a random group; select draws ten times.
+    // Map iteration starts at a random slot of a random group, and `select` makes ten random choices.
     assert!(orders.len() > 5 && choices.len() > 100);
 }

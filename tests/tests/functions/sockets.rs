@@ -1,4 +1,4 @@
-//! Functions behind WebSockets, what their clients let others see, and who is present: on real nodes.
+//! WebSocket functions, ephemeral state and presence.
 
 use std::time::{Duration, Instant};
 
@@ -22,12 +22,12 @@ async fn each_frame_of_a_plain_socket_is_an_invocation() {
     tenant.deploy(Deploy::new("room", &guests::c("room"))).await;
     let mut socket = Socket::open(&tenant, "room").await;
     socket.send("echo {\"a\":1}").await;
-    let answer = socket.json().await;
+    let response = socket.json().await;
     assert_eq!(
-        (&answer["status"], &answer["output"]),
+        (&response["status"], &response["output"]),
         (&json!("success"), &json!({ "a": 1 }))
     );
-    // Each one begins anew, and all have the same client.
+    // Each frame gets a new instance, and all have the same client id.
     for _ in 0..2 {
         socket.send("count").await;
         assert_eq!(socket.json().await["output"], 1);
@@ -38,43 +38,43 @@ async fn each_frame_of_a_plain_socket_is_an_invocation() {
     socket.send(format!("send {id} hello")).await;
     assert_eq!(socket.next().await.unwrap(), "hello");
     assert_eq!(socket.json().await["output"], 1);
-    // Nothing is there to be cleared, also without a client.
+    // Clearing a missing entry succeeds, even without a client.
     let cleared = tenant.invoke("room", "clear typing ada").await;
     assert_eq!(cleared.expect(200).json(), 1);
     socket.send("trap").await;
-    let answer = socket.json().await;
+    let response = socket.json().await;
     assert_eq!(
-        (&answer["status"], &answer["code"]),
+        (&response["status"], &response["code"]),
         (&json!("error"), &json!("FUNCTION_EXECUTION_FAILED"))
     );
-    // Who may not, and what is not there, is refused before there is a socket.
-    let refused = async |path: &str| Socket::at(&node.url(), path).await.err();
+    // Unauthorized callers and unknown functions are rejected during the handshake.
+    let rejected = async |path: &str| Socket::at(&node.url(), path).await.err();
     assert_eq!(
-        refused("/v1/functions/room/ws?namespace=shop").await,
+        rejected("/v1/functions/room/ws?namespace=shop").await,
         Some(401)
     );
     let missing = format!("/v1/functions/none/ws?api_key={}", tenant.credential);
-    assert_eq!(refused(&missing).await, Some(404));
+    assert_eq!(rejected(&missing).await, Some(404));
 }
 
 #[tokio::test]
-async fn a_persistent_function_keeps_its_memory_and_closes_as_it_says() {
+async fn persistent_function_keeps_state_and_closes_with_the_right_code() {
     let node = Node::start().await;
     let tenant = node.tenant("shop").await;
     tenant.deploy(room().timeout(1)).await;
     let mut first = Socket::open(&tenant, "room").await;
     let mut second = Socket::open(&tenant, "room").await;
-    assert_eq!(first.ask("count").await, "1");
-    assert_eq!(first.ask("count").await, "2");
-    assert_eq!(second.ask("count").await, "1");
-    // Its clock goes on between the frames.
-    let before: u128 = second.ask("clock").await.parse().unwrap();
+    assert_eq!(first.exchange("count").await, "1");
+    assert_eq!(first.exchange("count").await, "2");
+    assert_eq!(second.exchange("count").await, "1");
+    // The instance's clock advances between frames.
+    let before: u128 = second.exchange("clock").await.parse().unwrap();
     let began = Instant::now();
     tokio::time::sleep(Duration::from_millis(20)).await;
     let passed = began.elapsed().as_micros();
-    let after: u128 = second.ask("clock").await.parse().unwrap();
+    let after: u128 = second.exchange("clock").await.parse().unwrap();
     assert!(after >= before + passed, "{before} {passed} {after}");
-    // What is sent together is handled in order.
+    // Pipelined frames are handled in order.
     for n in 0..100 {
         first.send(format!("echo {n}")).await;
     }
@@ -93,36 +93,39 @@ async fn a_persistent_function_keeps_its_memory_and_closes_as_it_says() {
     let mut long = Socket::open(&tenant, "room").await;
     long.send("x".repeat((1 << 20) + 1)).await;
     assert_eq!(long.next().await, Err(Some(1009)));
-    // It is told once why its client is gone, if it can be.
-    for (why, times) in [
+    // The close handler is called once with the reason, unless the instance has failed.
+    for (reason, times) in [
         ("handler_closed", 1),
         ("client_disconnect", 1),
         ("handler_error", 0),
     ] {
-        let told = async || {
+        let close_count = async || {
             let path = "/v1/functions/room/logs?limit=500";
             let logs: LogsResponse = tenant.get(path).await.expect(200).parse();
-            logs.logs.iter().filter(|line| line.message == why).count()
+            logs.logs
+                .iter()
+                .filter(|line| line.message == reason)
+                .count()
         };
-        let until = Instant::now() + PATIENCE;
-        while told().await != times && Instant::now() < until {
+        let deadline = Instant::now() + PATIENCE;
+        while close_count().await != times && Instant::now() < deadline {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
-        assert_eq!(told().await, times, "{why}");
+        assert_eq!(close_count().await, times, "{reason}");
     }
     tenant.deploy(room().env("REFUSE", "1")).await;
-    let mut refused = Socket::open(&tenant, "room").await;
-    assert_eq!(refused.next().await, Err(Some(1008)));
+    let mut rejected = Socket::open(&tenant, "room").await;
+    assert_eq!(rejected.next().await, Err(Some(1008)));
     tenant
         .deploy(room().metadata("ws_idle_timeout_sec", json!(1)))
         .await;
     let mut idle = Socket::open(&tenant, "room").await;
-    assert_eq!(idle.ask("count").await, "1");
+    assert_eq!(idle.exchange("count").await, "1");
     assert_eq!(idle.next().await, Err(Some(1000)));
 }
 
 #[tokio::test]
-async fn clients_are_answered_in_their_protocol_and_kind_and_hear_the_end_at_once() {
+async fn socket_negotiates_subprotocols_keeps_frame_types_and_closes_promptly() {
     let node = Node::start().await;
     let tenant = node.tenant("shop").await;
     let protocols = json!(["chat.v1", "chat.v2"]);
@@ -131,7 +134,11 @@ async fn clients_are_answered_in_their_protocol_and_kind_and_hear_the_end_at_onc
         .await;
     let path = format!("/v1/functions/room/ws?api_key={}", tenant.credential);
     let url = node.url();
-    let open = async |protocols| Socket::speaking(&url, &path, protocols).await.unwrap();
+    let open = async |protocols| {
+        Socket::with_protocols(&url, &path, protocols)
+            .await
+            .unwrap()
+    };
     let (mut socket, chosen) = open(Some("chat.v3, chat.v2, chat.v1")).await;
     assert_eq!(chosen.as_deref(), Some("chat.v2"));
     assert_eq!(open(None).await.1, None);
@@ -139,29 +146,32 @@ async fn clients_are_answered_in_their_protocol_and_kind_and_hear_the_end_at_onc
         let logs = tenant.get("/v1/functions/room/logs").await;
         logs.text().to_owned()
     };
-    let until = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + PATIENCE;
     while !logs().await.contains(r#"\"protocol\":\"chat.v2\""#) {
-        assert!(Instant::now() < until, "the function knows no protocol");
+        assert!(Instant::now() < deadline, "the function knows no protocol");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 
-    // Text for text and binary for binary, unless the function chooses.
-    assert_eq!(socket.ask("echo a").await, "a");
-    assert_eq!(socket.ask_binary(b"echo a").await, Message::binary("a"));
-    assert_eq!(socket.ask_binary(b"text a").await, Message::text("a"));
+    // A response has the frame type of its request, unless the function chooses one.
+    assert_eq!(socket.exchange("echo a").await, "a");
+    assert_eq!(
+        socket.exchange_binary(b"echo a").await,
+        Message::binary("a")
+    );
+    assert_eq!(socket.exchange_binary(b"text a").await, Message::text("a"));
     assert_eq!(socket.next_message().await, Message::binary("1"));
     socket.send("binary a").await;
     assert_eq!(socket.next_message().await, Message::binary("a"));
     assert_eq!(socket.next_message().await, Message::text("1"));
 
-    // Browsers tell the page that a socket is closed when the connection has ended.
+    // The node must close the TCP connection promptly, because browsers wait for that before they report the close.
     let began = Instant::now();
     socket.close().await;
     assert!(began.elapsed() < Duration::from_secs(1), "{began:?}");
 }
 
 #[tokio::test]
-async fn clients_come_to_the_new_version_one_after_the_other() {
+async fn deploy_closes_old_sockets_at_staggered_times() {
     let node = Node::start().await;
     let tenant = node.tenant("shop").await;
     tenant.deploy(room()).await;
@@ -177,21 +187,21 @@ async fn clients_come_to_the_new_version_one_after_the_other() {
         Instant::now()
     });
     let closed = futures::future::join_all(closed).await;
-    // Twelve draws from ten seconds are within one second once in ten billion runs.
+    // The chance that twelve random delays of up to ten seconds fall within one second is one in ten billion.
     let spread = *closed.iter().max().unwrap() - *closed.iter().min().unwrap();
     assert!(spread > Duration::from_secs(1), "{spread:?}");
     for socket in [&mut pinned, &mut new] {
-        assert_eq!(socket.ask("count").await, "1");
+        assert_eq!(socket.exchange("count").await, "1");
     }
 }
 
 #[tokio::test]
-async fn a_socket_ends_with_its_function_and_its_namespace() {
+async fn sockets_close_when_the_function_is_disabled_or_the_namespace_deleted() {
     let node = Node::start().await;
     let tenant = node.tenant("shop").await;
     tenant.deploy(room().public()).await;
     let mut socket = Socket::open(&tenant, "room").await;
-    assert_eq!(socket.ask("count").await, "1");
+    assert_eq!(socket.exchange("count").await, "1");
     let disabled = tenant.call(Method::POST, "/v1/functions/room/disable", "");
     disabled.await.expect(200);
     socket.send("count").await;
@@ -199,7 +209,7 @@ async fn a_socket_ends_with_its_function_and_its_namespace() {
     let enabled = tenant.call(Method::POST, "/v1/functions/room/enable", "");
     enabled.await.expect(200);
 
-    // Another tenant may get the name: nobody who is still there may reach it.
+    // Another tenant may reuse the namespace's name, so all open sockets must be closed.
     let url = node.url();
     let mut open = Vec::new();
     for path in [
@@ -228,12 +238,12 @@ async fn a_listener_is_closed_when_it_may_no_longer_invoke_the_function() {
         tenant.deploy(deploy.public()).await;
         let path = format!("/v1/functions/{name}/ws?namespace=shop");
         let mut socket = Socket::at(&url, &path).await.unwrap();
-        let bridged = socket.ask("bridge news").await;
+        let bridged = socket.exchange("bridge news").await;
         assert!(bridged == "1" || bridged.contains(r#""output":1"#));
         listeners.push(socket);
     }
     let mut owner = Socket::open(&tenant, "private").await;
-    owner.ask("bridge news").await;
+    owner.exchange("bridge news").await;
 
     for (method, path) in [
         (Method::POST, "/v1/functions/disabled/disable"),
@@ -251,10 +261,10 @@ async fn a_listener_is_closed_when_it_may_no_longer_invoke_the_function() {
     assert_eq!(owner.next().await.unwrap(), "hi");
 }
 
-/// A client that hears what is said of a topic.
+/// Opens a socket that is bridged to a topic.
 async fn listener(tenant: &Tenant, topic: &str) -> Socket {
     let mut socket = Socket::open(tenant, "room").await;
-    assert_eq!(socket.ask(format!("bridge {topic}")).await, "1");
+    assert_eq!(socket.exchange(format!("bridge {topic}")).await, "1");
     socket
 }
 
@@ -270,26 +280,31 @@ async fn after(listener: &mut Socket, last: &Value) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn clients_of_all_nodes_reach_each_other_and_see_who_leaves() {
+async fn messages_and_ephemeral_state_work_across_nodes() {
     let mut cluster = Cluster::start(3, Options::default()).await;
-    let wanted = Convergence {
+    let expected = Convergence {
         members: 3,
         voters: 3,
     };
-    cluster.converged(wanted).await;
+    cluster.converged(expected).await;
     let tenant = cluster.node(0).tenant("shop").await;
     tenant.deploy(room()).await;
     let on = |node: usize| cluster.node(node).tenant_of(&tenant);
-    let (here, there) = (on(0), on(1));
-    let mut listener = listener(&here, "typing").await;
-    let mut writer = Socket::open(&there, "room").await;
-    let id = writer.ask("id").await;
-    assert_eq!(listener.ask(format!("send {id} psst")).await, "1");
+    let (on_n1, on_n2) = (on(0), on(1));
+    let mut listener = listener(&on_n1, "typing").await;
+    let mut writer = Socket::open(&on_n2, "room").await;
+    let id = writer.exchange("id").await;
+    assert_eq!(listener.exchange(format!("send {id} psst")).await, "1");
     assert_eq!(writer.next().await.unwrap(), "psst");
-    let nobody = "ws-0000000000000001-1-1";
-    assert_eq!(listener.ask(format!("send {nobody} psst")).await, "0");
+    let unknown_client = "ws-0000000000000001-1-1";
+    assert_eq!(
+        listener
+            .exchange(format!("send {unknown_client} psst"))
+            .await,
+        "0"
+    );
 
-    assert_eq!(writer.ask("set typing ada 60000 hi").await, "1");
+    assert_eq!(writer.exchange("set typing ada 60000 hi").await, "1");
     let event = |kind: &str, client: &str, rest: Value| {
         let mut event =
             json!({ "_orama": kind, "topic": "typing", "key": "ada", "client_id": client });
@@ -301,51 +316,51 @@ async fn clients_of_all_nodes_reach_each_other_and_see_who_leaves() {
     };
     let set = event("ephemeral.set", &id, json!({ "payload": "aGk=" }));
     assert_eq!(listener.json().await, set);
-    let list: Value = serde_json::from_str(&listener.ask("list typing").await).unwrap();
+    let list: Value = serde_json::from_str(&listener.exchange("list typing").await).unwrap();
     let entry = &list["entries"][0];
     assert_eq!(
         (&entry["key"], &entry["payload"], &entry["client_id"]),
         (&json!("ada"), &json!("aGk="), &json!(id))
     );
     assert!((1..=60_000).contains(&entry["expires_in_ms"].as_u64().unwrap()));
-    // What is another client's stays, whoever wants to clear it.
-    assert_eq!(listener.ask("clear typing ada").await, "1");
+    // A client cannot clear another client's entry.
+    assert_eq!(listener.exchange("clear typing ada").await, "1");
     let clear =
         |client: &str, reason: &str| event("ephemeral.clear", client, json!({ "reason": reason }));
-    assert_eq!(writer.ask("clear typing ada").await, "1");
+    assert_eq!(writer.exchange("clear typing ada").await, "1");
     assert_eq!(listener.json().await, clear(&id, "explicit"));
-    assert_eq!(writer.ask("set typing ada 1 hi").await, "1");
+    assert_eq!(writer.exchange("set typing ada 1 hi").await, "1");
     assert_eq!(listener.json().await, set);
     assert_eq!(listener.json().await, clear(&id, "expired"));
-    assert_eq!(writer.ask("set typing ada 60000 hi").await, "1");
+    assert_eq!(writer.exchange("set typing ada 60000 hi").await, "1");
     assert_eq!(listener.json().await, set);
     writer.close().await;
     assert_eq!(listener.json().await, clear(&id, "disconnect"));
-    assert_eq!(listener.ask("list typing").await, "{\"entries\":[]}");
+    assert_eq!(listener.exchange("list typing").await, "{\"entries\":[]}");
 
-    // 256 keys and no more.
-    let mut full = Socket::open(&here, "room").await;
-    assert_eq!(full.ask("fill other 257").await, "256");
+    // A client may set at most 256 keys.
+    let mut full = Socket::open(&on_n1, "room").await;
+    assert_eq!(full.exchange("fill other 257").await, "256");
     full.close().await;
 
-    // A frame of a function reaches all who have the topic, and a message does.
-    let mut heard = [
-        listener.ask("all typing to-all").await,
+    // Both a function's broadcast and a published message reach the topic's listeners.
+    let mut received = [
+        listener.exchange("all typing to-all").await,
         listener.next().await.unwrap(),
     ];
-    heard.sort();
-    assert_eq!(heard, ["1", "to-all"]);
+    received.sort();
+    assert_eq!(received, ["1", "to-all"]);
     let message = json!({ "topic": "typing", "data_base64": "aGVsbG8=" });
-    there
+    on_n2
         .json(Method::POST, "/v1/pubsub/publish", &message)
         .await
         .expect(200);
     assert_eq!(listener.next().await.unwrap(), "hello");
 
-    // With a node go its clients.
-    let mut doomed = Socket::open(&on(2), "room").await;
-    let id = doomed.ask("id").await;
-    assert_eq!(doomed.ask("set typing ada 0 hi").await, "1");
+    // When a node dies, its clients' entries are cleared.
+    let mut on_n3 = Socket::open(&on(2), "room").await;
+    let id = on_n3.exchange("id").await;
+    assert_eq!(on_n3.exchange("set typing ada 0 hi").await, "1");
     let set = event("ephemeral.set", &id, json!({ "payload": "aGk=" }));
     assert_eq!(listener.json().await, set);
     let killed = Instant::now();
@@ -357,13 +372,13 @@ async fn clients_of_all_nodes_reach_each_other_and_see_who_leaves() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_rolling_restart_tells_every_client_and_those_who_listen() {
+async fn rolling_restart_closes_clients_and_notifies_listeners() {
     let mut cluster = Cluster::start(3, Options::default()).await;
-    let wanted = Convergence {
+    let expected = Convergence {
         members: 3,
         voters: 3,
     };
-    cluster.converged(wanted).await;
+    cluster.converged(expected).await;
     let tenant = cluster.node(0).tenant("shop").await;
     tenant.deploy(room()).await;
     tenant
@@ -373,7 +388,7 @@ async fn a_rolling_restart_tells_every_client_and_those_who_listen() {
         let other = cluster.node((node + 1) % 3).tenant_of(&tenant);
         let mut listener = listener(&other, "typing").await;
         let mut client = Socket::open(&cluster.node(node).tenant_of(&tenant), "room").await;
-        assert_eq!(client.ask("set typing ada 60000 hi").await, "1");
+        assert_eq!(client.exchange("set typing ada 60000 hi").await, "1");
         assert_eq!(listener.json().await["_orama"], "ephemeral.set");
         let mut slow = Socket::open(&cluster.node(node).tenant_of(&tenant), "slow").await;
         for _ in 0..3 {
@@ -382,26 +397,26 @@ async fn a_rolling_restart_tells_every_client_and_those_who_listen() {
         assert_eq!(slow.json().await["status"], "success");
         let (closed, ()) = tokio::join!(client.next(), cluster.stop(node));
         assert_eq!(closed, Err(Some(1012)));
-        // What it has sent before is answered first.
+        // Frames that were sent before the shutdown get their responses first.
         assert_eq!(slow.json().await["status"], "success");
         assert_eq!(slow.json().await["status"], "success");
         assert_eq!(slow.next().await, Err(Some(1012)));
         assert_eq!(listener.json().await["reason"], "disconnect");
-        // Another node answers at once, and has nothing of it any more.
+        // Another node accepts the client at once, and its old entry has been cleared.
         let mut client = Socket::open(&other, "room").await;
-        assert_eq!(client.ask("list typing").await, "{\"entries\":[]}");
-        cluster.begin(node);
+        assert_eq!(client.exchange("list typing").await, "{\"entries\":[]}");
+        cluster.spawn(node);
         cluster.await_ready(node).await;
-        cluster.converged(wanted).await;
+        cluster.converged(expected).await;
         // No leadership transfer has repeated an event.
-        assert_eq!(client.ask("set typing bob 60000 hi").await, "1");
+        assert_eq!(client.exchange("set typing bob 60000 hi").await, "1");
         assert_eq!(listener.json().await["key"], "bob");
-        assert_eq!(client.ask("clear typing bob").await, "1");
+        assert_eq!(client.exchange("clear typing bob").await, "1");
         assert_eq!(listener.json().await["reason"], "explicit");
     }
 }
 
-async fn present(tenant: &Tenant, member: &str) -> Socket {
+async fn join_room(tenant: &Tenant, member: &str) -> Socket {
     let query =
         format!("topic=room&presence=true&member_id={member}&member_meta=%7B%22a%22%3A1%7D");
     let path = format!("/v1/pubsub/ws?{query}&api_key={}", tenant.credential);
@@ -409,7 +424,7 @@ async fn present(tenant: &Tenant, member: &str) -> Socket {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn members_see_who_comes_and_goes() {
+async fn presence_reports_joins_and_leaves_across_nodes() {
     let cluster = Cluster::start(3, Options::default()).await;
     let tenant = cluster.node(0).tenant("shop").await;
     let on = |node: usize| cluster.node(node).tenant_of(&tenant);
@@ -427,8 +442,8 @@ async fn members_see_who_comes_and_goes() {
         ids.collect::<Vec<_>>()
     };
     assert!(members(0).await.is_empty());
-    let mut ada = present(&on(0), "ada").await;
-    let told = async |socket: &mut Socket| {
+    let mut ada = join_room(&on(0), "ada").await;
+    let next_event = async |socket: &mut Socket| {
         let frame = socket.json().await;
         assert_eq!(frame["topic"], "room");
         assert!(frame["data"].is_string() && frame["timestamp"].is_u64());
@@ -436,25 +451,25 @@ async fn members_see_who_comes_and_goes() {
         (text("type"), text("member_id"))
     };
     let event = |kind: &str, member: &str| (format!("presence.{kind}"), member.to_owned());
-    assert_eq!(told(&mut ada).await, event("join", "ada"));
+    assert_eq!(next_event(&mut ada).await, event("join", "ada"));
     assert_eq!(members(1).await, ["ada"]);
-    let bob = present(&on(1), "bob").await;
-    assert_eq!(told(&mut ada).await, event("join", "bob"));
-    // A second connection of somebody is no news.
-    let again = present(&on(2), "bob").await;
+    let bob = join_room(&on(1), "bob").await;
+    assert_eq!(next_event(&mut ada).await, event("join", "bob"));
+    // A member's second connection causes no event.
+    let again = join_room(&on(2), "bob").await;
     assert_eq!(members(2).await, ["ada", "bob"]);
     bob.close().await;
     assert_eq!(members(0).await, ["ada", "bob"]);
     again.close().await;
-    assert_eq!(told(&mut ada).await, event("leave", "bob"));
+    assert_eq!(next_event(&mut ada).await, event("leave", "bob"));
     assert_eq!(members(0).await, ["ada"]);
 }
 
 #[tokio::test]
-async fn a_module_must_have_what_its_settings_ask_for() {
+async fn persistent_function_must_export_ws_frame() {
     let node = Node::start().await;
     let tenant = node.tenant("shop").await;
     let plain = Deploy::new("plain", &guests::echo()).metadata("ws_persistent", json!(true));
-    let refused = tenant.try_deploy(plain).await;
-    refused.expect_error(ErrorCode::ValidationFailed, &["ws_frame"]);
+    let rejected = tenant.try_deploy(plain).await;
+    rejected.expect_error(ErrorCode::ValidationFailed, &["ws_frame"]);
 }

@@ -8,14 +8,14 @@ use orama_tests::{Deploy, Node, Orama, Reply, guests, raw};
 use reqwest::Method;
 use serde_json::json;
 
-pub(super) const OWN: &str = "ns-shop.example.com";
+pub(super) const SHOP_HOST: &str = "ns-shop.example.com";
 
 pub(super) async fn node() -> Node {
     let node = Node::builder().args(vec!["--base-domain".into(), "example.com".into()]);
     node.start().await
 }
 
-/// What somebody without a credential gets. The path is sent as it is, and the answer is not unpacked.
+/// Sends an anonymous GET. The path is not normalized, and the response is not decompressed.
 pub(super) async fn get(node: &Node, host: &str, path: &str, headers: &str) -> Reply {
     send(node, "GET", host, path, headers).await
 }
@@ -41,10 +41,10 @@ pub(super) fn write(dir: &Path, file: &str, content: impl AsRef<[u8]>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn pages_are_served_and_belong_to_their_version() {
+async fn assets_are_served_and_versioned_with_their_function() {
     let node = node().await;
     let tenant = node.tenant("shop").await;
-    let orama = Orama::of(&tenant).env("ORAMA_ADMIN_TOKEN", node.admin_token());
+    let orama = Orama::for_tenant(&tenant).env("ORAMA_ADMIN_TOKEN", node.admin_token());
     let dir = orama.home().join("site");
     let script = "console.log('hello');\n".repeat(5_000);
     for (file, content) in [
@@ -62,7 +62,7 @@ async fn pages_are_served_and_belong_to_their_version() {
     let printed = orama.ok_in(&dir, &["function", "deploy"]).await;
     let url = format!("URL:     {}/v1/invoke/shop/site/\n", node.url());
     assert!(printed.ends_with(&url), "{printed}");
-    let own = async |path: &str, headers: &str| get(&node, OWN, path, headers).await;
+    let own = async |path: &str, headers: &str| get(&node, SHOP_HOST, path, headers).await;
     for (path, content, kind) in [
         ("/", "one", "text/html"),
         ("/about?x=1", "about", "text/html"),
@@ -103,24 +103,24 @@ async fn pages_are_served_and_belong_to_their_version() {
             "lost"
         );
     }
-    let packed = own("/app.js", "Accept-Encoding: br, gzip\r\n").await;
-    assert!(packed.header("content-encoding") == "gzip" && packed.body.len() < 1_000);
-    let unpacked = node
+    let compressed = own("/app.js", "Accept-Encoding: br, gzip\r\n").await;
+    assert!(compressed.header("content-encoding") == "gzip" && compressed.body.len() < 1_000);
+    let decompressed = node
         .anonymous(Method::GET, "/v1/invoke/shop/site/app.js", "")
         .await;
-    assert_eq!(unpacked.text(), script);
+    assert_eq!(decompressed.text(), script);
     assert_eq!(
         own("/app.js", "Accept-Encoding: gzip;q=0\r\n").await.text(),
         script
     );
     let part = own("/app.js", "Range: bytes=8-10\r\nAccept-Encoding: gzip\r\n").await;
     assert_eq!(part.expect(206).text(), "log");
-    let kept = format!("If-None-Match: {}\r\n", own("/", "").await.header("etag"));
-    own("/", &kept).await.expect(304);
+    let if_none_match = format!("If-None-Match: {}\r\n", own("/", "").await.header("etag"));
+    own("/", &if_none_match).await.expect(304);
 
-    // With code, the function answers the rest. A changed page makes a version, and needs no compiler anywhere.
+    // A function handles the requests that match no asset. Changing an asset creates a version without compiling.
     write(&dir, "function.go", "package main");
-    let without_compilers = Orama::of(&tenant).env("PATH", "");
+    let without_compilers = Orama::for_tenant(&tenant).env("PATH", "");
     let deploy = async || without_compilers.ok_in(&dir, &["deploy"]).await;
     write(&dir, "function.wasm", guests::constant("7"));
     deploy().await;
@@ -140,41 +140,41 @@ async fn pages_are_served_and_belong_to_their_version() {
         node.metric("orama_runtime_compile_seconds_count").await,
         compiled
     );
-    assert_eq!(own("/", &kept).await.expect(200).text(), "two");
+    assert_eq!(own("/", &if_none_match).await.expect(200).text(), "two");
     orama.ok(&["function", "rollback", "site"]).await;
-    own("/", &kept).await.expect(304);
+    own("/", &if_none_match).await.expect(304);
     orama.ok(&["function", "download", "site@3", "copy"]).await;
     let copy = std::fs::read_to_string(orama.home().join("copy/public/index.html"));
     assert_eq!(copy.unwrap(), "two");
 
-    // A domain is the namespace's own host, and nobody else's.
+    // A custom domain belongs to exactly one namespace.
     let other = node.tenant("other").await;
     let domain = async || get(&node, "Shop.example:443", "/", "").await;
     domain()
         .await
         .expect_error(ErrorCode::NotFound, &["orama domain add"]);
-    let asked = json!({"domain": "shop.example", "namespace": "shop"});
+    let body = json!({"domain": "shop.example", "namespace": "shop"});
     tenant
-        .json(Method::POST, "/v1/admin/domains", &asked)
+        .json(Method::POST, "/v1/admin/domains", &body)
         .await
         .expect(403);
     orama
         .ok(&["domain", "add", "shop.example", "-n", "shop"])
         .await;
     assert_eq!(domain().await.text(), "one");
-    let of_other = Orama::of(&other).env("ORAMA_ADMIN_TOKEN", node.admin_token());
+    let other_cli = Orama::for_tenant(&other).env("ORAMA_ADMIN_TOKEN", node.admin_token());
     let add = ["domain", "add", "shop.example", "-n", "other"];
-    let taken = of_other.run(&add).await;
+    let taken = other_cli.run(&add).await;
     assert!(
         taken.stderr.contains("points at namespace shop"),
         "{taken:?}"
     );
     assert_eq!(
         orama.json(&["domain", "list"]).await["domains"],
-        json!([asked])
+        json!([body])
     );
 
-    // Another cluster gets pages, domain and public addresses from a backup.
+    // A backup restores the assets, the domain and public file URLs on another cluster.
     let key = orama_tests::master_key("k")
         .split_once(':')
         .unwrap()
@@ -213,7 +213,7 @@ async fn pages_are_served_and_belong_to_their_version() {
     orama.ok(&["domain", "remove", "shop.example"]).await;
     domain().await.expect(404);
 
-    // Pages are as private as their function, and no other namespace gets them by their content id.
+    // Assets are as private as their function, and another namespace cannot deploy them by their content id.
     write(&dir, "function.yaml", "name: site\nsite: true\n");
     orama.ok_in(&dir, &["deploy", "--no-build"]).await;
     own("/", "").await.expect(401);
@@ -228,30 +228,30 @@ async fn pages_are_served_and_belong_to_their_version() {
         "wasm_cid": theirs.wasm_cid,
         "pages": {"cid": tenant.functions().await[0].pages_cid},
     }]});
-    let refused = other.json(Method::POST, "/v1/deployments", &stolen).await;
-    refused.expect_error(
+    let rejected = other.json(Method::POST, "/v1/deployments", &stolen).await;
+    rejected.expect_error(
         ErrorCode::ValidationFailed,
         &["does not belong to this namespace"],
     );
-    let refused = tenant.call(Method::POST, "/v1/pages", "no archive").await;
-    refused.expect_error(ErrorCode::ValidationFailed, &["tar"]);
-    let refused = |words: &'static str| {
-        let said = orama.run_in(&dir, &["deploy", "--no-build"]);
-        async move { assert!(said.await.expect_code(1).stderr.contains(words)) }
+    let rejected = tenant.call(Method::POST, "/v1/pages", "no archive").await;
+    rejected.expect_error(ErrorCode::ValidationFailed, &["tar"]);
+    let rejected = |words: &'static str| {
+        let output = orama.run_in(&dir, &["deploy", "--no-build"]);
+        async move { assert!(output.await.expect_code(1).stderr.contains(words)) }
     };
     let large = std::fs::File::create(dir.join("public/large")).unwrap();
     large.set_len(33 << 20).unwrap();
-    refused("more than 33554432 bytes").await;
+    rejected("more than 33554432 bytes").await;
     large.set_len(0).unwrap();
     std::os::unix::fs::symlink("../function.yaml", dir.join("public/link")).unwrap();
-    refused("is a symbolic link").await;
+    rejected("is a symbolic link").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_file_has_an_address_that_everybody_can_read() {
+async fn signed_file_urls_need_no_credential() {
     let node = node().await;
     let tenant = node.tenant("shop").await;
-    let orama = Orama::of(&tenant);
+    let orama = Orama::for_tenant(&tenant);
     write(orama.home(), "logo.svg", "<svg/>");
     let cid = orama.ok(&["storage", "put", "logo.svg"]).await;
     let cid = cid.trim();
@@ -262,8 +262,8 @@ async fn a_file_has_an_address_that_everybody_can_read() {
         url.trim().strip_prefix(&node.url()).unwrap().to_owned()
     };
     let (svg, png) = (url(&[]).await, url(&["--type", "image/png"]).await);
-    for (host, path, kind, shown) in [
-        (OWN, &svg, "image/svg+xml", "inline"),
+    for (host, path, kind, disposition) in [
+        (SHOP_HOST, &svg, "image/svg+xml", "inline"),
         ("example.com", &svg, "image/svg+xml", "attachment"),
         ("ns-other.example.com", &svg, "image/svg+xml", "attachment"),
         ("example.com", &png, "image/png", "inline"),
@@ -272,7 +272,7 @@ async fn a_file_has_an_address_that_everybody_can_read() {
         assert_eq!((file.text(), file.header("content-type")), ("<svg/>", kind));
         assert_eq!(file.header("x-frame-options"), "SAMEORIGIN");
         assert!(
-            file.header("content-disposition").starts_with(shown),
+            file.header("content-disposition").starts_with(disposition),
             "{host} {path}"
         );
         assert_eq!(
@@ -286,7 +286,7 @@ async fn a_file_has_an_address_that_everybody_can_read() {
     assert_eq!(tenant.invoke("url", cid).await.json(), svg);
 
     let (hour, moment) = (url(&["--lives", "1h"]).await, url(&["--lives", "1s"]).await);
-    let file = get(&node, OWN, &hour, "").await.expect(200);
+    let file = get(&node, SHOP_HOST, &hour, "").await.expect(200);
     assert!(
         file.header("cache-control")
             .starts_with("private, max-age=3")
@@ -298,23 +298,23 @@ async fn a_file_has_an_address_that_everybody_can_read() {
         hour.replace("until=", "until=1"),
         hour.replace("until=", "x="),
     ] {
-        let refused = get(&node, "example.com", &forged, "").await;
-        refused.expect_error(ErrorCode::Forbidden, &["signature"]);
+        let rejected = get(&node, "example.com", &forged, "").await;
+        rejected.expect_error(ErrorCode::Forbidden, &["signature"]);
     }
-    let asked = json!({"cid": cid, "content_type": "image/png\r\nSet-Cookie: a=b"});
+    let body = json!({"cid": cid, "content_type": "image/png\r\nSet-Cookie: a=b"});
     tenant
-        .json(Method::POST, "/v1/storage/url", &asked)
+        .json(Method::POST, "/v1/storage/url", &body)
         .await
         .expect(400);
     let deadline = Instant::now() + Duration::from_secs(30);
-    while get(&node, OWN, &moment, "").await.status == 200 && Instant::now() < deadline {
+    while get(&node, SHOP_HOST, &moment, "").await.status == 200 && Instant::now() < deadline {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    get(&node, OWN, &moment, "")
+    get(&node, SHOP_HOST, &moment, "")
         .await
         .expect_error(ErrorCode::Forbidden, &["expired"]);
     orama.ok(&["storage", "unpin", cid]).await;
-    get(&node, OWN, &svg, "").await.expect(404);
+    get(&node, SHOP_HOST, &svg, "").await.expect(404);
 }
 
 /// All values of a header, separated by `|`.
@@ -329,7 +329,7 @@ async fn a_site_has_a_fallback_headers_and_redirects() {
     const BROWSER: &str = "Accept: text/html,*/*\r\n";
     let node = node().await;
     let tenant = node.tenant("shop").await;
-    let orama = Orama::of(&tenant);
+    let orama = Orama::for_tenant(&tenant);
     let dir = orama.home().join("site");
     let yaml = "name: site\npublic: true\nsite: true\n";
     let headers = "/*\n  X-Tag: a\n\n/assets/*\n  Cache-Control: max-age=60\n  X-Tag: b\n  Vary: Origin\n\
@@ -349,11 +349,11 @@ async fn a_site_has_a_fallback_headers_and_redirects() {
     ] {
         write(&dir, file, content);
     }
-    let own = async |path: &str, headers: &str| get(&node, OWN, path, headers).await;
+    let own = async |path: &str, headers: &str| get(&node, SHOP_HOST, path, headers).await;
 
     // Without the settings, the rule files are plain files.
-    let said = orama.run_in(&dir, &["deploy"]).await.expect_code(0);
-    assert_eq!(said.stderr.matches("`asset_rules: true`").count(), 2);
+    let output = orama.run_in(&dir, &["deploy"]).await.expect_code(0);
+    assert_eq!(output.stderr.matches("`asset_rules: true`").count(), 2);
     assert_eq!(own("/_redirects", "").await.text(), redirects);
     own("/blog/a", BROWSER).await.expect(404);
     let page = own("/", "").await;
@@ -367,8 +367,8 @@ async fn a_site_has_a_fallback_headers_and_redirects() {
         "function.yaml",
         format!("{yaml}spa: true\nasset_rules: true\n"),
     );
-    let said = orama.run_in(&dir, &["deploy"]).await.expect_code(0);
-    assert!(!said.stderr.contains("warning"), "{said:?}");
+    let output = orama.run_in(&dir, &["deploy"]).await.expect_code(0);
+    assert!(!output.stderr.contains("warning"), "{output:?}");
     for (path, accept, status, body) in [
         ("/orders/7", BROWSER, 200, "app"),
         ("/widget", "", 200, "widget"),
@@ -413,10 +413,10 @@ async fn a_site_has_a_fallback_headers_and_redirects() {
     // The CLI and the node both reject an unsupported line.
     let unsupported = "/a /b\n/ /us 302 Country=us\n";
     write(&dir, "public/_redirects", unsupported);
-    let said = orama.run_in(&dir, &["deploy"]).await.expect_code(1);
+    let output = orama.run_in(&dir, &["deploy"]).await.expect_code(1);
     assert!(
-        said.stderr.contains("public: _redirects, line 2"),
-        "{said:?}"
+        output.stderr.contains("public: _redirects, line 2"),
+        "{output:?}"
     );
     let files = [("_redirects".to_owned(), unsupported.as_bytes().to_vec())];
     let archive = orama_proto::asset_archive::pack(&files.into()).unwrap();

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::static_assets::write;
 
-/// Records what a route, a frame of the same site and a call to another origin give.
+/// Records the results of a deep link, a same-origin frame and a cross-origin request.
 const APP: &str = r#"<!doctype html><body><script>
 const seen = (window.seen = { path: location.pathname, load: performance.getEntriesByType("navigation")[0].type });
 fetch(`http://ns-api.orama.localhost:${location.port}/v1/invoke/api/echo`, {
@@ -34,7 +34,7 @@ async fn a_single_page_app_works_in_a_browser() {
     );
     let api = node.tenant("api").await;
     api.deploy(Deploy::new("echo", &echo).public()).await;
-    let orama = Orama::of(&node.tenant("shop").await);
+    let orama = Orama::for_tenant(&node.tenant("shop").await);
     let dir = orama.home().join("site");
     let yaml = "name: site\npublic: true\nsite: true\nspa: true\nasset_rules: true\n";
     let page = |name| format!("<script>parent.postMessage('{name}', '*')</script><body>{name}");

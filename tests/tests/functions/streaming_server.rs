@@ -90,7 +90,7 @@ async fn serve(mut socket: TcpStream, state: Arc<State>) -> io::Result<()> {
     let target = head.split(' ').nth(1).unwrap();
     let (path, name) = target.split_once('?').unwrap_or((target, ""));
     state.note(format!("open {name}"));
-    // A client that leaves is no failure of the server.
+    // Clients may disconnect early.
     let _ = respond(&mut socket, &state, path, &head, &body).await;
     state.note(format!("closed {name}"));
     Ok(())
@@ -102,14 +102,19 @@ fn header<'a>(head: &'a str, name: &str) -> &'a str {
     found.unwrap_or_default()
 }
 
-async fn begin(socket: &mut TcpStream, status: u16, headers: &str) -> io::Result<()> {
+async fn write_head(socket: &mut TcpStream, status: u16, headers: &str) -> io::Result<()> {
     let head = format!("HTTP/1.1 {status} X\r\nconnection: close\r\n{headers}\r\n");
     socket.write_all(head.as_bytes()).await
 }
 
-async fn whole(socket: &mut TcpStream, status: u16, headers: &str, body: &[u8]) -> io::Result<()> {
+async fn write_response(
+    socket: &mut TcpStream,
+    status: u16,
+    headers: &str,
+    body: &[u8],
+) -> io::Result<()> {
     let headers = format!("{headers}content-length: {}\r\n", body.len());
-    begin(socket, status, &headers).await?;
+    write_head(socket, status, &headers).await?;
     socket.write_all(body).await
 }
 
@@ -131,7 +136,7 @@ async fn respond(
     match route {
         "tokens" => {
             let headers = format!("content-type: text/event-stream\r\n{CHUNKED}");
-            begin(socket, 200, &headers).await?;
+            write_head(socket, 200, &headers).await?;
             for (number, token) in TOKENS.iter().enumerate() {
                 if number > 0 {
                     state.tokens.acquire().await.unwrap().forget();
@@ -147,20 +152,23 @@ async fn respond(
             let (method, key) = (head.split(' ').next().unwrap(), header(head, "x-key"));
             let text = format!("{method} {key} {body}");
             let cookies = "set-cookie: a=1\r\nset-cookie: b=2\r\n";
-            return whole(socket, 201, cookies, text.as_bytes()).await;
+            return write_response(socket, 201, cookies, text.as_bytes()).await;
         }
-        "redirect" => return whole(socket, 307, "location: /echo\r\n", b"moved").await,
+        "redirect" => return write_response(socket, 307, "location: /echo\r\n", b"moved").await,
         "away" => {
             let target = head.split([' ', '?']).nth(2).unwrap();
-            return whole(socket, 302, &format!("location: {target}\r\n"), b"").await;
+            return write_response(socket, 302, &format!("location: {target}\r\n"), b"").await;
         }
-        "large" => return whole(socket, 200, "", &vec![b'x'; rest.parse().unwrap()]).await,
+        "large" => {
+            return write_response(socket, 200, "", &vec![b'x'; rest.parse().unwrap()]).await;
+        }
         "gzip" => {
             gzip.write_all(&[b'z'; 1000])?;
-            return whole(socket, 200, "content-encoding: gzip\r\n", &gzip.finish()?).await;
+            return write_response(socket, 200, "content-encoding: gzip\r\n", &gzip.finish()?)
+                .await;
         }
         "bomb" => {
-            begin(socket, 200, "content-encoding: gzip\r\n").await?;
+            write_head(socket, 200, "content-encoding: gzip\r\n").await?;
             // From the second on, the blocks refer only to zeros before them, so one can be repeated.
             for _ in 0..2 {
                 socket.write_all(&std::mem::take(gzip.get_mut())).await?;
@@ -172,26 +180,26 @@ async fn respond(
             }
         }
         "endless" => {
-            begin(socket, 200, CHUNKED).await?;
+            write_head(socket, 200, CHUNKED).await?;
             loop {
                 chunk(socket, &[b'x'; 16_384]).await?;
             }
         }
         "cut" => {
-            begin(socket, 200, CHUNKED).await?;
+            write_head(socket, 200, CHUNKED).await?;
             return chunk(socket, b"half").await;
         }
         // These two end when the client closes the connection.
         "silent" => return socket.read(&mut [0]).await.map(drop),
         "stalled" => {
-            begin(socket, 200, CHUNKED).await?;
+            write_head(socket, 200, CHUNKED).await?;
             chunk(socket, b"first").await?;
             return socket.read(&mut [0]).await.map(drop);
         }
         "socket" => return echo_messages(socket, head).await,
         _ => {}
     }
-    whole(socket, 200, "", b"ok").await
+    write_response(socket, 200, "", b"ok").await
 }
 
 /// A WebSocket server with the subprotocol `b`. It greets with the header `x-key`.

@@ -32,11 +32,11 @@ fn assert_line(text: &str, parts: &[&str]) {
 }
 
 #[tokio::test]
-async fn the_cli_takes_runs_from_start_to_deletion_within_the_scopes_of_its_key() {
+async fn cli_manages_workflow_runs_within_the_scopes_of_its_key() {
     let node = Node::start().await;
     let shop = node.tenant("shop").await;
     deploy_order(&shop, 1).await;
-    let orama = Orama::of(&shop);
+    let orama = Orama::for_tenant(&shop);
     let ok = async |command: &str| orama.ok(&words(command)).await;
     let fails =
         async |command: &str, code| orama.run(&words(command)).await.expect_code(code).all();
@@ -135,8 +135,12 @@ async fn the_cli_takes_runs_from_start_to_deletion_within_the_scopes_of_its_key(
     // The function is public, and still only keys may use its runs.
     let key = async |scope: &str| {
         let scopes = Some(json!({"scopes": [scope]}));
-        let made = node.admin(Method::POST, "/v1/admin/namespaces/shop/keys", scopes);
-        shop.with_credential(made.await.expect(201).json()["api_key"].as_str().unwrap())
+        let created = node.admin(Method::POST, "/v1/admin/namespaces/shop/keys", scopes);
+        shop.with_credential(
+            created.await.expect(201).json()["api_key"]
+                .as_str()
+                .unwrap(),
+        )
     };
     let (invoker, reader) = (key("invoke").await, key("read").await);
     let user = node.user(&shop, "ada", json!({})).await;

@@ -32,10 +32,10 @@ fn summaries(records: &[AuditEvent]) -> Vec<String> {
 /// The id of a new key, and a client with it.
 async fn new_key(node: &Node, tenant: &Tenant, body: Value) -> (String, Tenant) {
     let path = format!("/v1/admin/namespaces/{}/keys", tenant.namespace);
-    let made = node.admin(Method::POST, &path, Some(body)).await;
-    let made = made.expect(201).json();
-    let client = tenant.with_credential(made["api_key"].as_str().unwrap());
-    (made["id"].as_str().unwrap().to_owned(), client)
+    let created = node.admin(Method::POST, &path, Some(body)).await;
+    let created = created.expect(201).json();
+    let client = tenant.with_credential(created["api_key"].as_str().unwrap());
+    (created["id"].as_str().unwrap().to_owned(), client)
 }
 
 fn operator_cli(node: &Node) -> Orama {
@@ -70,7 +70,7 @@ async fn each_route_records_its_actor_and_resource_and_nothing_secret() {
     let twice = ["DROP TABLE notes", "DROP TABLE notes"];
     let none = Value::Null;
     #[rustfmt::skip]
-    let of_tenant: Vec<(&str, Value, &[&str])> = vec![
+    let tenant_requests: Vec<(&str, Value, &[&str])> = vec![
         ("POST /v1/deployments", json!({"functions": [function("one"), function("two")]}),
             &["function.deploy one", "function.deploy two"]),
         ("POST /v1/functions/greet/rollback", json!({"version": 1}), &["function.rollback greet"]),
@@ -108,7 +108,7 @@ async fn each_route_records_its_actor_and_resource_and_nothing_secret() {
     let revoked = format!("key.revoke {spare}");
     let revoked = [revoked.as_str()];
     #[rustfmt::skip]
-    let of_operator: Vec<(&str, Value, &[&str])> = vec![
+    let operator_requests: Vec<(&str, Value, &[&str])> = vec![
         (&by_id, none.clone(), &revoked),
         (&by_mistake, none.clone(), &["key.revoke NOT_FOUND"]),
         ("POST /v1/admin/namespaces/shop/tokens", json!({"subject": "bob"}), &["token.issue bob"]),
@@ -121,8 +121,10 @@ async fn each_route_records_its_actor_and_resource_and_nothing_secret() {
         ("GET /v1/admin/backup/namespaces/shop/database", none.clone(), &["backup.database"]),
         ("GET /v1/admin/backup/namespaces/shop/files", none.clone(), &["backup.file"]),
     ];
-    for (caller, actor, requests) in [(&ci, &*id, of_tenant), (&operator, "operator", of_operator)]
-    {
+    for (caller, actor, requests) in [
+        (&ci, &*id, tenant_requests),
+        (&operator, "operator", operator_requests),
+    ] {
         for (request, body, expected) in requests {
             let (method, path) = request.split_once(' ').unwrap();
             let body = if body.is_null() {
@@ -146,7 +148,7 @@ async fn each_route_records_its_actor_and_resource_and_nothing_secret() {
     ci.with_credential(token).set_secret("BY_TOKEN", "1").await;
     assert_eq!(records(&shop, "resource=BY_TOKEN").await[0].actor, id);
 
-    let orama = Orama::of(&ci);
+    let orama = Orama::for_tenant(&ci);
     let migration = "CREATE TABLE orders(n); CREATE INDEX by_n ON orders(n);";
     std::fs::write(orama.home().join("001_orders.sql"), migration).unwrap();
     orama.ok(&["db", "migrate", "."]).await;
@@ -212,17 +214,19 @@ async fn readers_see_their_own_records_as_plain_text_and_floods_are_sampled() {
     assert_eq!(summaries(&denied), ["auth.reject GET /v1/audit FORBIDDEN"]);
     assert_eq!(denied[0].actor, reader_id);
 
-    // Labels are the operator's text, and user agents anybody's.
+    // Labels and user agents are untrusted text, and must be escaped.
     let two_lines = Some(json!({"label": "a\nb"}));
     let rejected = node.admin(Method::POST, "/v1/admin/namespaces/shop/keys", two_lines);
     let invalid = ErrorCode::ValidationFailed;
     rejected.await.expect_error(invalid, &["label"]);
-    let (_, sly) = new_key(&node, &shop, json!({"label": "=1+2\u{202e}\u{2028}"})).await;
+    let (_, odd_label) = new_key(&node, &shop, json!({"label": "=1+2\u{202e}\u{2028}"})).await;
     let table = json!({"sql": "CREATE TABLE \"a\n\u{1b}[2J\"(n)"});
-    let request = sly.request(Method::POST, "/v1/rqlite/exec").json(&table);
+    let request = odd_label
+        .request(Method::POST, "/v1/rqlite/exec")
+        .json(&table);
     let sent = request.header("user-agent", "@SUM(A1)").send().await;
     assert_eq!(sent.unwrap().status(), 200);
-    let orama = Orama::of(&shop);
+    let orama = Orama::for_tenant(&shop);
     let shown = orama.ok(&["audit", "--action", "database"]).await;
     assert_eq!(shown.lines().count(), 2, "{shown}");
     assert!(shown.contains(r"(=1+2\u{202e}\u{2028})"), "{shown}");
@@ -259,9 +263,9 @@ async fn readers_see_their_own_records_as_plain_text_and_floods_are_sampled() {
         shop.set_secret(next, "1").await;
     }
 
-    let stranger = shop.with_credential(&format!("ak_{HIDDEN}:shop"));
+    let invalid_key = shop.with_credential(&format!("ak_{HIDDEN}:shop"));
     for _ in 0..100 {
-        stranger.get("/v1/functions").await.expect(401);
+        invalid_key.get("/v1/functions").await.expect(401);
     }
     let counted = r#"orama_rejected_credentials_total{reason="unauthorized"}"#;
     assert_eq!(node.metric(counted).await, 100.0);
@@ -271,7 +275,7 @@ async fn readers_see_their_own_records_as_plain_text_and_floods_are_sampled() {
     let count = sampled["count"].as_u64().unwrap();
     assert!((10..=20).contains(&count), "{sampled}");
     assert!(!sampled.to_string().contains(HIDDEN), "{sampled}");
-    let both = Orama::of(&shop).env("ORAMA_ADMIN_TOKEN", node.admin_token());
+    let both = Orama::for_tenant(&shop).env("ORAMA_ADMIN_TOKEN", node.admin_token());
     assert_eq!(both.json(&anonymous).await["count"], 0);
     let all = ["audit", "--all", "--principal", "anonymous"];
     assert_eq!(both.json(&all).await, sampled);

@@ -1,4 +1,4 @@
-//! The cache over real nodes: what is counted is exact, whoever dies or joins.
+//! The cache's HTTP API, and its consistency while nodes fail, join and restart.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,12 +12,12 @@ use serde_json::{Value, json};
 
 const CLIENTS: u64 = 64;
 
-async fn ask(tenant: &Tenant, what: &str, body: Value) -> orama_tests::Reply {
-    let path = format!("/v1/cache/{what}");
+async fn cache_call(tenant: &Tenant, operation: &str, body: Value) -> orama_tests::Reply {
+    let path = format!("/v1/cache/{operation}");
     tenant.json(Method::POST, &path, &body).await
 }
 
-/// One increment: counted, certainly not counted, or unknown.
+/// Increments the counter. Returns whether it was applied, or `None` if that is unknown.
 async fn increment(tenant: &Tenant) -> Option<bool> {
     let request = tenant.request(Method::POST, "/v1/cache/incr");
     let request = request.json(&json!({"dmap": "m", "key": "n"}));
@@ -42,21 +42,18 @@ async fn a_counter_is_exact_while_one_node_dies_and_another_joins() {
     };
     cluster.converged(three).await;
     let tenant = cluster.node(0).tenant("counting").await;
-    let through: Arc<Vec<Tenant>> =
+    let via: Arc<Vec<Tenant>> =
         Arc::new((0..3).map(|i| cluster.node(i).tenant_of(&tenant)).collect());
     let (counted, unknown) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
     let seed = seed();
     let clients: Vec<_> = (0..CLIENTS)
         .map(|client| {
-            let (through, counted, unknown) = (
-                Arc::clone(&through),
-                Arc::clone(&counted),
-                Arc::clone(&unknown),
-            );
+            let (via, counted, unknown) =
+                (Arc::clone(&via), Arc::clone(&counted), Arc::clone(&unknown));
             tokio::spawn(async move {
                 let mut rng = Rng::new(seed + client);
                 while counted.load(Ordering::Relaxed) + unknown.load(Ordering::Relaxed) < total {
-                    match increment(&through[rng.below(3) as usize]).await {
+                    match increment(&via[rng.below(3) as usize]).await {
                         Some(true) => counted.fetch_add(1, Ordering::Relaxed),
                         Some(false) => 0,
                         None => unknown.fetch_add(1, Ordering::Relaxed),
@@ -83,10 +80,10 @@ async fn a_counter_is_exact_while_one_node_dies_and_another_joins() {
         counted.load(Ordering::Relaxed),
         unknown.load(Ordering::Relaxed),
     );
-    println!("{counted} increments were answered, of {unknown} the answer was lost");
+    println!("{counted} increments were acknowledged, {unknown} had no response");
     for i in 0..4 {
         let tenant = cluster.node(i).tenant_of(&tenant);
-        let found = ask(&tenant, "get", json!({"dmap": "m", "key": "n"})).await;
+        let found = cache_call(&tenant, "get", json!({"dmap": "m", "key": "n"})).await;
         let value = found.expect(200).json()["value"].as_u64().unwrap();
         assert!(
             (counted..=counted + unknown).contains(&value),
@@ -96,28 +93,28 @@ async fn a_counter_is_exact_while_one_node_dies_and_another_joins() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_rolling_restart_keeps_what_is_in_memory() {
+async fn cache_survives_a_rolling_restart() {
     let mut cluster = Cluster::start(3, Options::default()).await;
     let tenant = cluster.node(0).tenant("rolling").await;
     for n in 0..50 {
         let body = json!({"dmap": "m", "key": format!("k{n}"), "value": {"n": n}});
-        ask(&tenant, "put", body).await.expect(200);
+        cache_call(&tenant, "put", body).await.expect(200);
     }
     for i in 0..3 {
         cluster.stop(i).await;
-        // It is ready when the next one may go.
+        // Once this node is ready, the next can stop without losing data.
         cluster.start_node(i).await;
     }
     let tenant = cluster.node(1).tenant_of(&tenant);
     let keys: Vec<String> = (0..50).map(|n| format!("k{n}")).collect();
-    let found = ask(&tenant, "mget", json!({"dmap": "m", "keys": keys})).await;
+    let found = cache_call(&tenant, "mget", json!({"dmap": "m", "keys": keys})).await;
     let results = found.expect(200).json()["results"].clone();
     assert_eq!(results.as_array().unwrap().len(), 50, "{results}");
     assert_eq!(results[49], json!({"key": "k49", "value": {"n": 49}}));
 }
 
 #[tokio::test]
-async fn what_clients_send_and_get() {
+async fn http_api_stores_expires_and_validates_entries() {
     let node = Node::start().await;
     let tenant = node.tenant("shop").await;
     let health = tenant.get("/v1/cache/health").await.expect(200).json();
@@ -130,39 +127,41 @@ async fn what_clients_send_and_get() {
         json!(1.5),
     ] {
         let put = json!({"dmap": "m", "key": "user-1", "value": value, "ttl": "1h"});
-        let done = ask(&tenant, "put", put).await.expect(200).json();
+        let done = cache_call(&tenant, "put", put).await.expect(200).json();
         assert_eq!(done, json!({"status": "ok", "key": "user-1", "dmap": "m"}));
-        let found = ask(&tenant, "get", json!({"dmap": "m", "key": "user-1"})).await;
+        let found = cache_call(&tenant, "get", json!({"dmap": "m", "key": "user-1"})).await;
         let expected = json!({"key": "user-1", "value": value, "dmap": "m"});
         assert_eq!(found.expect(200).json(), expected);
     }
-    ask(
+    cache_call(
         &tenant,
         "put",
         json!({"dmap": "m", "key": "b", "value": "x", "ttl": "200ms"}),
     )
     .await
     .expect(200);
-    let scan = ask(&tenant, "scan", json!({"dmap": "m", "match": "^user-"})).await;
+    let scan = cache_call(&tenant, "scan", json!({"dmap": "m", "match": "^user-"})).await;
     let expected = json!({"keys": ["user-1"], "count": 1, "dmap": "m"});
     assert_eq!(scan.expect(200).json(), expected);
-    let gone = async || {
-        let found = ask(&tenant, "get", json!({"dmap": "m", "key": "b"})).await;
+    let has_expired = async || {
+        let found = cache_call(&tenant, "get", json!({"dmap": "m", "key": "b"})).await;
         found.status == 404
     };
-    while !gone().await {
+    while !has_expired().await {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    // It begins anew: the text that has ended is no obstacle.
-    let sum = ask(&tenant, "incr", json!({"dmap": "m", "key": "b", "by": 5})).await;
+    // An increment of an expired key starts from zero.
+    let sum = cache_call(&tenant, "incr", json!({"dmap": "m", "key": "b", "by": 5})).await;
     assert_eq!(sum.expect(200).json()["value"], 5);
     let delete = json!({"dmap": "m", "key": "b"});
-    ask(&tenant, "delete", delete.clone()).await.expect(200);
-    ask(&tenant, "delete", delete).await.expect(404);
-    // The first call begins the window. Later ones keep its end, whatever they say.
+    cache_call(&tenant, "delete", delete.clone())
+        .await
+        .expect(200);
+    cache_call(&tenant, "delete", delete).await.expect(404);
+    // The first increment sets the TTL, and later increments do not extend it.
     let count = async |ttl: &str| {
         let body = json!({"dmap": "m", "key": "window", "ttl": ttl});
-        let sum = ask(&tenant, "incr", body).await.expect(200).json();
+        let sum = cache_call(&tenant, "incr", body).await.expect(200).json();
         sum["value"].as_i64().unwrap()
     };
     assert_eq!(count("2s").await, 1);
@@ -171,37 +170,37 @@ async fn what_clients_send_and_get() {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     let new = json!({"dmap": "m", "key": "new", "value": 1, "if_absent": true});
-    ask(&tenant, "put", new.clone()).await.expect(200);
-    let exists = ask(&tenant, "put", new).await;
+    cache_call(&tenant, "put", new.clone()).await.expect(200);
+    let exists = cache_call(&tenant, "put", new).await;
     exists.expect_error(ErrorCode::Conflict, &["exists already"]);
 
     for key in ["tmp:1", "tmp:2", "tmp.3", "atmp:4"] {
         let put = json!({"dmap": "default", "key": key, "value": 1});
-        ask(&tenant, "put", put).await.expect(200);
+        cache_call(&tenant, "put", put).await.expect(200);
     }
-    let orama = Orama::of(&tenant);
+    let orama = Orama::for_tenant(&tenant);
     let deleted = orama.ok(&["cache", "delete", "tmp:*"]).await;
     assert_eq!(deleted, "2 deleted\n");
-    let left = ask(&tenant, "scan", json!({"dmap": "default"})).await;
+    let left = cache_call(&tenant, "scan", json!({"dmap": "default"})).await;
     assert_eq!(left.expect(200).json()["keys"], json!(["atmp:4", "tmp.3"]));
-    let cleared = ask(&tenant, "clear", json!({"dmap": "default"})).await;
+    let cleared = cache_call(&tenant, "clear", json!({"dmap": "default"})).await;
     assert_eq!(cleared.expect(200).json()["deleted"], 2);
 
     let other = node.tenant("other").await;
-    let found = ask(&other, "get", json!({"dmap": "m", "key": "user-1"})).await;
+    let found = cache_call(&other, "get", json!({"dmap": "m", "key": "user-1"})).await;
     found.expect_error(ErrorCode::NotFound, &["user-1"]);
 
     let long = "x".repeat(1_100_000);
     let edge = json!({"dmap": "m", "key": "edge", "value": i64::MAX});
-    ask(&tenant, "put", edge).await.expect(200);
-    ask(
+    cache_call(&tenant, "put", edge).await.expect(200);
+    cache_call(
         &tenant,
         "put",
         json!({"dmap": "m", "key": "text", "value": "abc"}),
     )
     .await
     .expect(200);
-    for (what, body, code, words) in [
+    for (operation, body, code, words) in [
         (
             "put",
             json!({"dmap": "m", "key": "k", "value": null}),
@@ -253,8 +252,12 @@ async fn what_clients_send_and_get() {
             "expression",
         ),
     ] {
-        let reply = ask(&tenant, what, body).await;
-        assert_eq!(reply.status, code, "{what}: {}", reply.text());
-        assert!(reply.text().contains(words), "{what}: {}", reply.text());
+        let reply = cache_call(&tenant, operation, body).await;
+        assert_eq!(reply.status, code, "{operation}: {}", reply.text());
+        assert!(
+            reply.text().contains(words),
+            "{operation}: {}",
+            reply.text()
+        );
     }
 }

@@ -12,10 +12,10 @@ async fn tenant(node: &Node, namespace: &str) -> Tenant {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn exit_codes() {
+async fn each_kind_of_failure_has_its_exit_code() {
     let node = Node::start().await;
     let tenant = tenant(&node, "codes").await;
-    let orama = Orama::of(&tenant);
+    let orama = Orama::for_tenant(&tenant);
     orama.run(&["function", "list"]).await.expect_code(0);
     orama.run(&["--help"]).await.expect_code(0);
     for usage in [
@@ -25,11 +25,14 @@ async fn exit_codes() {
     ] {
         orama.run(usage).await.expect_code(2);
     }
-    let stranger = Orama::of(&tenant.with_credential("ak_wrong:codes"));
-    stranger.run(&["function", "list"]).await.expect_code(3);
-    let nobody = Orama::new().env("ORAMA_API_URL", node.url());
-    let said = nobody.run(&["function", "list"]).await.expect_code(3);
-    assert!(said.stderr.contains("authentication required"), "{said:?}");
+    let wrong_key = Orama::for_tenant(&tenant.with_credential("ak_wrong:codes"));
+    wrong_key.run(&["function", "list"]).await.expect_code(3);
+    let anonymous = Orama::new().env("ORAMA_API_URL", node.url());
+    let output = anonymous.run(&["function", "list"]).await.expect_code(3);
+    assert!(
+        output.stderr.contains("authentication required"),
+        "{output:?}"
+    );
     for missing in [
         &["function", "get", "nobody"][..],
         &["function", "invoke", "nobody"],
@@ -41,29 +44,29 @@ async fn exit_codes() {
     ] {
         orama.run(missing).await.expect_code(4);
     }
-    // Nobody listens on port 1.
-    let away = Orama::new()
+    // Nothing listens on port 1.
+    let unreachable = Orama::new()
         .env("ORAMA_API_URL", "http://127.0.0.1:1")
         .env("ORAMA_TOKEN", "x");
-    let said = away.run(&["function", "list"]).await.expect_code(5);
+    let output = unreachable.run(&["function", "list"]).await.expect_code(5);
     assert!(
-        said.stderr.contains("127.0.0.1:1"),
-        "it says whom it could not reach: {said:?}"
+        output.stderr.contains("127.0.0.1:1"),
+        "the error must name the address: {output:?}"
     );
     // A function that fails is an error, and its reason is shown.
     tenant.deploy(Deploy::new("fails", &guests::c("ops"))).await;
-    let said = orama
+    let output = orama
         .run(&["function", "invoke", "fails", "--data", "exit 3"])
         .await
         .expect_code(1);
-    assert!(said.all().contains("code 3"), "{said:?}");
+    assert!(output.all().contains("code 3"), "{output:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn tables_and_json() {
+async fn function_commands_print_tables_and_json() {
     let node = Node::start().await;
     let tenant = tenant(&node, "tables").await;
-    let orama = Orama::of(&tenant);
+    let orama = Orama::for_tenant(&tenant);
 
     let table = orama.ok(&["function", "list"]).await;
     let head = table.lines().next().unwrap();
@@ -85,11 +88,11 @@ async fn tables_and_json() {
         serde_json::from_str(&orama.ok(&["function", "get", "echo"]).await).unwrap();
     assert_eq!(pretty["name"], "echo");
 
-    let said = orama
+    let output = orama
         .ok(&["function", "invoke", "echo", "--data", r#"{"a":1}"#])
         .await;
     for words in ["Request ID:", "Duration:", "Output:"] {
-        assert!(said.contains(words), "{said}");
+        assert!(output.contains(words), "{output}");
     }
     orama
         .json(&["function", "invoke", "echo", "--data", r#"{"a":1}"#])
@@ -183,21 +186,24 @@ async fn tables_and_json() {
     // Without a terminal and without --force nothing is deleted.
     assert_ne!(orama.run(&["function", "delete", "echo"]).await.code, 0);
     assert_eq!(tenant.functions().await.len(), 2);
-    let gone = orama.ok(&["function", "delete", "echo", "--force"]).await;
-    assert!(gone.contains("Function deleted successfully"), "{gone}");
+    let deleted = orama.ok(&["function", "delete", "echo", "--force"]).await;
+    assert!(
+        deleted.contains("Function deleted successfully"),
+        "{deleted}"
+    );
     assert_eq!(tenant.functions().await.len(), 1);
 
-    let who = orama.json(&["auth", "whoami"]).await;
-    assert_eq!(who["namespace"], "tables");
-    assert!(!who.to_string().contains(&tenant.credential));
+    let identity = orama.json(&["auth", "whoami"]).await;
+    assert_eq!(identity["namespace"], "tables");
+    assert!(!identity.to_string().contains(&tenant.credential));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn logs_follow() {
+async fn logs_follow_prints_new_lines() {
     let node = Node::start().await;
     let tenant = node.tenant("follow").await;
     tenant.deploy(Deploy::new("talk", &guests::c("ops"))).await;
-    let orama = Orama::of(&tenant);
+    let orama = Orama::for_tenant(&tenant);
     let mut follower = orama
         .command(orama.home(), &["function", "logs", "talk", "--follow"])
         .spawn()
@@ -215,7 +221,7 @@ async fn logs_follow() {
                     .next_line()
                     .await
                     .unwrap()
-                    .expect("it goes on following");
+                    .expect("the follower is still running");
                 if line.contains(&marker) {
                     return;
                 }
@@ -227,7 +233,7 @@ async fn logs_follow() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn environments_and_login() {
+async fn login_stores_a_credential_for_the_environment() {
     let node = Node::start().await;
     let tenant = tenant(&node, "envs").await;
     let orama = Orama::new();
@@ -236,7 +242,7 @@ async fn environments_and_login() {
     assert!(orama.ok(&["env", "current"]).await.contains("test"));
     assert!(orama.ok(&["env", "list"]).await.contains(&node.url()));
     orama.run(&["function", "list"]).await.expect_code(3);
-    // The key comes through stdin, so that it is in no process list.
+    // The key is passed on stdin, so that it does not appear in the process list.
     let mut login = orama
         .command(orama.home(), &["auth", "login"])
         .stdin(std::process::Stdio::piped())
@@ -251,7 +257,7 @@ async fn environments_and_login() {
     let output = login.wait_with_output().await.unwrap();
     assert!(output.status.success(), "{output:?}");
     assert!(orama.ok(&["function", "list"]).await.contains("echo"));
-    // The file with the credential is its owner's alone.
+    // Only the owner can read the credentials file.
     let file = orama.home().join(".orama/credentials.json");
     let mode = std::os::unix::fs::MetadataExt::mode(&std::fs::metadata(&file).unwrap());
     assert_eq!(mode & 0o777, 0o600);
@@ -262,15 +268,15 @@ async fn environments_and_login() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn administration() {
+async fn admin_commands_manage_namespaces_and_keys() {
     let node = Node::start().await;
     let admin = Orama::new()
         .env("ORAMA_API_URL", node.url())
         .env("ORAMA_TOKEN", node.admin_token())
         .env("ORAMA_ADMIN_TOKEN", node.admin_token());
-    let made = admin.json(&["namespace", "create", "fresh"]).await;
-    assert_eq!(made["namespace"], "fresh");
-    let key = made["api_key"].as_str().unwrap().to_owned();
+    let created = admin.json(&["namespace", "create", "fresh"]).await;
+    assert_eq!(created["namespace"], "fresh");
+    let key = created["api_key"].as_str().unwrap().to_owned();
     let tenant = Orama::new()
         .env("ORAMA_API_URL", node.url())
         .env("ORAMA_TOKEN", key);
@@ -281,8 +287,8 @@ async fn administration() {
             .contains("No functions deployed.")
     );
     assert!(admin.ok(&["namespace", "list"]).await.contains("fresh"));
-    let made = admin.json(&["key", "create", "-n", "fresh"]).await;
-    assert!(made["api_key"].is_string());
+    let created = admin.json(&["key", "create", "-n", "fresh"]).await;
+    assert!(created["api_key"].is_string());
     let keys = admin.json(&["key", "list", "-n", "fresh"]).await;
     assert_eq!(keys["count"], 2, "{keys}");
     admin
@@ -291,7 +297,7 @@ async fn administration() {
             "revoke",
             "-n",
             "fresh",
-            made["id"].as_str().unwrap(),
+            created["id"].as_str().unwrap(),
             "--force",
         ])
         .await;
@@ -300,9 +306,11 @@ async fn administration() {
         1
     );
     admin.ok(&["namespace", "delete", "fresh", "--force"]).await;
-    let said = tenant.run(&["function", "list"]).await.expect_code(3);
+    let output = tenant.run(&["function", "list"]).await.expect_code(3);
     assert!(
-        said.stderr.contains("hint: the credential in ORAMA_TOKEN"),
-        "{said:?}"
+        output
+            .stderr
+            .contains("hint: the credential in ORAMA_TOKEN"),
+        "{output:?}"
     );
 }

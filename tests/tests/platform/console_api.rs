@@ -53,8 +53,8 @@ async fn stats(node: &Node, shop: &Tenant, other: &Tenant) {
 
     let cluster = node.admin(Method::GET, "/v1/admin/stats", None).await;
     let cluster: ClusterStats = cluster.expect(200).parse();
-    let of_shop = cluster.namespaces.iter().find(|it| it.namespace == "shop");
-    assert_eq!(of_shop.unwrap().traffic.invocations, 3);
+    let shop_stats = cluster.namespaces.iter().find(|it| it.namespace == "shop");
+    assert_eq!(shop_stats.unwrap().traffic.invocations, 3);
     assert!(cluster.stats.silent.is_empty());
     assert!(cluster.nodes[0].points[0].memory_bytes > 1 << 20);
 }
@@ -127,7 +127,7 @@ async fn warnings(node: &Node) {
     };
     let note = list().await.warnings.pop().unwrap();
     assert_eq!(note.message, "There is no complete backup yet.");
-    // What `orama backup` does at its end.
+    // `orama backup` writes this register when it finishes.
     let (path, now) = (
         "/v1/admin/cluster/groups/1/registers/last-backup",
         Timestamp::now(),

@@ -1,4 +1,4 @@
-//! The port of the web console: its files, who may use it, and what becomes of tenants' responses there.
+//! The console's port: its static files, its origin checks, and how it sandboxes tenants' responses.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -105,12 +105,12 @@ async fn the_port_serves_the_console_and_the_api_to_its_own_origin() {
             reply.expect_error(ErrorCode::Forbidden, &["other origins"]);
         }
     }
-    let of_function = port.get("/v1/health", "Orama-Function: 1\r\n").await;
-    of_function.expect_error(ErrorCode::Forbidden, &["functions"]);
+    let from_function = port.get("/v1/health", "Orama-Function: 1\r\n").await;
+    from_function.expect_error(ErrorCode::Forbidden, &["functions"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn bytes_of_a_tenant_are_downloads_without_their_headers() {
+async fn tenant_responses_become_downloads_without_their_headers() {
     let port = Port::start().await;
     let shop = &port.shop;
     let script = guests::script(
@@ -157,13 +157,13 @@ async fn bytes_of_a_tenant_are_downloads_without_their_headers() {
             false => "attachment",
         };
         assert_eq!(reply.header("content-disposition"), disposition);
-        for lost in [
+        for stripped in [
             "location",
             "set-cookie",
             "access-control-allow-origin",
             "x-own",
         ] {
-            assert!(!reply.headers.contains_key(lost), "{path}: {lost}");
+            assert!(!reply.headers.contains_key(stripped), "{path}: {stripped}");
         }
         assert!(!reply.body.is_empty() && !reply.request_id().is_empty());
     }
@@ -173,7 +173,7 @@ async fn bytes_of_a_tenant_are_downloads_without_their_headers() {
         ("svg", "bytes 1-3/6")
     );
 
-    // The same host leads to the site on the public port.
+    // On the public port, the same host serves the tenant's site.
     let request = b"GET /a HTTP/1.1\r\nHost: ns-shop.example\r\nConnection: close\r\n\r\n";
     raw::exchange(port.node.addr(), request)
         .await

@@ -1,6 +1,5 @@
-//! kill -9 at random moments while several clients change things, against a
-//! model: what was acknowledged is there after every restart, what was not may
-//! or may not be, and nothing else is.
+//! Kills a node at random moments while several clients make changes, and compares it with a model. After each restart,
+//! acknowledged changes must exist, unacknowledged changes may exist, and nothing else does.
 //!
 //! `ORAMA_CRASH_ROUNDS` sets the number of kills, `ORAMA_TEST_SEED` replays a run.
 
@@ -18,16 +17,16 @@ const CLIENTS: usize = 4;
 const FUNCTIONS: usize = 2;
 const SECRETS: usize = 3;
 
-/// What a function may be. A client changes its own functions only, one change
-/// after the other, so at most one change of each is in doubt at a crash.
+/// The expected state of a function. Only one client changes it, sequentially, so a crash leaves at most one change in
+/// doubt.
 #[derive(Debug, Clone, Default)]
 struct FunctionModel {
     name: String,
-    /// Acknowledged versions in order: number and the text it answers.
+    /// The number and output of each acknowledged version, in order.
     versions: Vec<(u64, String)>,
     /// Versions up to this one are disabled; a later deploy is not.
     disabled_to: u64,
-    doubt: Option<FunctionChange>,
+    in_doubt: Option<FunctionChange>,
 }
 
 impl FunctionModel {
@@ -45,12 +44,12 @@ enum FunctionChange {
     Disable(bool),
 }
 
-/// What a secret may be.
+/// The expected state of a secret.
 #[derive(Debug, Clone, Default)]
 struct SecretModel {
     name: String,
     value: Option<String>,
-    doubt: Option<Option<String>>,
+    in_doubt: Option<Option<String>>,
 }
 
 #[derive(Debug)]
@@ -61,7 +60,7 @@ struct Client {
     counter: u64,
     functions: Vec<FunctionModel>,
     secrets: Vec<SecretModel>,
-    /// Of all clients.
+    /// The number of acknowledged changes of all clients.
     acknowledged: Arc<AtomicU64>,
 }
 
@@ -88,7 +87,7 @@ impl Client {
         }
     }
 
-    /// Makes changes until the node is gone.
+    /// Makes changes until the node is killed.
     async fn work(mut self, tenant: Tenant) -> Self {
         let tenant = tenant.with_own_connections();
         loop {
@@ -110,22 +109,22 @@ impl Client {
         let text = format!("{}-{}", self.id, self.counter);
         let at = self.rng.below(FUNCTIONS as u64) as usize;
         let model = &mut self.functions[at];
-        model.doubt = Some(FunctionChange::Deploy(text.clone()));
+        model.in_doubt = Some(FunctionChange::Deploy(text.clone()));
         let module = guests::constant(&format!("\"{text}\""));
         let Some(reply) = tenant
-            .deploy_or_die(Deploy::new(&model.name, &module))
+            .deploy_if_alive(Deploy::new(&model.name, &module))
             .await
         else {
             return false;
         };
-        let made: DeployResponse = acknowledged(reply, 201).parse();
+        let deployed: DeployResponse = acknowledged(reply, 201).parse();
         assert_eq!(
-            made.function.version,
+            deployed.function.version,
             model.versions.last().map_or(1, |v| v.0 + 1),
             "{model:?}"
         );
-        model.versions.push((made.function.version, text));
-        model.doubt = None;
+        model.versions.push((deployed.function.version, text));
+        model.in_doubt = None;
         true
     }
 
@@ -136,15 +135,15 @@ impl Client {
             return self.deploy(tenant).await;
         }
         let disable = !model.is_disabled();
-        model.doubt = Some(FunctionChange::Disable(disable));
+        model.in_doubt = Some(FunctionChange::Disable(disable));
         let action = if disable { "disable" } else { "enable" };
         let path = format!("/v1/functions/{}/{action}", model.name);
-        let Ok(answer) = tenant.request(Method::POST, &path).send().await else {
+        let Ok(response) = tenant.request(Method::POST, &path).send().await else {
             return false;
         };
-        assert_eq!(answer.status(), 200, "{path}");
+        assert_eq!(response.status(), 200, "{path}");
         model.disabled_to = if disable { model.latest() } else { 0 };
-        model.doubt = None;
+        model.in_doubt = None;
         true
     }
 
@@ -153,30 +152,30 @@ impl Client {
         let value = format!("value-{}-{}", self.id, self.counter);
         let at = self.rng.below(SECRETS as u64) as usize;
         let model = &mut self.secrets[at];
-        model.doubt = Some(Some(value.clone()));
+        model.in_doubt = Some(Some(value.clone()));
         let Some(reply) = tenant.set_secret_or_die(&model.name, &value).await else {
             return false;
         };
         acknowledged(reply, 200);
         model.value = Some(value);
-        model.doubt = None;
+        model.in_doubt = None;
         true
     }
 
     async fn delete_secret(&mut self, tenant: &Tenant) -> bool {
         let at = self.rng.below(SECRETS as u64) as usize;
         let model = &mut self.secrets[at];
-        model.doubt = Some(None);
-        let Some(reply) = tenant.delete_secret_or_die(&model.name).await else {
+        model.in_doubt = Some(None);
+        let Some(reply) = tenant.delete_secret_if_alive(&model.name).await else {
             return false;
         };
         acknowledged(reply, if model.value.is_some() { 200 } else { 404 });
         model.value = None;
-        model.doubt = None;
+        model.in_doubt = None;
         true
     }
 
-    /// Compares everything of this client with the node, and settles what was in doubt.
+    /// Compares this client's model with the node, and resolves the changes that were in doubt.
     async fn verify(&mut self, tenant: &Tenant, listed: &[FunctionInfo], names: &[String]) {
         for model in &mut self.functions {
             let latest = listed.iter().find(|f| f.name == model.name);
@@ -184,7 +183,7 @@ impl Client {
                 Some(_) => tenant.versions(&model.name).await,
                 None => Vec::new(),
             };
-            match model.doubt.take() {
+            match model.in_doubt.take() {
                 Some(FunctionChange::Deploy(text)) => {
                     let next = model.versions.last().map_or(1, |v| v.0 + 1);
                     if seen.first().is_some_and(|v| v.version == next) {
@@ -200,7 +199,7 @@ impl Client {
                 }
                 None => {}
             }
-            // Only the newest versions are kept; of those, each one.
+            // Old versions are pruned, but none of the newest may be missing.
             let expected: Vec<u64> = model
                 .versions
                 .iter()
@@ -242,7 +241,7 @@ impl Client {
         }
         for model in &mut self.secrets {
             let body = tenant.invoke("reader", model.name.as_str()).await.json();
-            // The reader says which allocator was used, then the value; nothing when there is none.
+            // The reader prints `m` and the value, or nothing if the secret is missing.
             let seen = body["output"]
                 .as_str()
                 .unwrap()
@@ -250,7 +249,7 @@ impl Client {
                 .map(str::to_owned);
             let listed = names.contains(&model.name);
             assert_eq!(listed, seen.is_some(), "{model:?}");
-            if let Some(value) = model.doubt.take()
+            if let Some(value) = model.in_doubt.take()
                 && seen == value
             {
                 model.value = value;
@@ -260,26 +259,26 @@ impl Client {
     }
 }
 
-/// While the node lives, it must say yes: nothing here is over a limit.
+/// A running node must accept every change, because none exceeds a limit.
 #[track_caller]
 fn acknowledged(reply: Reply, status: u16) -> Reply {
     reply.expect(status)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_acknowledged_survives_kill_nine() {
+async fn acknowledged_changes_survive_sigkill() {
     let rounds = setting("ORAMA_CRASH_ROUNDS", size(30, 200));
-    survive(rounds - rounds / 2, Rng::new(seed())).await;
+    run_crash_rounds(rounds - rounds / 2, Rng::new(seed())).await;
 }
 
-/// Most of the time is spent on waiting, so the other half of the kills meets a node beside the first.
+/// The rounds mostly wait, so half of them run in this second test, in parallel with the first.
 #[tokio::test(flavor = "multi_thread")]
-async fn it_survives_on_a_busy_machine_too() {
+async fn acknowledged_changes_survive_sigkill_with_a_second_seed() {
     let rounds = setting("ORAMA_CRASH_ROUNDS", size(30, 200));
-    survive(rounds / 2, Rng::new(!seed())).await;
+    run_crash_rounds(rounds / 2, Rng::new(!seed())).await;
 }
 
-async fn survive(rounds: u64, mut rng: Rng) {
+async fn run_crash_rounds(rounds: u64, mut rng: Rng) {
     let mut node = Node::start().await;
     let tenants = [node.tenant("left").await, node.tenant("right").await];
     for tenant in &tenants {
@@ -304,8 +303,8 @@ async fn survive(rounds: u64, mut rng: Rng) {
             .collect();
         tokio::time::sleep(Duration::from_millis(rng.between(5, 150))).await;
         // On a busy machine that is too short for any change.
-        let late = Instant::now() + Duration::from_secs(30);
-        while changes() <= round && Instant::now() < late {
+        let deadline = Instant::now() + Duration::from_secs(30);
+        while changes() <= round && Instant::now() < deadline {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
         node.kill();
@@ -321,17 +320,17 @@ async fn survive(rounds: u64, mut rng: Rng) {
             for client in clients.iter_mut().filter(|c| c.tenant_index == index) {
                 client.verify(&tenant, &listed, &names).await;
             }
-            // Nothing is there that nobody made.
-            let mine = |c: &&Client| c.tenant_index == index;
+            // The node has no functions or secrets beyond the model's.
+            let is_tenants_client = |c: &&Client| c.tenant_index == index;
             let functions = 1 + clients
                 .iter()
-                .filter(mine)
+                .filter(is_tenants_client)
                 .flat_map(|c| &c.functions)
                 .filter(|f| !f.versions.is_empty())
                 .count();
             let secrets = clients
                 .iter()
-                .filter(mine)
+                .filter(is_tenants_client)
                 .flat_map(|c| &c.secrets)
                 .filter(|s| s.value.is_some())
                 .count();
@@ -356,9 +355,6 @@ async fn survive(rounds: u64, mut rng: Rng) {
         "{rounds} kills in {:?}: {changes} acknowledged changes, ready after {mean:?} on average, {slowest:?} at most",
         began.elapsed()
     );
-    assert!(
-        changes >= rounds,
-        "the clients hardly got to work: {changes} changes"
-    );
+    assert!(changes >= rounds, "too little progress: {changes} changes");
     node.stop().await;
 }

@@ -1,5 +1,4 @@
-//! `orama dev` beside the command line of the same user: their files stay apart, and a second
-//! node takes nothing away from the first.
+//! `orama dev`: its data directory, the CLI's credentials, running two nodes, sign-in links and `--watch`.
 
 use std::time::Duration;
 
@@ -12,8 +11,8 @@ use tokio::process::ChildStdout;
 /// A node started the way a developer starts it, in the home directory.
 struct Dev {
     process: tokio::process::Child,
-    /// What it printed.
-    said: String,
+    /// The output at startup.
+    output: String,
     lines: Lines<BufReader<ChildStdout>>,
 }
 
@@ -27,35 +26,35 @@ impl Dev {
             .spawn()
             .unwrap();
         let lines = BufReader::new(process.stdout.take().unwrap()).lines();
-        let said = String::new();
+        let output = String::new();
         let mut dev = Self {
             process,
-            said,
+            output,
             lines,
         };
-        // The last of the commands to try.
-        dev.said = dev.until("function invoke").await;
+        // The banner ends with this suggested command.
+        dev.output = dev.until("function invoke").await;
         dev
     }
-    /// What it prints from now on, up to a line with this text.
+    /// Reads the output up to the next line that contains `text`.
     async fn until(&mut self, text: &str) -> String {
-        let mut said = String::new();
-        while !said.contains(text) {
+        let mut output = String::new();
+        while !output.contains(text) {
             let line = tokio::time::timeout(PATIENCE, self.lines.next_line()).await;
             let line = line
-                .unwrap_or_else(|_| panic!("no {text:?}: {said}"))
+                .unwrap_or_else(|_| panic!("no {text:?}: {output}"))
                 .unwrap();
-            said += &line.unwrap_or_else(|| panic!("orama dev ended: {said}"));
-            said.push('\n');
+            output += &line.unwrap_or_else(|| panic!("orama dev ended: {output}"));
+            output.push('\n');
         }
-        said
+        output
     }
     fn after(&self, label: &str) -> &str {
         let line = self
-            .said
+            .output
             .lines()
             .find_map(|line| line.trim().strip_prefix(label));
-        line.unwrap_or_else(|| panic!("{label}: {}", self.said))
+        line.unwrap_or_else(|| panic!("{label}: {}", self.output))
             .trim()
     }
     async fn stop(mut self) {
@@ -68,18 +67,18 @@ impl Dev {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn in_the_home_directory_data_and_credentials_stay_apart() {
+async fn dev_data_is_stored_apart_from_cli_credentials() {
     let orama = Orama::new();
     let folder = orama.home().join(".orama");
-    // The folder is there, as after any other command, and it is not there.
-    for begun in [true, false] {
-        if begun {
+    // Test with and without an existing `.orama` directory.
+    for folder_exists in [true, false] {
+        if folder_exists {
             orama.ok(&["env", "use", "local"]).await;
         } else {
             std::fs::remove_dir_all(&folder).unwrap();
         }
         let dev = Dev::start(&orama, &[]).await;
-        assert!(dev.after("Data").ends_with("/.orama/dev"), "{}", dev.said);
+        assert!(dev.after("Data").ends_with("/.orama/dev"), "{}", dev.output);
         assert!(folder.join("dev/FORMAT").is_file() && !folder.join("FORMAT").exists());
         orama.ok(&["function", "list"]).await;
         // No log lines push the banner away, and its commands need no compiler.
@@ -91,10 +90,10 @@ async fn in_the_home_directory_data_and_credentials_stay_apart() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_an_earlier_release_stored_in_the_home_directory_is_found() {
+async fn dev_finds_data_in_the_old_home_directory_layout() {
     let orama = Orama::new();
     let folder = orama.home().join(".orama");
-    // As it was: a node's data first, then the command line's files among it.
+    // Recreate the old layout, in which the node's data and the CLI's files shared a directory.
     let elsewhere = Dev::start(&orama, &["--data-dir", "data"]).await;
     orama.ok(&["secrets", "set", "KEPT", "x"]).await;
     elsewhere.stop().await;
@@ -103,7 +102,7 @@ async fn what_an_earlier_release_stored_in_the_home_directory_is_found() {
         std::fs::rename(entry.path(), folder.join(entry.file_name())).unwrap();
     }
     let dev = Dev::start(&orama, &[]).await;
-    assert!(dev.after("Data").ends_with("/.orama"), "{}", dev.said);
+    assert!(dev.after("Data").ends_with("/.orama"), "{}", dev.output);
     assert!(orama.ok(&["secrets", "list"]).await.contains("KEPT"));
     dev.stop().await;
 }
@@ -120,10 +119,10 @@ async fn a_second_node_leaves_the_first_one_reachable() {
     assert_ne!(console(&first), console(&second));
     assert!(orama.ok(&["env", "current"]).await.contains(&url));
     orama.ok(&["secrets", "set", "OF_THE_FIRST", "x"]).await;
-    // The printed commands reach the second one.
+    // The printed commands reach the second node.
     let line = second.after("orama --env");
     let name = line.split_whitespace().next().unwrap().to_owned();
-    assert!(second.said.contains(&format!("orama env use {name}")));
+    assert!(second.output.contains(&format!("orama env use {name}")));
     assert!(
         !orama
             .ok(&["--env", &name, "secrets", "list"])
@@ -140,7 +139,7 @@ async fn a_second_node_leaves_the_first_one_reachable() {
             .await
             .contains("OF_THE_FIRST")
     );
-    // Once the first is gone, the next one takes its place.
+    // Once the first node has stopped, the next node becomes the default.
     first.stop().await;
     let next = Dev::start(&orama, &["--data-dir", "two"]).await;
     assert!(
@@ -184,7 +183,7 @@ async fn a_sign_in_link_works_once_and_only_on_the_consoles_port() {
     dev.stop().await;
 }
 
-/// A function that answers a page with this text.
+/// A function that returns an HTML page with this text.
 fn page(text: &str) -> Vec<u8> {
     guests::wat(&format!(
         r#"(module
@@ -198,12 +197,13 @@ fn page(text: &str) -> Vec<u8> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_saved_goes_online_and_pages_hear_of_it() {
+async fn watch_deploys_saved_changes_and_reloads_the_browser() {
     const WATCHING: &str = "for changes";
     const PARAGRAPH: &str = "document.querySelector('p').innerText";
-    const MISTAKE: &str = "document.querySelector('pre')?.innerText.includes('memroy') ?? false";
+    const SHOWS_ERROR: &str =
+        "document.querySelector('pre')?.innerText.includes('memroy') ?? false";
     let browser = Browser::start().await;
-    // The terminal is set up for another cluster, which gets nothing.
+    // The environment points at another cluster, which must receive no requests.
     let elsewhere = orama_tests::Upstream::start(|_| (500, String::new())).await;
     let orama = Orama::new()
         .env("ORAMA_API_URL", &elsewhere.url)
@@ -225,16 +225,16 @@ async fn what_is_saved_goes_online_and_pages_hear_of_it() {
         let request = http_client()
             .get(format!("{url}{path}"))
             .bearer_auth(token.trim());
-        let answer = request.header("accept", accept).send().await.unwrap();
-        answer.error_for_status().unwrap().text().await.unwrap()
+        let response = request.header("accept", accept).send().await.unwrap();
+        response.error_for_status().unwrap().text().await.unwrap()
     };
     let build = async || {
         serde_json::from_str::<serde_json::Value>(&get("/_orama/build", "*/*").await).unwrap()
     };
     get("/v1/admin/namespaces", "*/*").await;
 
-    let said = dev.until(WATCHING).await;
-    assert!(said.contains("Deployed shop version 1"), "{said}");
+    let output = dev.until(WATCHING).await;
+    assert!(output.contains("Deployed shop version 1"), "{output}");
     let first = build().await;
     let html = get("/v1/invoke/default/shop", "text/html").await;
     assert!(
@@ -248,12 +248,12 @@ async fn what_is_saved_goes_online_and_pages_hear_of_it() {
         .await;
     tab.until(PARAGRAPH, json!("one")).await;
 
-    // A mistake is shown, and the version before stays.
+    // A build error is shown, and the previous version stays active.
     save("function.yaml", format!("{settings}memroy: 1\n").as_bytes());
-    let said = dev.until(WATCHING).await;
+    let output = dev.until(WATCHING).await;
     assert!(
-        said.contains("function.yaml has changed") && said.contains("memroy"),
-        "{said}"
+        output.contains("function.yaml has changed") && output.contains("memroy"),
+        "{output}"
     );
     let failed = build().await;
     assert!(
@@ -261,14 +261,14 @@ async fn what_is_saved_goes_online_and_pages_hear_of_it() {
         "{failed}"
     );
     assert_eq!(failed["deployed"], first["deployed"]);
-    tab.until(MISTAKE, json!(true)).await;
+    tab.until(SHOWS_ERROR, json!(true)).await;
 
     save("page.bin", &page("<p>second"));
     save("function.yaml", settings.as_bytes());
     dev.until("Online").await;
     assert_eq!(get("/v1/invoke/default/shop", "*/*").await, "<p>second");
     tab.until(PARAGRAPH, json!("second")).await;
-    assert_eq!(tab.value(MISTAKE).await, false);
+    assert_eq!(tab.value(SHOWS_ERROR).await, false);
     let second = build().await;
     assert!(
         second["error"].is_null() && second["deployed"] != first["deployed"],
@@ -281,8 +281,8 @@ async fn what_is_saved_goes_online_and_pages_hear_of_it() {
     dev.until("Online").await;
     let failing = http_client().get(format!("{url}/v1/invoke/default/shop"));
     assert_eq!(failing.send().await.unwrap().status(), 500);
-    let said = dev.until("error: ").await;
-    assert!(said.contains("shop request="), "{said}");
+    let output = dev.until("error: ").await;
+    assert!(output.contains("shop request="), "{output}");
     dev.stop().await;
     assert_eq!(elsewhere.take(), []);
 }

@@ -8,7 +8,8 @@ use orama_proto::error::ErrorCode::{
     Conflict, Forbidden, NotFound, RateLimited, StorageQuotaExceeded, ValidationFailed,
 };
 use orama_tests::{
-    Deploy, Heard, Node, Orama, PATIENCE, Reply, Socket, Subscriber, Tenant, gate, guests, raw,
+    Deploy, Node, Orama, PATIENCE, Reply, Socket, Subscriber, SubscriberEvent, Tenant, gate,
+    guests, raw,
 };
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -42,10 +43,10 @@ fn row<'a>(table: &'a str, limit: &str) -> Vec<&'a str> {
     line.unwrap().split_whitespace().skip(1).collect()
 }
 
-async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+async fn until(description: &str, mut condition: impl AsyncFnMut() -> bool) {
     let began = Instant::now();
-    while !holds().await {
-        assert!(began.elapsed() < PATIENCE, "{what}");
+    while !condition().await {
+        assert!(began.elapsed() < PATIENCE, "{description}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
@@ -90,16 +91,16 @@ async fn rates_have_defaults_and_overrides_and_never_lock_the_owner_out() {
     );
     anonymous().await.expect(200);
     shop.invoke("echo", "1").await.expect(200);
-    assert!(socket.ask("1").await.contains("success"));
+    assert!(socket.exchange("1").await.contains("success"));
     let rejected = anonymous().await;
     rejected.expect_error(RateLimited, &["shop", "requests limit of 3/h"]);
     assert!((1000..=1201).contains(&rejected.header("retry-after").parse().unwrap()));
     shop.invoke("echo", "1").await.expect(429);
-    assert!(socket.ask("1").await.contains("RATE_LIMITED"));
+    assert!(socket.exchange("1").await.contains("RATE_LIMITED"));
     subscriber.send("hi").await;
     assert_eq!(
         subscriber.next().await,
-        Heard::Refused("RATE_LIMITED".into())
+        SubscriberEvent::Rejected("RATE_LIMITED".into())
     );
     assert_eq!(node.metric("orama_namespace_limited_total").await, 4.0);
     assert_eq!(
@@ -122,7 +123,7 @@ async fn rates_have_defaults_and_overrides_and_never_lock_the_owner_out() {
     tokio::select! {
         read = reader.read_exact(&mut line) => drop(read.unwrap()),
         () = async {
-            // Silence would make the node give up on the body.
+            // Keep sending, or the node would time out on the body.
             for _ in 0..30 {
                 tokio::time::sleep(Duration::from_secs(1)).await;
                 let _ = writer.write_all(b"x").await;
@@ -136,13 +137,17 @@ async fn rates_have_defaults_and_overrides_and_never_lock_the_owner_out() {
     let by_operator = node.admin(Method::POST, "/v1/invoke/shop/echo", Some(json!(1)));
     by_operator.await.expect(200);
     shop.deploy(echo()).await;
-    let own = Orama::of(&shop).ok(&["namespace", "limits"]).await;
+    let own = Orama::for_tenant(&shop).ok(&["namespace", "limits"]).await;
     assert_eq!(row(&own, "requests"), ["3/h", "override", "3/h"]);
     for name in ["shop", "--namespace=shop"] {
-        let named = Orama::of(&shop).ok(&["namespace", "limits", name]).await;
+        let named = Orama::for_tenant(&shop)
+            .ok(&["namespace", "limits", name])
+            .await;
         assert_eq!(row(&named, "requests")[0], "3/h");
     }
-    let foreign = Orama::of(&shop).run(&["namespace", "limits", "blog"]).await;
+    let foreign = Orama::for_tenant(&shop)
+        .run(&["namespace", "limits", "blog"])
+        .await;
     foreign.expect_code(3);
     let expected = json!({
         "namespace": "shop", "requests_per_minute": 1, "burst": 3, "source": "override", "scope": "cluster",
@@ -168,7 +173,10 @@ async fn rates_have_defaults_and_overrides_and_never_lock_the_owner_out() {
     batch().await.expect(200);
     batch().await.expect_error(RateLimited, &["messages limit"]);
     subscriber.send("hi").await;
-    assert_eq!(subscriber.next().await, Heard::Message("hi".into()));
+    assert_eq!(
+        subscriber.next().await,
+        SubscriberEvent::Message("hi".into())
+    );
     shop.json(Method::POST, "/v1/pubsub/publish", &message)
         .await
         .expect(429);
@@ -203,10 +211,10 @@ async fn rates_have_defaults_and_overrides_and_never_lock_the_owner_out() {
         .await
         .expect(200);
     for frame in ["a", "b", "c"] {
-        assert_eq!(socket.ask(frame).await, frame);
+        assert_eq!(socket.exchange(frame).await, frame);
     }
     assert!(began.elapsed() >= Duration::from_millis(500));
-    assert_eq!(socket.ask("d").await, "rejected");
+    assert_eq!(socket.exchange("d").await, "rejected");
 
     // Bad input changes nothing. The namespace of an API key is never changed implicitly, and conflicts with no name.
     let with_key = operator(&node).env("ORAMA_TOKEN", &shop.credential);
@@ -222,14 +230,14 @@ async fn rates_have_defaults_and_overrides_and_never_lock_the_owner_out() {
         ("unsuspend -n blog", 0, "\"blog\" is no longer suspended"),
     ] {
         let words: Vec<_> = ["namespace"].into_iter().chain(words.split(' ')).collect();
-        let said = with_key.run(&words).await.expect_code(code).all();
-        assert!(said.contains(expected), "{words:?}: {said}");
+        let output = with_key.run(&words).await.expect_code(code).all();
+        assert!(output.contains(expected), "{words:?}: {output}");
     }
     let fortnight = ["namespace", "limits", "shop", "--requests", "100/fortnight"];
-    let said = operator(&node).run(&fortnight).await.expect_code(2).all();
+    let output = operator(&node).run(&fortnight).await.expect_code(2).all();
     assert!(
-        said.contains("100/fortnight") && said.contains("100/s"),
-        "{said}"
+        output.contains("100/fortnight") && output.contains("100/s"),
+        "{output}"
     );
     for (limits, word) in [
         (
@@ -258,7 +266,7 @@ async fn rates_have_defaults_and_overrides_and_never_lock_the_owner_out() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn over_concurrency_cpu_or_sql_time_requests_are_rejected_and_events_wait() {
+async fn exceeded_limits_reject_requests_and_queue_events() {
     let node = Node::start().await;
     let shop = node.tenant("shop").await;
     shop.deploy(Deploy::new("echo", &guests::echo())).await;
@@ -390,7 +398,7 @@ async fn a_suspended_namespace_above_its_size_limits_keeps_its_data_through_a_re
     let lift = shop.call(Method::POST, "/v1/admin/namespaces/shop/unsuspend", "");
     lift.await.expect(403);
     assert_eq!(socket.next().await, Err(Some(4403)));
-    assert_eq!(subscriber.next().await, Heard::Closed(Some(4403)));
+    assert_eq!(subscriber.next().await, SubscriberEvent::Closed(Some(4403)));
     assert_eq!(
         shop.get("/v1/namespace/limits").await.json()["suspended"],
         true
@@ -398,7 +406,7 @@ async fn a_suspended_namespace_above_its_size_limits_keeps_its_data_through_a_re
     assert_eq!(node.metric("orama_namespace_suspended").await, 1.0);
     let new_key = ["key", "create", "-n", "shop", "--scope", "read"];
     let key = operator(&node).json(&new_key).await;
-    let reader = Orama::of(&shop.with_credential(key["api_key"].as_str().unwrap()));
+    let reader = Orama::for_tenant(&shop.with_credential(key["api_key"].as_str().unwrap()));
     reader.ok(&["logs"]).await;
     reader.ok(&["function", "logs", "streams"]).await;
     reader.ok(&["namespace", "usage", "--csv"]).await;

@@ -1,8 +1,7 @@
-//! What the platform offers and promises beside functions and databases: access, messages, cache,
-//! files, the command line, stops, crashes and damaged disks.
+//! Black-box tests of the platform's other features: authentication, pub/sub, the cache, files, the CLI, shutdown,
+//! crashes and damaged disks.
 
 mod audit;
-mod between_tenants;
 mod cache;
 mod cli;
 mod console;
@@ -13,15 +12,16 @@ mod damage;
 mod development;
 mod limits;
 mod memory;
-mod messages;
 mod metering;
 mod oidc;
 mod opentelemetry;
 mod operations;
 mod permissions;
+mod pubsub;
 mod rate_limits;
-mod stopping;
+mod shutdown;
 mod storage;
+mod tenant_isolation;
 mod tenants;
 mod usage;
 mod wallets;

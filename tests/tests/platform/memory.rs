@@ -1,5 +1,5 @@
-//! A node under a real limit of memory: functions that want more than there is end with a clear answer, and neither
-//! the node nor anybody else's call with them.
+//! A node under a real memory limit. A function that needs too much fails with a clear error, without harming the node
+//! or other invocations.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,18 +12,18 @@ use orama_tests::{Deploy, Node, Reply, Tenant, await_record, gate, guests};
 use tokio::task::JoinHandle;
 
 const MIB: u64 = 1 << 20;
-/// What the chart gives a node.
+/// The Helm chart's memory limit for a node.
 const LIMIT: u64 = 2048 * MIB;
 
-/// A control group of the kernel with a limit of memory, below the one of this test.
-struct Group {
+/// A cgroup with a memory limit, nested in the test's own cgroup.
+struct Cgroup {
     dir: PathBuf,
     usage: &'static str,
 }
 
-impl Group {
-    /// `None` where the test may make none: then the node only knows its limit, and nobody enforces it.
-    fn make(limit: u64) -> Option<Self> {
+impl Cgroup {
+    /// Returns `None` if cgroups cannot be created. The node then knows its limit, but the kernel does not enforce it.
+    fn create(limit: u64) -> Option<Self> {
         static NUMBER: AtomicUsize = AtomicUsize::new(0);
         let own = fs::read_to_string("/proc/self/cgroup").ok()?;
         let name = format!(
@@ -51,54 +51,54 @@ impl Group {
         })
     }
 
-    /// A program that enters the group and becomes the node.
+    /// A wrapper command that enters the cgroup and execs the node.
     fn wrapper(&self) -> Vec<String> {
         let procs = self.dir.join("cgroup.procs");
         let enter = format!("echo $$ >{} && exec \"$0\" \"$@\"", procs.display());
         ["/bin/sh", "-c", &enter].map(str::to_owned).to_vec()
     }
 
-    fn most_used(&self) -> u64 {
+    fn peak_bytes(&self) -> u64 {
         let text = fs::read_to_string(self.dir.join(self.usage));
         text.map_or(0, |text| text.trim().parse().expect("a number"))
     }
 }
 
-impl Drop for Group {
+impl Drop for Cgroup {
     fn drop(&mut self) {
-        // A killed process leaves it a moment later.
-        let until = Instant::now() + Duration::from_secs(10);
-        while fs::remove_dir(&self.dir).is_err() && Instant::now() < until {
+        // A killed process takes a moment to leave the cgroup.
+        let deadline = Instant::now() + Duration::from_secs(10);
+        while fs::remove_dir(&self.dir).is_err() && Instant::now() < deadline {
             std::thread::yield_now();
         }
     }
 }
 
-/// A node and what holds it down. The node ends first.
-struct Limited {
+/// A node and its cgroup. The node is dropped first.
+struct LimitedNode {
     node: Node,
-    group: Option<Group>,
+    group: Option<Cgroup>,
 }
 
-async fn limited(limit: u64) -> Limited {
-    let group = Group::make(limit);
+async fn limited(limit: u64) -> LimitedNode {
+    let group = Cgroup::create(limit);
     let builder = match &group {
         Some(group) => Node::builder().own_compiler().wrapper(group.wrapper()),
         None => Node::builder()
             .own_compiler()
             .arg(format!("--memory-limit={limit}")),
     };
-    Limited {
+    LimitedNode {
         node: builder.start().await,
         group,
     }
 }
 
-impl Limited {
-    /// What it took at most is below its limit, with or without somebody who enforces that.
+impl LimitedNode {
+    /// Asserts that the node's memory is below the limit: its peak in a cgroup, otherwise its current size.
     fn check(&self) {
         let used = match &self.group {
-            Some(group) => group.most_used(),
+            Some(group) => group.peak_bytes(),
             None => self.node.resident_bytes(),
         };
         println!("at most {} MiB", used / MIB);
@@ -106,8 +106,8 @@ impl Limited {
     }
 }
 
-/// Takes a MiB for each byte of the input, and touches all of it.
-const TAKE: &str = "
+/// Allocates and touches one MiB for each byte of input.
+const ALLOCATE: &str = "
     (i32.store (i32.const 0) (i32.const 1024))
     (i32.store (i32.const 4) (i32.const 1024))
     (if (call $read (i32.const 0) (i32.const 0) (i32.const 1) (i32.const 8)) (then unreachable))
@@ -120,8 +120,8 @@ const TAKE: &str = "
         (local.set $at (i32.add (local.get $at) (i32.const 4096)))
         (br_if $next (i32.lt_u (local.get $at) (local.get $end))))";
 
-/// Takes memory by [`TAKE`], keeps it for so long and answers `1`.
-fn taker(millis: u64) -> Vec<u8> {
+/// A module that runs [`ALLOCATE`], sleeps, and returns `1`.
+fn allocator(millis: u64) -> Vec<u8> {
     guests::wat(&format!(
         r#"(module
             (import "wasi_snapshot_preview1" "poll_oneoff" (func $poll (param i32 i32 i32 i32) (result i32)))
@@ -130,7 +130,7 @@ fn taker(millis: u64) -> Vec<u8> {
             (memory (export "memory") 1)
             (data (i32.const 256) "1")
             (func (export "_start") (local $at i32) (local $end i32)
-                {TAKE}
+                {ALLOCATE}
                 (i32.store (i32.const 80) (i32.const 1))
                 (i64.store (i32.const 88) (i64.const {nanos}))
                 (if (call $poll (i32.const 64) (i32.const 128) (i32.const 1) (i32.const 192)) (then unreachable))
@@ -141,8 +141,8 @@ fn taker(millis: u64) -> Vec<u8> {
     ))
 }
 
-/// The error of a function that the node could not give more.
-fn ended_for_memory(reply: &Reply) -> ApiError {
+/// Asserts that an invocation failed because the node had no memory for it.
+fn expect_out_of_memory(reply: &Reply) -> ApiError {
     let error = reply.parse::<ErrorEnvelope>().error;
     assert_eq!(error.code, ErrorCode::ServiceUnavailable, "{reply:?}");
     assert!(
@@ -152,24 +152,24 @@ fn ended_for_memory(reply: &Reply) -> ApiError {
     error
 }
 
-/// Calls a taker that is to have so many MiB.
-async fn take(tenant: &Tenant, name: &str, mib: usize) -> Reply {
+/// Invokes a function so that it allocates `mib` MiB.
+async fn allocate(tenant: &Tenant, name: &str, mib: usize) -> Reply {
     tenant.invoke(name, vec![b'x'; mib]).await
 }
 
-/// Calls of two other tenants, which keep so much memory that hardly 100 MiB of the budget are free.
-struct Filled(Vec<(Tenant, Vec<JoinHandle<Reply>>)>);
+/// Invocations of two other tenants, which hold all but about 100 MiB of the memory budget.
+struct MemoryHogs(Vec<(Tenant, Vec<JoinHandle<Reply>>)>);
 
-impl Filled {
+impl MemoryHogs {
     async fn fill(node: &Node) -> Self {
         let mut held = Vec::new();
         for (name, count) in [("first", 4), ("second", 1)] {
             let tenant = node.tenant(name).await;
-            let keep = gate::function("keep", TAKE).memory(256);
+            let keep = gate::function("keep", ALLOCATE).memory(256);
             tenant.deploy(keep).await;
             let calls = (0..count).map(|_| {
                 let tenant = tenant.clone();
-                tokio::spawn(async move { take(&tenant, "keep", 200).await })
+                tokio::spawn(async move { allocate(&tenant, "keep", 200).await })
             });
             let calls = calls.collect();
             gate::await_guests(&tenant, count).await;
@@ -179,7 +179,7 @@ impl Filled {
         Self(held)
     }
 
-    /// Lets the calls end. None of them has come to harm.
+    /// Releases the invocations, and asserts that all succeed.
     async fn release(self) {
         for (tenant, calls) in self.0 {
             gate::release(&tenant).await;
@@ -191,12 +191,12 @@ impl Filled {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_tenants_memory_costs_nobody_else_a_call() {
+async fn one_tenants_memory_use_does_not_fail_other_tenants_calls() {
     let limited = limited(LIMIT).await;
     let node = &limited.node;
     let (greedy, neighbour) = (node.tenant("greedy").await, node.tenant("neighbour").await);
     greedy
-        .deploy(Deploy::new("large", &taker(300)).memory(256))
+        .deploy(Deploy::new("large", &allocator(300)).memory(256))
         .await;
     neighbour
         .deploy(Deploy::new("small", &guests::echo()))
@@ -206,7 +206,7 @@ async fn one_tenants_memory_costs_nobody_else_a_call() {
             let greedy = greedy.clone();
             tokio::spawn(async move {
                 tokio::time::sleep(Duration::from_millis(100 * number)).await;
-                take(&greedy, "large", 200).await
+                allocate(&greedy, "large", 200).await
             })
         })
         .collect();
@@ -221,45 +221,48 @@ async fn one_tenants_memory_costs_nobody_else_a_call() {
         match reply.status {
             200 => succeeded += 1,
             429 => drop(reply.expect_error(ErrorCode::RateLimited, &["memory"])),
-            _ => drop(ended_for_memory(&reply)),
+            _ => drop(expect_out_of_memory(&reply)),
         }
     }
     println!("{succeeded} of 40 beside {calls} small calls");
     limited.check();
     assert!(succeeded >= 8 && calls > 40, "{succeeded}, {calls}");
-    take(&greedy, "large", 200).await.output();
+    allocate(&greedy, "large", 200).await.output();
     assert!(node.metric("orama_memory_reserved_bytes").await < 1.0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_function_that_grows_gets_free_memory_or_ends_with_a_clear_answer() {
+async fn growing_function_gets_free_memory_or_a_clear_error() {
     let limited = limited(LIMIT).await;
     let node = &limited.node;
     let tenant = node.tenant("grows").await;
-    let grows = Deploy::new("grows", &taker(1)).memory(256);
+    let grows = Deploy::new("grows", &allocator(1)).memory(256);
     let grows = grows
         .field("retry_count", 2)
         .field("retry_delay_seconds", 1);
     tenant.deploy(grows).await;
-    take(&tenant, "grows", 1).await.output();
-    // Much more than it took lately, and there is room.
-    take(&tenant, "grows", 250).await.output();
-    // That is forgotten after some calls: later ones reserve less.
+    allocate(&tenant, "grows", 1).await.output();
+    // The function may grow far beyond its recent use while memory is free.
+    allocate(&tenant, "grows", 250).await.output();
+    // After enough small invocations, the function's reservation shrinks again.
     for _ in 0..60 {
-        take(&tenant, "grows", 1).await.output();
+        allocate(&tenant, "grows", 1).await.output();
     }
-    let filled = Filled::fill(node).await;
-    take(&tenant, "grows", 1).await.output();
-    let reply = take(&tenant, "grows", 250).await;
-    assert!(!ended_for_memory(&reply).retryable, "it has begun its work");
-    // One record: it was not repeated.
+    let hogs = MemoryHogs::fill(node).await;
+    allocate(&tenant, "grows", 1).await.output();
+    let reply = allocate(&tenant, "grows", 250).await;
+    assert!(
+        !expect_out_of_memory(&reply).retryable,
+        "it has begun its work"
+    );
+    // A single record shows that the invocation was not retried.
     await_record(&tenant, "grows", &reply.request_id()).await;
-    // Now it is known what it may need, so it waits until there is room.
-    let waiting = tokio::spawn(async move { take(&tenant, "grows", 250).await });
+    // The node now expects the larger size, so the next invocation waits for memory.
+    let waiting = tokio::spawn(async move { allocate(&tenant, "grows", 250).await });
     while node.metric("orama_invocations_queued").await < 1.0 {
         assert!(!waiting.is_finished(), "{:?}", waiting.await);
     }
-    filled.release().await;
+    hogs.release().await;
     waiting.await.unwrap().output();
 }
 
@@ -269,25 +272,25 @@ async fn a_module_is_compiled_once_there_is_memory_for_it() {
     let node = &limited.node;
     let tenant = node.tenant("deploys").await;
     let go = Deploy::new("go", &guests::go("echo"));
-    let filled = Filled::fill(node).await;
+    let hogs = MemoryHogs::fill(node).await;
     let deploying = tokio::spawn({
         let tenant = tenant.clone();
         async move { tenant.deploy(go).await }
     });
-    let reserved = async |of: &str| {
-        let series = format!(r#"orama_memory_reserved_bytes{{of="{of}"}}"#);
+    let reserved = async |consumer: &str| {
+        let series = format!(r#"orama_memory_reserved_bytes{{of="{consumer}"}}"#);
         node.metric(&series).await
     };
     while reserved("bodies").await == 0.0 {
         assert!(!deploying.is_finished(), "it did not wait");
     }
-    // The module has come, and no compiler begins.
+    // The module has been uploaded, but no compiler starts.
     for _ in 0..40 {
         assert_eq!(reserved("compilers").await, 0.0);
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     assert!(!deploying.is_finished(), "it did not wait");
-    filled.release().await;
+    hogs.release().await;
     deploying.await.unwrap();
     tenant.invoke("go", "{}").await.output();
     limited.check();

@@ -1,4 +1,4 @@
-//! What a node counts for namespaces and functions, as its metrics show it.
+//! The metrics that a node records for each namespace and function.
 
 use std::time::{Duration, Instant};
 
@@ -13,7 +13,7 @@ const NAP: Duration = Duration::from_millis(500);
 const LARGE: usize = 300_000;
 
 /// The value of a series that belongs to the namespace `shop`; 0 while there is none.
-async fn of_shop(node: &Node, metric: &str) -> f64 {
+async fn shop_metric(node: &Node, metric: &str) -> f64 {
     series(
         node,
         &format!("orama_namespace_{metric}{{namespace=\"shop\"}}"),
@@ -21,7 +21,7 @@ async fn of_shop(node: &Node, metric: &str) -> f64 {
     .await
 }
 
-async fn of_function(node: &Node, metric: &str, name: &str) -> f64 {
+async fn function_metric(node: &Node, metric: &str, name: &str) -> f64 {
     series(
         node,
         &format!("orama_function_{metric}{{function=\"shop/{name}\"}}"),
@@ -40,10 +40,10 @@ async fn series(node: &Node, name: &str) -> f64 {
     value.map_or(0.0, |value| value.trim().parse().unwrap())
 }
 
-async fn until(what: &str, mut is_true: impl AsyncFnMut() -> bool) {
+async fn until(description: &str, mut is_true: impl AsyncFnMut() -> bool) {
     let deadline = Instant::now() + PATIENCE;
     while !is_true().await {
-        assert!(Instant::now() < deadline, "{what}");
+        assert!(Instant::now() < deadline, "{description}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
@@ -86,7 +86,7 @@ async fn cpu_time_is_billed_to_the_function_that_computes() {
     ] {
         shop.deploy(Deploy::new(name, &module).timeout(120)).await;
     }
-    let cpu = async |name| of_function(&node, "cpu_seconds_total", name).await;
+    let cpu = async |name| function_metric(&node, "cpu_seconds_total", name).await;
     for _ in 0..100 {
         shop.invoke("burn", "").await.expect(200);
     }
@@ -105,9 +105,9 @@ async fn cpu_time_is_billed_to_the_function_that_computes() {
     shop.invoke("nap", "").await.expect(200);
     let (burn, caller, nap) = (cpu("burn").await, cpu("caller").await, cpu("nap").await);
     assert!(caller < 0.15 && nap < 0.15, "{caller} {nap}");
-    let all = of_shop(&node, "cpu_seconds_total").await;
+    let all = shop_metric(&node, "cpu_seconds_total").await;
     assert!((all - burn - caller - nap).abs() < 1e-4, "{all}");
-    assert!(of_shop(&node, "memory_mib_seconds_total").await >= NAP.as_secs_f64());
+    assert!(shop_metric(&node, "memory_mib_seconds_total").await >= NAP.as_secs_f64());
 
     shop.call(Method::DELETE, "/v1/functions/nap", "")
         .await
@@ -141,7 +141,7 @@ async fn requests_traffic_sql_and_messages_are_counted() {
     let app = Deploy::new("app", &script).metadata("ws_persistent", json!(true));
     shop.deploy(app).await;
     shop.deploy(Deploy::new("plain", &script)).await;
-    let requests = of_shop(&node, "requests_total").await;
+    let requests = shop_metric(&node, "requests_total").await;
     assert_eq!(requests, 2.0);
 
     // Rejected requests count, but not those for no namespace, or for one that does not exist.
@@ -151,40 +151,40 @@ async fn requests_traffic_sql_and_messages_are_counted() {
     ] {
         node.anonymous(Method::POST, path, "").await.expect(status);
     }
-    let stranger = shop.with_credential("not-a-key");
-    stranger
+    let invalid_key = shop.with_credential("not-a-key");
+    invalid_key
         .call(Method::POST, "/v1/invoke/shop/plain", "")
         .await
         .expect(401);
-    assert_eq!(of_shop(&node, "requests_total").await, requests + 2.0);
+    assert_eq!(shop_metric(&node, "requests_total").await, requests + 2.0);
     assert!(!node.metrics_text().await.contains("nobody"));
 
-    only_the_namespaces_bytes_of_a_connection_count(&node).await;
+    shared_connection_is_metered_per_request(&node).await;
 
-    assert_eq!(of_shop(&node, "sql_seconds_total").await, 0.0);
+    assert_eq!(shop_metric(&node, "sql_seconds_total").await, 0.0);
     shop.invoke("plain", "").await.expect(200);
-    assert!(of_function(&node, "sql_wait_seconds_total", "plain").await > 0.0);
-    let read = of_shop(&node, "sql_seconds_total").await;
+    assert!(function_metric(&node, "sql_wait_seconds_total", "plain").await > 0.0);
+    let read = shop_metric(&node, "sql_seconds_total").await;
     assert!(read > 0.0);
     Database::of(&shop)
         .exec("CREATE TABLE t (n)", vec![])
         .await
         .done();
-    assert!(of_shop(&node, "sql_seconds_total").await > read);
+    assert!(shop_metric(&node, "sql_seconds_total").await > read);
     let mut subscriber = Subscriber::open(&shop, "news").await;
     subscriber.send("two").await;
     until("two messages", async || {
-        of_shop(&node, "messages_total").await == 2.0
+        shop_metric(&node, "messages_total").await == 2.0
     })
     .await;
 
     let traffic = async || {
-        let received = of_shop(&node, "received_bytes_total").await;
-        (received, of_shop(&node, "sent_bytes_total").await)
+        let received = shop_metric(&node, "received_bytes_total").await;
+        (received, shop_metric(&node, "sent_bytes_total").await)
     };
     let (received, sent) = traffic().await;
     let mut socket = Socket::open(&shop, "app").await;
-    assert_eq!(socket.ask("x".repeat(LARGE)).await.len(), LARGE);
+    assert_eq!(socket.exchange("x".repeat(LARGE)).await.len(), LARGE);
     until("the frames and their invocations", async || {
         let now = traffic().await;
         now.0 > received + LARGE as f64
@@ -192,11 +192,11 @@ async fn requests_traffic_sql_and_messages_are_counted() {
             && attempts(&node, "app", "success").await == 2.0
     })
     .await;
-    assert!(of_function(&node, "cpu_seconds_total", "app").await > 0.0);
+    assert!(function_metric(&node, "cpu_seconds_total", "app").await > 0.0);
 }
 
 /// A proxy sends the requests of different tenants, and its health checks, on one connection.
-async fn only_the_namespaces_bytes_of_a_connection_count(node: &Node) {
+async fn shared_connection_is_metered_per_request(node: &Node) {
     let (blog, wiki) = (node.tenant("blog").await, node.tenant("wiki").await);
     let mut connection = TcpStream::connect(node.addr()).await.unwrap();
     let mut exchange = async |path: &str, key: &str| {
@@ -209,10 +209,10 @@ async fn only_the_namespaces_bytes_of_a_connection_count(node: &Node) {
         [request.len() as f64, response.len() as f64]
     };
     exchange("/v1/version", "").await;
-    let of_blog = exchange("/v1/functions", &blog.credential).await;
-    let of_wiki = exchange("/v1/functions?limit=1", &wiki.credential).await;
+    let blog_bytes = exchange("/v1/functions", &blog.credential).await;
+    let wiki_bytes = exchange("/v1/functions?limit=1", &wiki.credential).await;
     exchange("/v1/version", "").await;
-    for (namespace, bytes) in [("blog", of_blog), ("wiki", of_wiki)] {
+    for (namespace, bytes) in [("blog", blog_bytes), ("wiki", wiki_bytes)] {
         for (metric, bytes) in ["received", "sent"].into_iter().zip(bytes) {
             let name = format!("orama_namespace_{metric}_bytes_total{{namespace=\"{namespace}\"}}");
             assert_eq!(series(node, &name).await, bytes, "{name}");

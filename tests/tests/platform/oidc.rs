@@ -15,11 +15,11 @@ use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
 use serde_json::{Value, json};
 
-/// A service with two keys, whose ids are their numbers.
-struct Service {
+/// A mock provider with two keys, whose ids are their indexes.
+struct Provider {
     server: Upstream,
     keys: [EcdsaKeyPair; 2],
-    /// The number of the key that it publishes. With another number it fails.
+    /// The index of the published key. Any other value makes the JWKS endpoint fail.
     published: Arc<AtomicUsize>,
 }
 
@@ -27,7 +27,7 @@ fn base64(bytes: impl AsRef<[u8]>) -> String {
     URL_SAFE_NO_PAD.encode(bytes)
 }
 
-impl Service {
+impl Provider {
     async fn start() -> Self {
         let keys = [(); 2].map(|()| {
             let (algorithm, random) = (&ECDSA_P256_SHA256_FIXED_SIGNING, SystemRandom::new());
@@ -40,9 +40,9 @@ impl Service {
         });
         let published = Arc::new(AtomicUsize::new(0));
         let now = Arc::clone(&published);
-        let server = Upstream::start(move |asked| {
-            let url = format!("http://{}/", asked.header("host"));
-            match (asked.line.as_str(), sets.get(now.load(Ordering::Relaxed))) {
+        let server = Upstream::start(move |request| {
+            let url = format!("http://{}/", request.header("host"));
+            match (request.line.as_str(), sets.get(now.load(Ordering::Relaxed))) {
                 ("GET /.well-known/openid-configuration", _) => (
                     200,
                     json!({"issuer": url, "jwks_uri": format!("{url}keys")}).to_string(),
@@ -93,7 +93,7 @@ async fn call(shop: &Tenant, token: &str) -> Reply {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_namespace_accepts_the_people_of_its_issuers() {
+async fn namespace_accepts_valid_tokens_of_its_oidc_providers() {
     let node = Node::builder()
         .arg("--egress-allow")
         .arg("127.0.0.1")
@@ -105,11 +105,11 @@ async fn a_namespace_accepts_the_people_of_its_issuers() {
             .deploy(Deploy::new("private", &guests::constant("1")))
             .await;
     }
-    let (staff, guest) = (Service::start().await, Service::start().await);
+    let (staff, guest) = (Provider::start().await, Provider::start().await);
     call(&shop, &staff.good_token(0))
         .await
         .expect_error(Unauthorized, &["issuer", &staff.server.url, "shop-api"]);
-    let owner = Orama::of(&shop);
+    let owner = Orama::for_tenant(&shop);
     for (name, service) in [("staff", &staff), ("guest", &guest)] {
         owner
             .ok(&[
@@ -128,7 +128,7 @@ async fn a_namespace_accepts_the_people_of_its_issuers() {
     let mistyped = shop.json(Method::PUT, "/v1/auth/issuers", &mistyped).await;
     mistyped.expect_error(ValidationFailed, &["openid-configuration returned 500"]);
 
-    // While the keys cannot be fetched, nobody is told that their token is wrong.
+    // If the keys cannot be fetched, the error is 503 rather than 401.
     guest.published.store(2, Ordering::Relaxed);
     call(&shop, &guest.good_token(0))
         .await
@@ -140,16 +140,14 @@ async fn a_namespace_accepts_the_people_of_its_issuers() {
     call(&other, &token)
         .await
         .expect_error(Unauthorized, &["issuer"]);
-    let person = shop.with_credential(&token);
-    person
-        .get("/v1/push/devices")
+    let user = shop.with_credential(&token);
+    user.get("/v1/push/devices")
         .await
         .expect_error(Unauthorized, &["?namespace="]);
-    person
-        .get("/v1/push/devices?namespace=shop")
+    user.get("/v1/push/devices?namespace=shop")
         .await
         .expect(200);
-    person.get("/v1/functions?namespace=shop").await.expect(403);
+    user.get("/v1/functions?namespace=shop").await.expect(403);
 
     let (now, none) = (Timestamp::now().secs(), Value::Null);
     for (header, claims, words) in [
@@ -204,7 +202,7 @@ async fn a_namespace_accepts_the_people_of_its_issuers() {
     let expired = staff.token(0, &none, &json!({"exp": now - 120}));
     assert_eq!(listen(&expired).await.next().await, Err(Some(4401)));
 
-    // The issuer changes its key. However often the new one is asked for, keys are fetched once in five seconds.
+    // The provider rotates its key. Unknown keys cause at most one JWKS fetch every five seconds.
     staff.published.store(1, Ordering::Relaxed);
     staff.server.take();
     let (began, new) = (Instant::now(), staff.good_token(1));
@@ -227,13 +225,13 @@ async fn a_namespace_accepts_the_people_of_its_issuers() {
 
     // User 7 of one issuer is not user 7 of the other.
     for (token, subject) in [(&new, "staff|7"), (&guest.good_token(0), "guest|7")] {
-        let who = shop
+        let identity = shop
             .with_credential(token)
             .get("/v1/auth/whoami?namespace=shop")
             .await;
-        let who = who.expect(200).json();
+        let identity = identity.expect(200).json();
         assert_eq!(
-            (&who["subject"], &who["namespace"]),
+            (&identity["subject"], &identity["namespace"]),
             (&json!(subject), &json!("shop"))
         );
     }
@@ -241,17 +239,17 @@ async fn a_namespace_accepts_the_people_of_its_issuers() {
     let connect = async |token: &str| {
         let path = format!("/v1/functions/private/ws?namespace=shop&token={token}");
         let mut socket = Socket::at(&node.url(), &path).await.unwrap();
-        assert!(socket.ask("").await.contains("success"));
+        assert!(socket.exchange("").await.contains("success"));
         socket
     };
-    let mut of_guest = connect(&guest.good_token(0)).await;
-    let of_staff = [listen(&new).await, connect(&new).await];
+    let mut guest_socket = connect(&guest.good_token(0)).await;
+    let staff_sockets = [listen(&new).await, connect(&new).await];
     owner.ok(&["auth", "issuers", "remove", "staff"]).await;
     call(&shop, &new).await.expect(401);
-    for mut socket in of_staff {
+    for mut socket in staff_sockets {
         assert_eq!(socket.next().await, Err(Some(4403)));
     }
-    assert!(of_guest.ask("").await.contains("success"));
+    assert!(guest_socket.exchange("").await.contains("success"));
 
     // The default access tokens of Keycloak, Cognito and Clerk. Each change also closes the sockets that it excludes.
     let add = async |name: &str, audience: &str, claim: &str| {
@@ -283,8 +281,8 @@ async fn a_namespace_accepts_the_people_of_its_issuers() {
         ("azp", "https://shop.example", Value::Null),
     ] {
         add("guest", audience, claim).await;
-        assert_eq!(of_guest.next().await, Err(Some(4403)));
-        of_guest = connect(&guest.token(0, &none, &json!({"aud": aud, claim: audience}))).await;
+        assert_eq!(guest_socket.next().await, Err(Some(4403)));
+        guest_socket = connect(&guest.token(0, &none, &json!({"aud": aud, claim: audience}))).await;
         let other_client = guest.token(0, &none, &json!({"aud": audience, claim: "other"}));
         call(&shop, &other_client)
             .await
@@ -293,19 +291,21 @@ async fn a_namespace_accepts_the_people_of_its_issuers() {
     // Under another name, the same token belongs to another subject.
     add("renamed", "https://shop.example", "azp").await;
     owner.ok(&["auth", "issuers", "remove", "guest"]).await;
-    assert_eq!(of_guest.next().await, Err(Some(4403)));
+    assert_eq!(guest_socket.next().await, Err(Some(4403)));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_socket_is_renewed_with_a_token_of_a_key_that_the_node_has_not_fetched() {
     let builder = Node::builder().arg("--egress-allow").arg("127.0.0.1");
-    let (node, staff) = tokio::join!(builder.start(), Service::start());
+    let (node, staff) = tokio::join!(builder.start(), Provider::start());
     let shop = node.tenant("shop").await;
     let issuer = json!({"name": "staff", "issuer": staff.server.url, "audience": "shop-api"});
     shop.json(Method::PUT, "/v1/auth/issuers", &issuer)
         .await
         .expect(200);
-    Orama::of(&shop).ok(&["pubsub", "allow", "news"]).await;
+    Orama::for_tenant(&shop)
+        .ok(&["pubsub", "allow", "news"])
+        .await;
     // The namespace's own token has the same subject, and needs no keys of the provider.
     let own = shop
         .json(
@@ -338,7 +338,7 @@ async fn an_audience_claim_is_rejected_while_a_member_could_not_read_it() {
         program: Some(orama_tests::older_release("0.2.9")),
         ..Options::default()
     };
-    let (mut cluster, staff) = tokio::join!(Cluster::start(3, options), Service::start());
+    let (mut cluster, staff) = tokio::join!(Cluster::start(3, options), Provider::start());
     cluster.stop(0).await;
     cluster
         .node_mut(0)

@@ -1,4 +1,4 @@
-//! What one node exports by OTLP, and what a bad collector costs.
+//! The OTLP export of one node, and its behaviour when the collector fails.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -141,7 +141,7 @@ async fn spans_and_logs_have_their_parents_and_no_secrets() {
     collector.until(|c| root(c).is_some()).await;
     orama_tests::await_record(&tenant, "shop", &id).await;
     let own = root(&collector).unwrap();
-    let cli = Orama::of(&tenant);
+    let cli = Orama::for_tenant(&tenant);
     let found = cli.ok(&["function", "logs", "shop", "--trace", &own]).await;
     assert!(found.contains("Showing 1 invocation"), "{found}");
     assert!(collector.tree(&unsampled).is_empty());
@@ -211,7 +211,7 @@ fn talker() -> Deploy {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_bad_collector_costs_only_telemetry() {
+async fn failing_collector_does_not_affect_invocations() {
     // It accepts connections and never reads. Without a timeout, anything that waited for it would never end.
     let hanging = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let hanging = format!("http://{}", hanging.local_addr().unwrap());
@@ -234,7 +234,7 @@ async fn a_bad_collector_costs_only_telemetry() {
     let log = node.log();
     assert_eq!(log.matches("no response within 50ms").count(), 1, "{log}");
 
-    // One that is overloaded at first, and then rejects a part. Traces are configured for another protocol.
+    // This collector returns 503 once, and then a partial success. Traces are configured for another protocol.
     let requests = AtomicUsize::new(0);
     let partial_success = Some(ExportLogsPartialSuccess {
         rejected_log_records: 7,
@@ -258,7 +258,7 @@ async fn a_bad_collector_costs_only_telemetry() {
             .contains("TRACES_PROTOCOL: grpc is not supported")
     );
     let tenant = node.tenant_of(&tenant);
-    // Two invocations fill a batch, and the log of the third leaves with the node.
+    // Two invocations fill a batch. The third invocation's log is flushed at shutdown.
     for _ in 0..2 {
         tenant.invoke("talker", "").await.expect(200);
     }

@@ -1,4 +1,4 @@
-//! Running a node: draining, master keys, and what must never be readable.
+//! Operating a node: draining, settings, master keys, and keeping secrets out of files and logs.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -7,7 +7,7 @@ use orama_tests::{Deploy, Node, NodeBuilder, guests, master_key};
 use reqwest::Method;
 use serde_json::json;
 
-/// A signal that comes before the guest has begun would find nothing to wait for.
+/// Waits until a guest runs, so that a later signal has an invocation to drain.
 async fn until_a_guest_runs(node: &Node) {
     let began = Instant::now();
     while node.metric("orama_invocations_running").await < 1.0 {
@@ -29,11 +29,11 @@ async fn sigterm_lets_running_invocations_finish() {
     until_a_guest_runs(&node).await;
     let began = Instant::now();
     node.terminate();
-    // Readiness goes before the work ends.
+    // The node stops being ready before the invocation finishes.
     while node.is_ready().await {
         assert!(
             began.elapsed() < Duration::from_secs(1),
-            "readiness must go at once"
+            "the node is still ready"
         );
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
@@ -80,51 +80,51 @@ async fn draining_is_bounded() {
     }
 }
 
-async fn refused(builder: NodeBuilder, words: &[&str]) {
-    let refusal = builder
+async fn assert_start_fails(builder: NodeBuilder, words: &[&str]) {
+    let failure = builder
         .try_start()
         .await
         .err()
-        .expect("it must refuse to start");
-    let status = refusal.status.expect("it must end by itself");
-    assert!([1, 2].contains(&status.code().unwrap_or(-1)), "{refusal:?}");
+        .expect("the start must fail");
+    let status = failure.status.expect("it must end by itself");
+    assert!([1, 2].contains(&status.code().unwrap_or(-1)), "{failure:?}");
     for word in words {
         assert!(
-            refusal.stderr.contains(word),
-            "should say {word:?}: {}",
-            refusal.stderr
+            failure.stderr.contains(word),
+            "should contain {word:?}: {}",
+            failure.stderr
         );
     }
-    assert!(!refusal.stderr.contains("panicked"), "{}", refusal.stderr);
+    assert!(!failure.stderr.contains("panicked"), "{}", failure.stderr);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn settings_that_are_wrong_are_named() {
-    refused(
+async fn invalid_settings_are_named_in_the_startup_error() {
+    assert_start_fails(
         Node::builder().without_env("ORAMA_MASTER_KEY"),
         &["ORAMA_MASTER_KEY"],
     )
     .await;
-    refused(
+    assert_start_fails(
         Node::builder().without_env("ORAMA_ADMIN_TOKEN"),
         &["ORAMA_ADMIN_TOKEN"],
     )
     .await;
-    refused(
+    assert_start_fails(
         Node::builder().env("ORAMA_MASTER_KEY", "k1:c2hvcnQ="),
         &["ORAMA_MASTER_KEY", "32"],
     )
     .await;
-    refused(Node::builder().arg("--frobnicate"), &["--frobnicate"]).await;
+    assert_start_fails(Node::builder().arg("--frobnicate"), &["--frobnicate"]).await;
     let config = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(config.path(), "http_adr: 127.0.0.1:0\n").unwrap();
     let path = config.path().display().to_string();
-    refused(Node::builder().arg("--config").arg(path), &["http_adr"]).await;
+    assert_start_fails(Node::builder().arg("--config").arg(path), &["http_adr"]).await;
 }
 
-/// As the chart has its pods listen, which have IPv4, IPv6 or both.
+/// The Helm chart listens this way, because pods may have IPv4, IPv6 or both.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_port_without_a_host_is_every_address() {
+async fn port_without_a_host_listens_on_all_addresses() {
     let node = Node::builder()
         .host("")
         .env("ORAMA_CLUSTER_SECRET", "cluster-secret-of-this-test-5be0")
@@ -134,14 +134,14 @@ async fn a_port_without_a_host_is_every_address() {
     let port = node.addr().port();
     for host in ["127.0.0.1", "[::1]"] {
         if std::net::UdpSocket::bind(format!("{host}:0")).is_ok() {
-            let answer = reqwest::get(format!("http://{host}:{port}/v1/health")).await;
-            assert_eq!(answer.unwrap().status(), 200, "{host}");
+            let response = reqwest::get(format!("http://{host}:{port}/v1/health")).await;
+            assert_eq!(response.unwrap().status(), 200, "{host}");
         }
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_missing_or_wrong_master_key_refuses_to_start() {
+async fn missing_or_wrong_master_key_prevents_startup() {
     let right = master_key("house");
     let mut node = Node::builder()
         .env("ORAMA_MASTER_KEY", &right)
@@ -155,19 +155,19 @@ async fn a_missing_or_wrong_master_key_refuses_to_start() {
     node.stop().await;
     for wrong in [master_key("garden"), master_key("house")] {
         node.reconfigure(|b| b.env("ORAMA_MASTER_KEY", wrong));
-        let refusal = node
+        let failure = node
             .try_start_again()
             .await
-            .expect_err("it must refuse to start");
+            .expect_err("the start must fail");
         assert_eq!(
-            refusal.status.and_then(|s| s.code()),
+            failure.status.and_then(|s| s.code()),
             Some(1),
-            "{refusal:?}"
+            "{failure:?}"
         );
         assert!(
-            refusal.stderr.contains("house"),
+            failure.stderr.contains("house"),
             "it names the key: {}",
-            refusal.stderr
+            failure.stderr
         );
     }
     node.reconfigure(|b| b.env("ORAMA_MASTER_KEY", right));
@@ -223,7 +223,7 @@ async fn the_master_key_is_rotated() {
         .expect(200);
     assert_eq!(again.json()["rewrapped"], 0);
 
-    // The old key is not needed any more; after a crash, too.
+    // The old key is no longer needed, even after a crash.
     node.kill();
     node.reconfigure(|b| b.env("ORAMA_MASTER_KEY", &new));
     node.start_again().await;
@@ -232,33 +232,33 @@ async fn the_master_key_is_rotated() {
         assert_eq!(reply.json()["output"], format!("mvalue-{n}"));
         tenant.set_secret("KEY", "changed").await;
     }
-    // What was signed before is valid still.
+    // Tokens signed before the rotation are still valid.
     assert_eq!(
         user.invoke("reader", "KEY").await.json()["output"],
         "mchanged"
     );
     node.stop().await;
     node.reconfigure(|b| b.env("ORAMA_MASTER_KEY", &old));
-    let refusal = node
+    let failure = node
         .try_start_again()
         .await
         .expect_err("the old key opens nothing now");
-    assert!(refusal.stderr.contains("new"), "{}", refusal.stderr);
+    assert!(failure.stderr.contains("new"), "{}", failure.stderr);
 }
 
 /// Files under `dir` that hold one of these texts.
-fn holders(dir: &Path, texts: &[(&str, Vec<u8>)]) -> Vec<String> {
+fn files_containing(dir: &Path, texts: &[(&str, Vec<u8>)]) -> Vec<String> {
     let mut found = Vec::new();
     for entry in std::fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
-            found.extend(holders(&path, texts));
+            found.extend(files_containing(&path, texts));
             continue;
         }
         let bytes = std::fs::read(&path).unwrap();
-        for (what, text) in texts {
+        for (description, text) in texts {
             if bytes.windows(text.len()).any(|w| w == text.as_slice()) {
-                found.push(format!("{what} in {}", path.display()));
+                found.push(format!("{description} in {}", path.display()));
             }
         }
     }
@@ -281,7 +281,7 @@ async fn nothing_secret_is_written_in_the_clear() {
         .deploy(Deploy::new("reader", &guests::secret_reader(&["malloc"])).env("SETTING", ENV))
         .await;
     tenant.set_secret("MARKED", VALUE).await;
-    // It is read, it is refused, it is replaced; through key and token.
+    // Exercise the secret: reads with a key and a token, invalid updates, and a replacement.
     assert_eq!(
         tenant.invoke("reader", "MARKED").await.json()["output"],
         format!("m{VALUE}")
@@ -330,21 +330,24 @@ async fn nothing_secret_is_written_in_the_clear() {
         ("the master key in base64", master.into_bytes()),
         ("the master key", raw_master),
     ];
-    assert_eq!(holders(node.data_dir(), &texts), Vec::<String>::new());
-    let said = format!("{}{}{metrics}", node.log(), node.stdout());
-    for (what, text) in &texts {
+    assert_eq!(
+        files_containing(node.data_dir(), &texts),
+        Vec::<String>::new()
+    );
+    let output = format!("{}{}{metrics}", node.log(), node.stdout());
+    for (description, text) in &texts {
         if let Ok(text) = std::str::from_utf8(text) {
             assert!(
-                !said.contains(text),
-                "{what} is in the log, on stdout or in the metrics"
+                !output.contains(text),
+                "{description} is in the log, on stdout or in the metrics"
             );
         }
     }
     assert!(
-        !said.contains(ENV),
+        !output.contains(ENV),
         "a value of the environment is in the log or in the metrics"
     );
-    // The directory is its owner's alone.
+    // Only the owner can access the data directory.
     let mode = std::os::unix::fs::MetadataExt::mode(&std::fs::metadata(node.data_dir()).unwrap());
     assert_eq!(mode & 0o077, 0, "{mode:o}");
 }

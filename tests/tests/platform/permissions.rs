@@ -13,14 +13,16 @@ use serde_json::json;
 
 const BACKUP_KEY: &str = "BwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwc=";
 
-async fn listen(who: &Tenant, query: &str) -> Result<Socket, u16> {
-    let path = format!("/v1/pubsub/ws?token={}&topic={query}", who.credential);
-    Socket::at(&who.url(), &path).await
+async fn listen(client: &Tenant, query: &str) -> Result<Socket, u16> {
+    let path = format!("/v1/pubsub/ws?token={}&topic={query}", client.credential);
+    Socket::at(&client.url(), &path).await
 }
 
-async fn publish(who: &Tenant, topic: &str) -> Reply {
+async fn publish(client: &Tenant, topic: &str) -> Reply {
     let message = json!({"topic": topic, "data_base64": "aGk="});
-    who.json(Method::POST, "/v1/pubsub/publish", &message).await
+    client
+        .json(Method::POST, "/v1/pubsub/publish", &message)
+        .await
 }
 
 fn operator(node: &Node) -> Orama {
@@ -30,27 +32,27 @@ fn operator(node: &Node) -> Orama {
         .env("ORAMA_BACKUP_KEY", BACKUP_KEY)
 }
 
-async fn limited_key(node: &Node, shop: &Tenant, limits: &[&str]) -> Tenant {
+async fn scoped_key(node: &Node, shop: &Tenant, limits: &[&str]) -> Tenant {
     let words = [&["key", "create", "-n", "shop"], limits].concat();
-    let made = operator(node).json(&words).await;
-    shop.with_credential(made["api_key"].as_str().unwrap())
+    let created = operator(node).json(&words).await;
+    shop.with_credential(created["api_key"].as_str().unwrap())
 }
 
 async fn token_of(key: &Tenant) -> Tenant {
-    let made = key.call(Method::POST, "/v1/auth/token", "").await;
-    key.with_credential(made.expect(200).json()["access_token"].as_str().unwrap())
+    let created = key.call(Method::POST, "/v1/auth/token", "").await;
+    key.with_credential(created.expect(200).json()["access_token"].as_str().unwrap())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn people_use_the_topics_that_the_owner_has_opened() {
+async fn end_users_can_use_only_allowed_topics() {
     let node = Node::start().await;
     let (shop, other) = (node.tenant("shop").await, node.tenant("other").await);
     let ada = node.user(&shop, "ada", json!({})).await;
     let bob = node.user(&shop, "bob", json!({})).await;
-    let stranger = node.user(&other, "ada", json!({})).await;
+    let foreign_user = node.user(&other, "ada", json!({})).await;
     assert_eq!(listen(&ada, "list:1").await.err(), Some(403));
 
-    let owner = Orama::of(&shop);
+    let owner = Orama::for_tenant(&shop);
     owner.ok(&["pubsub", "allow", "list:*"]).await;
     owner.ok(&["pubsub", "allow", "inbox:{user}"]).await;
     let open = owner.ok(&["pubsub", "allow", "chat", "--publish"]).await;
@@ -58,15 +60,15 @@ async fn people_use_the_topics_that_the_owner_has_opened() {
         open.contains("list:*") && open.contains("listen, publish"),
         "{open}"
     );
-    for (who, topic, refusal) in [
+    for (client, topic, rejection) in [
         (&ada, "inbox:ada", None),
         (&bob, "inbox:ada", Some(403)),
         (&ada, "list:1:secret", Some(403)),
-        (&stranger, "list:1", Some(403)),
+        (&foreign_user, "list:1", Some(403)),
         (&ada, "chat&presence=true&member_id=ada", None),
         (&bob, "chat&presence=true&member_id=ada", Some(403)),
     ] {
-        assert_eq!(listen(who, topic).await.err(), refusal, "{topic}");
+        assert_eq!(listen(client, topic).await.err(), rejection, "{topic}");
     }
     ada.get("/v1/pubsub/presence?topic=chat").await.expect(200);
     let closed = ada.get("/v1/pubsub/presence?topic=orders").await;
@@ -94,91 +96,101 @@ async fn people_use_the_topics_that_the_owner_has_opened() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_limited_key_stays_limited_as_a_token_and_after_a_restore() {
+async fn key_scopes_apply_to_its_tokens_and_survive_a_restore() {
     let node = Node::start().await;
     let shop = node.tenant("shop").await;
     let module = guests::constant("1");
-    let deployer = limited_key(&node, &shop, &["--scope", "deploy"]).await;
+    let deployer = scoped_key(&node, &shop, &["--scope", "deploy"]).await;
     deployer.deploy(Deploy::new("open", &module)).await;
     let internal = Deploy::new("inner", &module).metadata("is_internal", json!(true));
     deployer.deploy(internal).await;
-    let caller = limited_key(&node, &shop, &["--scope", "invoke,read", "--lives", "1d"]).await;
-    Orama::of(&shop).ok(&["pubsub", "allow", "news"]).await;
+    let caller = scoped_key(&node, &shop, &["--scope", "invoke,read", "--lives", "1d"]).await;
+    Orama::for_tenant(&shop)
+        .ok(&["pubsub", "allow", "news"])
+        .await;
 
-    let holds = async |node: &Node| {
+    let assert_limits = async |node: &Node| {
         let (deployer, caller) = (node.tenant_of(&deployer), node.tenant_of(&caller));
-        for who in [token_of(&deployer).await, deployer] {
-            who.invoke("open", "")
+        for client in [token_of(&deployer).await, deployer] {
+            client
+                .invoke("open", "")
                 .await
                 .expect_error(Forbidden, &["invoke", "has deploy"]);
         }
-        for who in [token_of(&caller).await, caller] {
-            who.invoke("open", "").await.expect(200);
-            who.invoke("inner", "")
+        for client in [token_of(&caller).await, caller] {
+            client.invoke("open", "").await.expect(200);
+            client
+                .invoke("inner", "")
                 .await
                 .expect_error(Forbidden, &["internal"]);
-            who.try_deploy(Deploy::new("open", &module))
+            client
+                .try_deploy(Deploy::new("open", &module))
                 .await
                 .expect(403);
-            let person = json!({"subject": "ada"});
-            who.json(Method::POST, "/v1/auth/tokens", &person)
+            let user = json!({"subject": "ada"});
+            client
+                .json(Method::POST, "/v1/auth/tokens", &user)
                 .await
                 .expect(403);
-            let mut socket = listen(&who, "t").await.unwrap();
+            let mut socket = listen(&client, "t").await.unwrap();
             socket.send("no").await;
             assert_eq!(socket.json().await["_orama"], "pubsub.refused");
-            let who = who.whoami().await;
-            assert!(who.scopes.len() == 2 && who.expires_at.is_some(), "{who:?}");
+            let client = client.whoami().await;
+            assert!(
+                client.scopes.len() == 2 && client.expires_at.is_some(),
+                "{client:?}"
+            );
         }
         let ada = node.user(&node.tenant_of(&shop), "ada", json!({})).await;
         assert!(listen(&ada, "news").await.is_ok());
     };
-    holds(&node).await;
+    assert_limits(&node).await;
 
     let backup = tempfile::tempdir().unwrap();
     let backup = backup.path().to_str().unwrap();
     operator(&node).ok(&["backup", backup]).await;
     let restored = Node::start().await;
     operator(&restored).ok(&["restore", backup]).await;
-    holds(&restored).await;
+    assert_limits(&restored).await;
 
     for wrong in [
         json!({"scopes": []}),
         json!({"scopes": ["all"]}),
         json!({"expires_in": 0}),
     ] {
-        let made = node.admin(Method::POST, "/v1/admin/namespaces/shop/keys", Some(wrong));
-        made.await.expect(400);
+        let created = node.admin(Method::POST, "/v1/admin/namespaces/shop/keys", Some(wrong));
+        created.await.expect(400);
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_key_ends_with_its_tokens_and_sockets() {
+async fn key_expiry_also_expires_its_tokens_and_sockets() {
     let node = Node::start().await;
     let shop = node.tenant("shop").await;
-    // A slow machine may need longer for this than the key lives, and then gets one that lives longer.
+    // On a slow machine the key may expire during this setup, so retry with a longer TTL.
     let mut seconds = 1;
     let (key, token, mut socket) = loop {
         seconds *= 2;
-        let key = limited_key(&node, &shop, &["--lives", &seconds.to_string()]).await;
+        let key = scoped_key(&node, &shop, &["--lives", &seconds.to_string()]).await;
         let socket = listen(&key, "t").await.unwrap();
-        let made = key.call(Method::POST, "/v1/auth/token", "").await.json();
-        if let Some(token) = made["access_token"].as_str() {
-            assert!(made["expires_in"].as_u64().unwrap() <= seconds + 1);
+        let created = key.call(Method::POST, "/v1/auth/token", "").await.json();
+        if let Some(token) = created["access_token"].as_str() {
+            assert!(created["expires_in"].as_u64().unwrap() <= seconds + 1);
             break (key, shop.with_credential(token), socket);
         }
     };
     let closed = tokio::time::timeout(Duration::from_secs(seconds + 30), socket.next());
     assert_eq!(closed.await.unwrap(), Err(Some(4401)));
-    for who in [key, token] {
-        who.get("/v1/functions")
+    for client in [key, token] {
+        client
+            .get("/v1/functions")
             .await
             .expect_error(Unauthorized, &["expired"]);
-        let mut socket = listen(&who, "t").await.unwrap();
+        let mut socket = listen(&client, "t").await.unwrap();
         assert_eq!(socket.next().await, Err(Some(4401)));
-        // Browsers that ask for a subprotocol read the code only if they get one.
-        let path = format!("/v1/functions/any/ws?token={}", who.credential);
-        let opened = Socket::speaking(&who.url(), &path, Some("chat, other")).await;
+        // A browser that offers subprotocols reads the close code only if the server selects one.
+        let path = format!("/v1/functions/any/ws?token={}", client.credential);
+        let opened = Socket::with_protocols(&client.url(), &path, Some("chat, other")).await;
         let (mut socket, protocol) = opened.unwrap();
         assert_eq!(protocol.as_deref(), Some("chat"));
         assert_eq!(socket.next().await, Err(Some(4401)));
@@ -189,7 +201,7 @@ async fn a_key_ends_with_its_tokens_and_sockets() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs release 0.2.5; `./check --full` runs it"]
-async fn limits_and_rules_are_refused_while_a_member_is_older() {
+async fn limits_and_rules_are_rejected_while_a_member_is_older() {
     let older = orama_tests::older_release("0.2.5");
     let options = Options {
         program: Some(older),
@@ -206,21 +218,21 @@ async fn limits_and_rules_are_refused_while_a_member_is_older() {
     };
     upgrade(&mut cluster, 0).await;
 
-    // Neither a node of this release nor an older one makes such a key while both are members.
+    // In a mixed cluster, neither release creates a scoped key.
     let keys = "/v1/admin/namespaces/shop/keys";
     let limited = cluster
         .node(0)
         .admin(Method::POST, keys, Some(json!({"scopes": ["read"]})));
     limited.await.expect_error(ServiceUnavailable, &["older"]);
     let words = ["key", "create", "-n", "shop", "--scope", "read"];
-    let said = operator(cluster.node(1))
+    let output = operator(cluster.node(1))
         .run(&words)
         .await
         .expect_code(1)
         .all();
     assert!(
-        said.contains("older release") && !said.contains("ak_"),
-        "{said}"
+        output.contains("older release") && !output.contains("ak_"),
+        "{output}"
     );
     assert_eq!(
         cluster.node(1).admin(Method::GET, keys, None).await.json()["count"],
@@ -234,31 +246,31 @@ async fn limits_and_rules_are_refused_while_a_member_is_older() {
             json!({"name": "a", "issuer": shop.url(), "audience": "a"}),
         ),
     ] {
-        let refused = shop.json(Method::PUT, path, &rule).await;
-        refused.expect_error(ServiceUnavailable, &["older"]);
+        let rejected = shop.json(Method::PUT, path, &rule).await;
+        rejected.expect_error(ServiceUnavailable, &["older"]);
     }
 
     upgrade(&mut cluster, 1).await;
     upgrade(&mut cluster, 2).await;
-    limited_key(cluster.node(2), &shop, &["--scope", "read"]).await;
+    scoped_key(cluster.node(2), &shop, &["--scope", "read"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs release 0.2.5; `./check --full` runs it"]
-async fn an_older_release_knows_neither_a_limited_key_of_a_backup_nor_its_tokens() {
+async fn older_release_rejects_a_restored_scoped_key_and_its_tokens() {
     let older = orama_tests::older_release("0.2.5");
     let node = Node::start().await;
     let shop = node.tenant("shop").await;
-    let reader = limited_key(&node, &shop, &["--scope", "read"]).await;
+    let reader = scoped_key(&node, &shop, &["--scope", "read"]).await;
     let token = token_of(&reader).await;
     let backup = tempfile::tempdir().unwrap();
     let backup = backup.path().to_str().unwrap();
     operator(&node).ok(&["backup", backup]).await;
     let restored = Node::builder().binary(older).start().await;
     operator(&restored).ok(&["restore", backup]).await;
-    for (who, status) in [(&shop, 200), (&reader, 401), (&token, 401)] {
+    for (client, status) in [(&shop, 200), (&reader, 401), (&token, 401)] {
         restored
-            .tenant_of(who)
+            .tenant_of(client)
             .get("/v1/functions")
             .await
             .expect(status);

@@ -121,7 +121,7 @@ async fn requests_are_counted_by_caller_and_by_the_address_from_a_trusted_proxy(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_way_in_is_charged_once() {
+async fn every_invocation_path_counts_once_against_the_limit() {
     let node = Node::builder()
         .env("ORAMA_BASE_DOMAIN", "example.com")
         .start()
@@ -193,7 +193,7 @@ async fn every_way_in_is_charged_once() {
     let room = Deploy::new("room", &echo).metadata("ws_persistent", json!(true));
     shop.deploy(limited(room, "per_caller", 2)).await;
     let mut room = Socket::open(&shop, "room").await;
-    assert_eq!(room.ask("hi").await, "hi");
+    assert_eq!(room.exchange("hi").await, "hi");
     room.send("hi").await;
     assert_eq!(room.next().await, Err(Some(1013)));
 }

@@ -1,4 +1,4 @@
-//! Files over real nodes: whole whoever dies, and readable in parts from anywhere.
+//! File storage: the HTTP API, range requests, and replication when nodes fail or leave.
 
 use std::time::{Duration, Instant};
 
@@ -10,12 +10,12 @@ use reqwest::Method;
 use reqwest::multipart::{Form, Part};
 use serde_json::{Value, json};
 
-/// MiB of the file that survives its holder; the long form has 500.
+/// The default size of the file in the failover test, in MiB. Long runs use 500.
 const MIB: u64 = 20;
-/// What a node may need beyond its usual memory while files of any length pass through it.
-const FLAT_BYTES: u64 = 96 << 20;
+/// The extra memory that a node may use to stream a file of any size.
+const STREAMING_MEMORY_BYTES: u64 = 96 << 20;
 
-/// Bytes that say where they are.
+/// Test data in which every eight bytes encode their own position.
 fn content(bytes: usize) -> Vec<u8> {
     let numbers = (0u64..).flat_map(u64::to_le_bytes);
     numbers.take(bytes).collect()
@@ -29,19 +29,19 @@ async fn upload(tenant: &Tenant, part: Part, pin: &str) -> Reply {
 }
 
 async fn reply(request: reqwest::RequestBuilder) -> Reply {
-    let answer = request.send().await.unwrap();
+    let response = request.send().await.unwrap();
     Reply {
-        status: answer.status().as_u16(),
-        headers: answer.headers().clone(),
-        body: answer.bytes().await.unwrap().to_vec(),
+        status: response.status().as_u16(),
+        headers: response.headers().clone(),
+        body: response.bytes().await.unwrap().to_vec(),
     }
 }
 
-async fn part(tenant: &Tenant, cid: &str, range: &str) -> Reply {
-    asked(tenant, cid, &[("range", range)]).await
+async fn download_range(tenant: &Tenant, cid: &str, range: &str) -> Reply {
+    download(tenant, cid, &[("range", range)]).await
 }
 
-async fn asked(tenant: &Tenant, cid: &str, headers: &[(&str, &str)]) -> Reply {
+async fn download(tenant: &Tenant, cid: &str, headers: &[(&str, &str)]) -> Reply {
     let path = format!("/v1/storage/get/{cid}");
     let mut request = tenant.request(Method::GET, &path);
     for (name, value) in headers {
@@ -56,7 +56,7 @@ async fn status(tenant: &Tenant, cid: &str) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_file_stays_whole_when_a_node_that_holds_it_dies() {
+async fn file_is_replicated_again_when_a_holder_dies() {
     let bytes = setting("ORAMA_FILE_MIB", MIB) << 20;
     let options = Options {
         args: ["--replace-after", "3s"].map(str::to_owned).to_vec(),
@@ -84,7 +84,7 @@ async fn a_file_stays_whole_when_a_node_that_holds_it_dies() {
     let reader = cluster.node(other).tenant_of(&tenant);
     let check = async |from: usize, until: usize| {
         let range = format!("bytes={from}-{}", until - 1);
-        let got = part(&reader, &cid, &range).await.expect(206);
+        let got = download_range(&reader, &cid, &range).await.expect(206);
         assert!(
             got.body == content[from..until],
             "{range} is not what was stored"
@@ -110,14 +110,14 @@ async fn a_file_stays_whole_when_a_node_that_holds_it_dies() {
     for (i, before) in before.into_iter().enumerate().filter(|(i, _)| *i != dead) {
         let now = cluster.node(i).resident_bytes();
         assert!(
-            now < before + FLAT_BYTES,
+            now < before + STREAMING_MEMORY_BYTES,
             "node {i} grew from {before} to {now} bytes"
         );
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_leaves_takes_no_file_with_it() {
+async fn leaving_node_hands_over_its_files() {
     const FILES: u8 = 100;
     let mut cluster = Cluster::start(4, Options::default().several_data_groups()).await;
     let tenant = cluster.node(1).tenant("files").await;
@@ -134,11 +134,11 @@ async fn a_node_that_leaves_takes_no_file_with_it() {
     let path = format!("/nodes/{name}/leave");
     cluster.operate(1, &path, json!({})).await.expect(200);
     let gone = |status: &ClusterStatus| {
-        let there = status.nodes.iter().any(|node| node.name == name);
-        there.then(|| "it is still a member".to_owned())
+        let is_member = status.nodes.iter().any(|node| node.name == name);
+        is_member.then(|| "it is still a member".to_owned())
     };
     cluster.wait_until(1, gone).await;
-    // It may be taken away now, with its disk.
+    // The node and its disk are no longer needed.
     cluster.node_mut(3).kill();
     for cid in &cids {
         let found = status(&tenant, cid).await;
@@ -155,7 +155,7 @@ async fn a_node_that_leaves_takes_no_file_with_it() {
 }
 
 #[tokio::test]
-async fn what_clients_send_and_get() {
+async fn http_api_uploads_pins_serves_and_deletes_files() {
     let node = Node::builder()
         .args(["--storage-max-bytes", "5MiB"].map(str::to_owned).to_vec())
         .start()
@@ -188,37 +188,37 @@ async fn what_clients_send_and_get() {
         whole.header("content-disposition"),
         "attachment; filename=\"b\"; filename*=UTF-8''b"
     );
-    // A browser that has the file gets it once.
+    // Browsers can cache and revalidate the file.
     assert_eq!(
         whole.header("cache-control"),
         "private, max-age=31536000, immutable"
     );
     let tag = whole.header("etag").to_owned();
-    let known = asked(&tenant, cid, &[("if-none-match", &tag)])
+    let known = download(&tenant, cid, &[("if-none-match", &tag)])
         .await
         .expect(304);
     assert_eq!((&known.body[..], known.header("etag")), (&b""[..], &*tag));
     let range = ("range", "bytes=-2");
-    let same = asked(&tenant, cid, &[range, ("if-range", &tag)]).await;
-    let other = asked(&tenant, cid, &[range, ("if-range", "\"x\"")]).await;
+    let same = download(&tenant, cid, &[range, ("if-range", &tag)]).await;
+    let other = download(&tenant, cid, &[range, ("if-range", "\"x\"")]).await;
     assert_eq!((same.status, other.status), (206, 200));
-    asked(&tenant, cid, &[("if-match", "\"x\"")])
+    download(&tenant, cid, &[("if-match", "\"x\"")])
         .await
         .expect(412);
-    let some = part(&tenant, cid, "bytes=-2").await.expect(206);
+    let partial = download_range(&tenant, cid, "bytes=-2").await.expect(206);
     assert_eq!(
-        (&some.body[..], some.header("content-range")),
+        (&partial.body[..], partial.header("content-range")),
         (&b"lo"[..], "bytes 3-4/5")
     );
-    let none = part(&tenant, cid, "bytes=9-").await;
+    let out_of_range = download_range(&tenant, cid, "bytes=9-").await;
     assert_eq!(
-        (none.status, none.header("content-range")),
+        (out_of_range.status, out_of_range.header("content-range")),
         (416, "bytes */5")
     );
     assert!(
-        none.text().contains("the file has 5 bytes"),
+        out_of_range.text().contains("the file has 5 bytes"),
         "{}",
-        none.text()
+        out_of_range.text()
     );
 
     let empty = upload(&tenant, Part::bytes(Vec::new()), "true").await;
@@ -231,7 +231,7 @@ async fn what_clients_send_and_get() {
     let list = tenant.get("/v1/storage/files").await.expect(200).json();
     assert_eq!(list["count"], 2, "{list}");
 
-    // Nobody else's, and no file of another kind.
+    // Other tenants' files and unsupported content ids return 404.
     let other = node.tenant("other").await;
     other
         .get(&path)
@@ -241,8 +241,8 @@ async fn what_clients_send_and_get() {
         let status = tenant.get(&format!("/v1/storage/status/{bad}")).await;
         status.expect_error(ErrorCode::NotFound, &["not found"]);
     }
-    let much = upload(&tenant, Part::bytes(vec![0; 6 << 20]), "true").await;
-    much.expect_error(ErrorCode::StorageQuotaExceeded, &["5242880"]);
+    let too_large = upload(&tenant, Part::bytes(vec![0; 6 << 20]), "true").await;
+    too_large.expect_error(ErrorCode::StorageQuotaExceeded, &["5242880"]);
     let wrong = upload(&tenant, Part::bytes(vec![0; 5]), "perhaps").await;
     wrong.expect_error(ErrorCode::ValidationFailed, &["true or false"]);
     let form = Form::new().text("pin", "true");
@@ -258,7 +258,7 @@ async fn what_clients_send_and_get() {
     );
     tenant.get(&path).await.expect(404);
     tenant.call(Method::DELETE, &unpin, "").await.expect(404);
-    // What was broken off or refused has left nothing.
+    // Aborted and rejected uploads leave no temporary files.
     let temporary = node.data_dir().join("files/tmp");
     assert_eq!(std::fs::read_dir(temporary).unwrap().count(), 0);
 }

@@ -1,4 +1,4 @@
-//! Who may do what: credentials, API keys, secrets of a namespace.
+//! Authentication, API keys and the secrets of a namespace.
 
 use orama_proto::error::ErrorCode;
 use orama_tests::{Deploy, Node, expect_success, guests, http_client};
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 const NOT_FOUND: ErrorCode = ErrorCode::NotFound;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn credentials_decide() {
+async fn credentials_are_authenticated_and_authorized() {
     let node = Node::start().await;
     let (ours, theirs) = (node.tenant("ours").await, node.tenant("theirs").await);
     ours.deploy(Deploy::new("private", &guests::echo())).await;
@@ -42,11 +42,11 @@ async fn credentials_decide() {
     }
     // A credential that is present and wrong is 401 even where none is needed.
     for wrong in ["ak_nonsense:ours", "a.b.c", "orama_wrong"] {
-        let stranger = ours.with_credential(wrong);
-        let reply = stranger.call(Method::POST, &direct("public"), "1").await;
+        let invalid = ours.with_credential(wrong);
+        let reply = invalid.call(Method::POST, &direct("public"), "1").await;
         reply.expect_error(ErrorCode::Unauthorized, &[]);
     }
-    // The key in each of its places.
+    // The key is accepted in each supported header format.
     for (name, value) in [
         ("X-API-Key", ours.credential.clone()),
         ("Authorization", format!("ApiKey {}", ours.credential)),
@@ -54,31 +54,35 @@ async fn credentials_decide() {
         ("Authorization", ours.credential.clone()),
     ] {
         let url = format!("{}/v1/functions", node.url());
-        let answer = http_client()
+        let response = http_client()
             .get(url)
             .header(name, value)
             .send()
             .await
             .unwrap();
-        assert_eq!(answer.status(), 200, "{name}");
+        assert_eq!(response.status(), 200, "{name}");
     }
-    // Whoami says who, and never the key.
+    // `whoami` returns the identity, but never the key.
     let reply = ours.get("/v1/auth/whoami").await.expect(200);
     assert!(!reply.text().contains(&ours.credential), "{reply:?}");
-    let who = ours.whoami().await;
-    assert!(who.authenticated);
+    let identity = ours.whoami().await;
+    assert!(identity.authenticated);
     assert_eq!(
-        (who.method.as_str(), who.namespace.as_deref()),
+        (identity.method.as_str(), identity.namespace.as_deref()),
         ("api_key", Some("ours"))
     );
-    assert!(who.api_key.is_some_and(|masked| masked != ours.credential));
-    let who = user.whoami().await;
+    assert!(
+        identity
+            .api_key
+            .is_some_and(|masked| masked != ours.credential)
+    );
+    let identity = user.whoami().await;
     assert_eq!(
-        (who.method.as_str(), who.subject.as_deref()),
+        (identity.method.as_str(), identity.subject.as_deref()),
         ("jwt", Some("0xWallet"))
     );
-    assert!(who.expires_at.is_some());
-    // Tenants do not administer, and a tampered token is nobody's.
+    assert!(identity.expires_at.is_some());
+    // Tenants cannot use admin routes, and a tampered token is rejected.
     for caller in [&ours, &user] {
         let reply = caller.get("/v1/admin/namespaces").await;
         assert!([401, 403].contains(&reply.status), "{reply:?}");
@@ -86,7 +90,7 @@ async fn credentials_decide() {
     node.anonymous(Method::GET, "/v1/admin/namespaces", "")
         .await
         .expect_error(ErrorCode::Unauthorized, &[]);
-    // A user's token invokes; it manages nothing.
+    // A user's token can invoke functions, but not manage them.
     user.get("/v1/functions")
         .await
         .expect_error(ErrorCode::Forbidden, &[]);
@@ -119,13 +123,13 @@ async fn keys_are_made_listed_and_revoked() {
         .admin(Method::POST, path, Some(json!({"label": "ci"})))
         .await
         .expect(201);
-    let made = reply.json();
-    let second = tenant.with_credential(made["api_key"].as_str().unwrap());
+    let created = reply.json();
+    let second = tenant.with_credential(created["api_key"].as_str().unwrap());
     assert!(second.functions().await.is_empty());
     let list = node.admin(Method::GET, path, None).await.expect(200);
     assert_eq!(list.json()["count"], 2);
     assert!(!list.text().contains(&tenant.credential) && !list.text().contains(&second.credential));
-    let id = made["id"].as_str().unwrap();
+    let id = created["id"].as_str().unwrap();
     let revoked = node
         .admin(Method::DELETE, &format!("{path}/{id}"), None)
         .await;
@@ -136,7 +140,7 @@ async fn keys_are_made_listed_and_revoked() {
         .expect_error(ErrorCode::Unauthorized, &[]);
     assert!(tenant.functions().await.is_empty());
 
-    // Namespaces: twice is a conflict; deleted means its key is nobody's.
+    // Creating a namespace twice is a conflict, and deleting it invalidates its keys.
     node.admin(
         Method::POST,
         "/v1/admin/namespaces",
@@ -151,10 +155,10 @@ async fn keys_are_made_listed_and_revoked() {
     )
     .await
     .expect_error(ErrorCode::ValidationFailed, &["namespace"]);
-    let gone = node
+    let deleted = node
         .admin(Method::DELETE, "/v1/admin/namespaces/keyed", None)
         .await;
-    assert!([200, 204].contains(&gone.status), "{gone:?}");
+    assert!([200, 204].contains(&deleted.status), "{deleted:?}");
     tenant
         .get("/v1/functions")
         .await
@@ -204,11 +208,11 @@ async fn secrets_belong_to_their_namespace() {
         format!("m{long}")
     );
 
-    let gone = ours
+    let deleted = ours
         .call(Method::DELETE, "/v1/functions/secrets/A", "")
         .await
         .expect(200);
-    assert_eq!(gone.json()["message"], "Secret deleted");
+    assert_eq!(deleted.json()["message"], "Secret deleted");
     assert_eq!(ours.invoke("reader", "A").await.json()["output"], "");
     ours.call(Method::DELETE, "/v1/functions/secrets/A", "")
         .await

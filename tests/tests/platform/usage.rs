@@ -1,4 +1,4 @@
-//! Usage reports: who sees which rows, their formats, and their way through a backup.
+//! Usage reports: access control, formats, and backup and restore.
 
 use std::time::{Duration, Instant};
 
@@ -55,9 +55,12 @@ async fn the_operator_sees_all_usage_and_a_tenant_its_own() {
     let all = [&format!("{NAMESAKE}=2"), "shop=3", "shop=1"];
     assert_eq!(invocations(&orama, &[]).await, all);
     assert_eq!(invocations(&orama, &["-n", "shop"]).await, all[1..]);
-    assert_eq!(invocations(&Orama::of(&shop), &[]).await, all[2..]);
+    assert_eq!(invocations(&Orama::for_tenant(&shop), &[]).await, all[2..]);
     assert_eq!(invocations(&orama, &["shop"]).await, all[1..]);
-    assert_eq!(invocations(&Orama::of(&shop), &["shop"]).await, all[2..]);
+    assert_eq!(
+        invocations(&Orama::for_tenant(&shop), &["shop"]).await,
+        all[2..]
+    );
     let disk = orama.json(&["namespace", "usage", "shop"]).await;
     assert!(disk["count"] == 1 && disk["namespaces"][0]["name"] == "shop");
     for (words, code, expected) in [
@@ -65,12 +68,12 @@ async fn the_operator_sees_all_usage_and_a_tenant_its_own() {
         (&["shpo"], 4, "not found: \"shpo\""),
         (&["shop", "-n", "blog"], 2, "two namespaces"),
     ] {
-        let said = orama.run(&[&REPORT[..2], words].concat()).await;
-        let said = said.expect_code(code);
-        assert!(said.stderr.contains(expected), "{said:?}");
+        let output = orama.run(&[&REPORT[..2], words].concat()).await;
+        let output = output.expect_code(code);
+        assert!(output.stderr.contains(expected), "{output:?}");
     }
 
-    // Its namesake can neither read the platform's database nor take it along.
+    // A namespace with the platform database's name can neither read that database nor delete it.
     let tables = "SELECT count(*) AS n FROM sqlite_master WHERE name LIKE 'usage%'";
     let database = Database::of(&namesake);
     assert_eq!(database.value(tables, vec![]).await, 0);
@@ -91,7 +94,10 @@ async fn the_operator_sees_all_usage_and_a_tenant_its_own() {
 
     // The CSV has the same fields as the JSON, once the storage has been sampled.
     let month = Month::of(Timestamp::now()).to_string();
-    let (own, report) = (Orama::of(&shop), ["namespace", "usage", "--month", &month]);
+    let (own, report) = (
+        Orama::for_tenant(&shop),
+        ["namespace", "usage", "--month", &month],
+    );
     while own.json(&report).await["rows"][0]["module_bytes"] == 0 {
         assert!(began.elapsed() < PATIENCE, "no sample");
         tokio::time::sleep(Duration::from_millis(200)).await;
@@ -160,5 +166,8 @@ async fn a_restore_merges_usage() {
         invocations(&orama, &[]).await,
         ["blog=2", "gone=1", "shop=4"]
     );
-    assert_eq!(invocations(&Orama::of(&shop), &[]).await, ["shop=4"]);
+    assert_eq!(
+        invocations(&Orama::for_tenant(&shop), &[]).await,
+        ["shop=4"]
+    );
 }

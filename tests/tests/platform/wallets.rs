@@ -64,7 +64,7 @@ impl Wallet {
         .await
     }
 
-    /// What the first generation of clients sends to `verify`.
+    /// The body that first-generation clients send to `verify`.
     async fn signed_nonce(&self, node: &Node) -> Value {
         let nonce = text(
             &self.challenge(node, "shop").await.expect(200).json(),
@@ -73,7 +73,7 @@ impl Wallet {
         json!({"wallet": self.address(), "signature": self.sign(&nonce), "nonce": nonce, "namespace": "shop"})
     }
 
-    /// What the second one sends, after a change of the message.
+    /// The body that second-generation clients send, with `from` replaced by `to` in the message.
     async fn signed_message(&self, node: &Node, from: &str, to: &str) -> Value {
         let message = text(
             &self.challenge(node, "shop").await.expect(200).json(),
@@ -92,10 +92,10 @@ impl Wallet {
     }
 }
 
-fn text(of: &Value, field: &str) -> String {
-    of[field]
+fn text(object: &Value, field: &str) -> String {
+    object[field]
         .as_str()
-        .unwrap_or_else(|| panic!("{field}: {of}"))
+        .unwrap_or_else(|| panic!("{field}: {object}"))
         .to_owned()
 }
 
@@ -125,7 +125,7 @@ fn claims(session: &Value) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn wallets_sign_in_where_the_owner_has_turned_that_on() {
+async fn wallet_sign_in_works_only_when_enabled() {
     let node = Node::start().await;
     let (shop, other) = (node.tenant("shop").await, node.tenant("other").await);
     shop.deploy(Deploy::new("private", &guests::constant("1")))
@@ -137,9 +137,11 @@ async fn wallets_sign_in_where_the_owner_has_turned_that_on() {
             .await
             .expect_error(Forbidden, &["orama auth wallets on"]);
     }
-    let owner = Orama::of(&shop);
+    let owner = Orama::for_tenant(&shop);
     owner.ok(&["auth", "wallets", "on"]).await;
-    Orama::of(&other).ok(&["auth", "wallets", "on"]).await;
+    Orama::for_tenant(&other)
+        .ok(&["auth", "wallets", "on"])
+        .await;
 
     for wallet in [&ada, &solana] {
         for (endpoint, signed) in [
@@ -148,10 +150,10 @@ async fn wallets_sign_in_where_the_owner_has_turned_that_on() {
         ] {
             let session = post(&node, endpoint, &signed).await.expect(200).json();
             // The `api_key` field holds the end user's token.
-            let person = shop.with_credential(&text(&session, "api_key"));
-            assert_eq!(person.whoami().await.subject, Some(wallet.address()));
-            person.invoke("private", "").await.expect(200);
-            person.get("/v1/functions").await.expect(403);
+            let user = shop.with_credential(&text(&session, "api_key"));
+            assert_eq!(user.whoami().await.subject, Some(wallet.address()));
+            user.invoke("private", "").await.expect(200);
+            user.get("/v1/functions").await.expect(403);
             post(&node, endpoint, &signed)
                 .await
                 .expect_error(Unauthorized, &["used before"]);
@@ -226,7 +228,7 @@ async fn wallets_sign_in_where_the_owner_has_turned_that_on() {
             .await
             .expect_error(code, &[words]);
     }
-    // Wrong tries do not use the nonce up, and of two good ones at the same time one counts.
+    // Failed attempts do not consume the nonce. Of two concurrent valid attempts, exactly one succeeds.
     let (one, two) = tokio::join!(post(&node, "verify", &good), post(&node, "verify", &good));
     assert_eq!(one.status + two.status, 200 + 401, "{one:?} {two:?}");
 
@@ -265,15 +267,17 @@ async fn wallets_sign_in_where_the_owner_has_turned_that_on() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_session_is_refreshed_once_with_each_token_until_it_ends() {
+async fn refresh_tokens_rotate_and_reuse_revokes_the_session() {
     let mut node = Node::start().await;
     let shop = node.tenant("shop").await;
-    Orama::of(&shop).ok(&["auth", "wallets", "on"]).await;
+    Orama::for_tenant(&shop)
+        .ok(&["auth", "wallets", "on"])
+        .await;
     let (ada, bob) = (Wallet::ethereum(1), Wallet::ethereum(2));
     let first = ada.sign_in(&node).await;
     assert_eq!(claims(&first), json!({}));
 
-    // The provider answers what it is given, and is asked again at each refresh.
+    // The claims provider echoes its input, and is invoked at each refresh.
     let provider = |module: &[u8]| {
         Deploy::new("auth-claims-provider", module).metadata("is_internal", json!(true))
     };
@@ -341,9 +345,8 @@ async fn a_session_is_refreshed_once_with_each_token_until_it_ends() {
 
     let all = json!({"all": true});
     post(&node, "logout", &all).await.expect(401);
-    let person = shop.with_credential(&text(&phone, "access_token"));
-    person
-        .json(Method::POST, "/v1/auth/logout", &all)
+    let user = shop.with_credential(&text(&phone, "access_token"));
+    user.json(Method::POST, "/v1/auth/logout", &all)
         .await
         .expect(200);
     for ended in [laptop, phone] {
@@ -351,7 +354,7 @@ async fn a_session_is_refreshed_once_with_each_token_until_it_ends() {
     }
     let bobs = refresh(&node, &bobs).await.expect(200).json();
 
-    // Rows are gone some time after their sessions.
+    // A later sign-in deletes the rows of expired sessions.
     let age = json!({"sql": "UPDATE orama_wallet_sessions SET expires_at = 1"});
     shop.json(Method::POST, "/v1/rqlite/exec", &age)
         .await

@@ -1,5 +1,4 @@
-//! Alerts, dashboards and documents name metrics: each of them must be one that the
-//! program has, or the alert would be silent for ever.
+//! Every metric that an alert, dashboard or document names must exist. An alert on a missing metric would never fire.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -10,7 +9,7 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
 }
 
-/// Every word of the text that begins as our metrics do, but for the package for functions in Rust.
+/// The words of a text that start with `orama_`, except the name of the Rust SDK.
 fn names(text: &str) -> BTreeSet<String> {
     text.split(|c: char| !(c.is_ascii_alphanumeric() || c == '_'))
         .filter(|word| word.starts_with("orama_") && *word != "orama_fn")
@@ -45,7 +44,7 @@ fn files() -> Vec<PathBuf> {
 }
 
 #[test]
-fn metrics_that_are_named_exist() {
+fn referenced_metrics_exist() {
     let mut text = String::new();
     for part in [
         "cluster/sql/src",
@@ -62,7 +61,7 @@ fn metrics_that_are_named_exist() {
     let mut seen = 0;
     for file in files() {
         for name in names(&std::fs::read_to_string(&file).unwrap()) {
-            // What Prometheus makes of a histogram.
+            // Strip the suffixes of a histogram's series.
             let family = ["_bucket", "_sum", "_count"]
                 .iter()
                 .find_map(|end| name.strip_suffix(end))
@@ -78,17 +77,17 @@ fn metrics_that_are_named_exist() {
     assert!(seen > 20, "{seen}");
 }
 
-/// What an expression asks of a metric: its name, and label, operator and value of each condition.
+/// A PromQL selector: the metric's name, and the label, operator and value of each matcher.
 type Selector = (String, Vec<(String, &'static str, String)>);
 
 fn selectors(text: &str) -> Vec<Selector> {
-    const OURS: &[&str] = &["orama_", "process_", "up{"];
+    const PREFIXES: &[&str] = &["orama_", "process_", "up{"];
     let is_name = |c: char| c.is_ascii_alphanumeric() || c == '_' || c == ':';
-    let begins = |at: &usize| {
-        let ours = OURS.iter().any(|ours| text[*at..].starts_with(ours));
+    let starts_metric = |at: &usize| {
+        let ours = PREFIXES.iter().any(|ours| text[*at..].starts_with(ours));
         ours && !text[..*at].ends_with(is_name)
     };
-    let starts = text.char_indices().map(|(at, _)| at).filter(begins);
+    let starts = text.char_indices().map(|(at, _)| at).filter(starts_metric);
     let found = starts.map(|at| {
         let rest = &text[at..];
         let (name, rest) = rest.split_at(rest.find(|c| !is_name(c)).unwrap_or(rest.len()));
@@ -110,36 +109,38 @@ fn selectors(text: &str) -> Vec<Selector> {
     found.collect()
 }
 
-/// Whether the node has every series that is asked for. The conditions of Prometheus' own labels
-/// and of the dashboards' variables are for Prometheus to meet.
+/// Describes the selector if the node has no series for it. Matchers on labels that Prometheus adds, or on dashboard
+/// variables, are ignored.
 fn missing(selector: &Selector, series: &[&str]) -> Option<String> {
     let (name, conditions) = selector;
-    let of_name = |line: &&&str| {
+    let has_name = |line: &&&str| {
         let rest = line.strip_prefix(name.as_str());
         rest.is_some_and(|rest| rest.starts_with(['{', ' ']))
     };
-    let mut left: Vec<&str> = series.iter().filter(of_name).copied().collect();
+    let mut matching: Vec<&str> = series.iter().filter(has_name).copied().collect();
     for (label, operator, value) in conditions {
         let foreign = label == "instance" || label == "cluster_id" || value.contains('$');
         let has = |line: &str, value: &str| line.contains(&format!("{label}=\"{value}\""));
         match *operator {
             _ if foreign => {}
-            "=" => left.retain(|line| has(line, value)),
+            "=" => matching.retain(|line| has(line, value)),
             "=~" => {
                 for one in value.split('|') {
-                    if !left.iter().any(|line| has(line, one)) {
+                    if !matching.iter().any(|line| has(line, one)) {
                         return Some(format!("{name} with {label}={one}"));
                     }
                 }
             }
-            _ => left.retain(|line| line.contains(label) && !has(line, value)),
+            _ => matching.retain(|line| line.contains(label) && !has(line, value)),
         }
     }
-    left.is_empty().then(|| format!("{name} {conditions:?}"))
+    matching
+        .is_empty()
+        .then(|| format!("{name} {conditions:?}"))
 }
 
 /// Metrics that have series only for namespaces with limits or data. `prometheus.rs` tests their panels and alerts.
-const OF_TENANTS: [&str; 5] = [
+const TENANT_METRICS: [&str; 5] = [
     "orama_namespace_limit",
     "orama_namespace_limit_used",
     "orama_namespace_limited_total",
@@ -147,10 +148,10 @@ const OF_TENANTS: [&str; 5] = [
     "orama_namespace_suspended",
 ];
 
-/// A panel is empty, and a first fault is no increase, while its series is not there.
+/// Without an initial series, a panel is empty and `increase()` misses the first fault.
 #[tokio::test(flavor = "multi_thread")]
 async fn panels_and_alerts_have_their_series_from_the_start() {
-    // As the chart starts one node.
+    // These are the Helm chart's settings for a single node.
     let node = Node::builder()
         .env("ORAMA_CLUSTER_SECRET", "cluster-secret-of-this-test-9a31")
         .env("ORAMA_MESH_LISTEN", "/ip4/127.0.0.1/tcp/0")
@@ -158,29 +159,30 @@ async fn panels_and_alerts_have_their_series_from_the_start() {
         .await;
     let metrics = node.metrics_text().await;
     let series: Vec<&str> = metrics.lines().filter(|l| !l.starts_with('#')).collect();
-    let (mut seen, mut wrong) = (0, Vec::new());
+    let (mut seen, mut problems) = (0, Vec::new());
     for file in files() {
         let text = std::fs::read_to_string(&file).unwrap();
-        let asked = match file.extension().and_then(|e| e.to_str()) {
+        let queries = match file.extension().and_then(|e| e.to_str()) {
             Some("json") => text.replace("\\\"", "\""),
             Some("yaml") => text,
             _ => continue,
         };
-        for selector in selectors(&asked) {
-            if OF_TENANTS.contains(&selector.0.as_str()) {
+        for selector in selectors(&queries) {
+            if TENANT_METRICS.contains(&selector.0.as_str()) {
                 continue;
             }
             seen += 1;
             let missing = missing(&selector, &series);
-            wrong.extend(missing.map(|what| format!("{}: {what}", file.display())));
+            problems
+                .extend(missing.map(|description| format!("{}: {description}", file.display())));
         }
     }
-    assert!(wrong.is_empty(), "{wrong:#?}\n{metrics}");
+    assert!(problems.is_empty(), "{problems:#?}\n{metrics}");
     assert!(seen > 100, "{seen}");
 }
 
 #[test]
-fn dashboards_are_json_without_two_panels_of_one_id() {
+fn dashboards_are_valid_json_with_unique_panel_ids() {
     for file in files()
         .iter()
         .filter(|f| f.starts_with(root().join("deploy/grafana")))

@@ -1,5 +1,4 @@
-//! The image is built from the files that its ignore file lets through. So it must let through all that the
-//! program is made of, and what cargo reads of the whole workspace.
+//! The Docker build context must include every source of the binary, and the workspace files that cargo reads.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -14,7 +13,7 @@ fn root() -> PathBuf {
     root.canonicalize().unwrap()
 }
 
-/// Whether Docker sends a file. The last rule that fits counts.
+/// Whether a file is in the build context. The last matching rule wins.
 fn is_sent(rules: &str, file: &Path) -> bool {
     let mut sent = true;
     for rule in rules.lines().filter(|rule| !rule.starts_with('#')) {
@@ -22,7 +21,7 @@ fn is_sent(rules: &str, file: &Path) -> bool {
             Some(pattern) => (pattern, true),
             None => (rule, false),
         };
-        let fits = match pattern.strip_prefix("**") {
+        let matches = match pattern.strip_prefix("**") {
             Some("") => true,
             Some(anywhere) => {
                 let name = anywhere.strip_prefix('/').unwrap();
@@ -33,18 +32,21 @@ fn is_sent(rules: &str, file: &Path) -> bool {
                 }
             }
             None => {
-                assert!(!pattern.contains(['*', '?', '[']), "a new kind: {rule}");
+                assert!(
+                    !pattern.contains(['*', '?', '[']),
+                    "unsupported pattern: {rule}"
+                );
                 file.starts_with(pattern)
             }
         };
-        if fits {
+        if matches {
             sent = sends;
         }
     }
     sent
 }
 
-/// The files of which the compiler has made `orama`.
+/// The source files that `orama` was compiled from.
 fn compiled() -> BTreeSet<PathBuf> {
     let listed = orama_tests::orama_binary().with_extension("d");
     let listed = std::fs::read_to_string(&listed).unwrap();
@@ -55,7 +57,7 @@ fn compiled() -> BTreeSet<PathBuf> {
     files.map(|file| file.unwrap()).collect()
 }
 
-/// What cargo looks for before it compiles anything.
+/// The files that cargo needs to load the workspace.
 fn manifests() -> BTreeSet<PathBuf> {
     let output = Command::new(env!("CARGO"))
         .args(["metadata", "--no-deps", "--format-version=1"])
@@ -74,23 +76,24 @@ fn manifests() -> BTreeSet<PathBuf> {
 }
 
 #[test]
-fn the_image_gets_all_files_that_the_program_is_made_of() {
+fn build_context_includes_every_source_file() {
     let (root, rules) = (root(), std::fs::read_to_string(root().join(IGNORE_FILE)));
     let rules = rules.unwrap();
     let mut needed: BTreeSet<PathBuf> = compiled().union(&manifests()).cloned().collect();
     let scripts = ["build-release", "link-hot-first", "hot-functions.txt"];
     needed.extend(scripts.map(|name| root.join("scripts").join(name).canonicalize().unwrap()));
-    // What the build generates is no source, also when the target directory is inside the checkout.
+    // Skip generated files, because the target directory may be inside the checkout.
     let target = orama_tests::target_dir().canonicalize().unwrap();
-    let own = needed
+    let sources = needed
         .iter()
         .filter(|file| !file.starts_with(&target))
         .filter_map(|file| file.strip_prefix(&root).ok());
-    // The linter's settings are no part of the program, nor is the history.
-    let own = own.filter(|file| !file.starts_with(".git") && *file != Path::new("clippy.toml"));
-    let own: Vec<&Path> = own.collect();
-    assert!(own.len() > 300, "{own:?}");
-    let missing: Vec<_> = own
+    // The build needs neither the linter's settings nor the git history.
+    let sources =
+        sources.filter(|file| !file.starts_with(".git") && *file != Path::new("clippy.toml"));
+    let sources: Vec<&Path> = sources.collect();
+    assert!(sources.len() > 300, "{sources:?}");
+    let missing: Vec<_> = sources
         .into_iter()
         .filter(|file| !is_sent(&rules, file))
         .collect();

@@ -1,9 +1,7 @@
-//! The commands that README.md and the pages of docs/ print work as they are printed
-//! (`orama_tests::documented` has the few exceptions).
+//! The commands in README.md and docs/ work as written. `orama_tests::documented` lists the few exceptions.
 //!
-//! A section of README.md stands for itself. A page of docs/ goes on where its section "Three
-//! nodes" ends, in another empty directory: three nodes run, and `ORAMA_API_URL`,
-//! `ORAMA_ADMIN_TOKEN` and `ORAMA_TOKEN` are set. The nodes are the same for all pages.
+//! Each section of README.md runs on its own. A page of docs/ runs in an empty directory after the section "Three
+//! nodes", with `ORAMA_API_URL`, `ORAMA_ADMIN_TOKEN` and `ORAMA_TOKEN` set. All pages share the same nodes.
 
 use std::path::Path;
 
@@ -13,7 +11,7 @@ use orama_tests::{guests, orama_binary};
 #[tokio::test]
 async fn each_section_of_the_readme_works() {
     let mut sections = commands("README.md");
-    // The pages begin with it.
+    // The test of the docs/ pages runs this section.
     sections.retain(|section| section.name != "Three nodes");
     assert!(sections.len() >= 2, "{sections:?}");
     for section in sections {
@@ -47,15 +45,15 @@ async fn the_orders_example_ships_one_order_and_refunds_another() {
     }
 }
 
-/// A page begins in an empty directory, with the namespace and the function of README.md as they were.
-const FRESH: &str = r#"
+/// Resets the working directory, and the README's namespace and function, before each page.
+const RESET: &str = r#"
 cd "$(mktemp -d)"
 orama namespace delete shop --force
 export ORAMA_TOKEN="$(orama namespace create shop --json | sed 's/.*"api_key":"\([^"]*\)".*/\1/')"
 orama function deploy "$readme/hello" --no-build
 "#;
-/// These take nodes away, and so come last, in this order.
-const ENDING_NODES: [&str; 2] = ["docs/operations/cluster.md", "docs/operations/backup.md"];
+/// These pages remove nodes, so they run last, in this order.
+const DESTRUCTIVE_PAGES: [&str; 2] = ["docs/operations/cluster.md", "docs/operations/backup.md"];
 
 #[tokio::test]
 async fn each_page_works_after_the_readmes_three_nodes() {
@@ -73,8 +71,8 @@ async fn each_page_works_after_the_readmes_three_nodes() {
         }
     }
     pages.sort_by_key(|page| {
-        let last = ENDING_NODES.iter().position(|ending| ending == page);
-        (last.map_or(0, |place| place + 1), page.clone())
+        let last = DESTRUCTIVE_PAGES.iter().position(|ending| ending == page);
+        (last.map_or(0, |position| position + 1), page.clone())
     });
     let mut seen = 0;
     for page in pages {
@@ -84,11 +82,11 @@ async fn each_page_works_after_the_readmes_three_nodes() {
         }
         seen += 1;
         let page_script: String = parts.into_iter().map(|part| part.script).collect();
-        script += &match ENDING_NODES.contains(&&*page) {
+        script += &match DESTRUCTIVE_PAGES.contains(&&*page) {
             // The nodes are jobs of this shell.
-            true => format!("{FRESH}{page_script}"),
-            // What a page sets is its own.
-            false => format!("({FRESH}{page_script})\n"),
+            true => format!("{RESET}{page_script}"),
+            // A subshell keeps the page's variables from leaking.
+            false => format!("({RESET}{page_script})\n"),
         };
     }
     assert!(seen > 5, "{seen}");

@@ -1,5 +1,5 @@
-//! What the documents name is there: commands and flags, settings, files, headings.
-//! (`dashboards.rs` does the same for metrics.)
+//! The commands, flags, settings, files and headings that the documents name must exist. `dashboards.rs` checks the
+//! metrics.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -8,8 +8,8 @@ use std::process::Command;
 use orama_proto::ErrorCode;
 use orama_tests::orama_binary;
 
-/// Flags in the documents that are not of `orama`, and whose they are.
-const FLAGS_OF_OTHERS: &[(&str, &str)] = &[
+/// Documented flags of other tools, with the tool's name.
+const FOREIGN_FLAGS: &[(&str, &str)] = &[
     ("--keep", "quickstart, deploy/three-nodes"),
     ("--cascade", "kubectl"),
     ("--locked", "cargo"),
@@ -17,8 +17,8 @@ const FLAGS_OF_OTHERS: &[(&str, &str)] = &[
     ("--workspace", "cargo"),
 ];
 
-/// Variables in the documents that no program but the tests reads.
-const SETTINGS_OF_TESTS: &[&str] = &["ORAMA_GOLDEN", "ORAMA_TEST_FULL", "ORAMA_TEST_SEED"];
+/// Documented variables that only the tests read.
+const TEST_SETTINGS: &[&str] = &["ORAMA_GOLDEN", "ORAMA_TEST_FULL", "ORAMA_TEST_SEED"];
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
@@ -65,8 +65,7 @@ fn documents() -> Vec<(String, String)> {
         .collect()
 }
 
-/// What stands between backticks on a line, and the lines of fenced blocks, a continued one
-/// with what follows it.
+/// Extracts inline code spans and the lines of fenced blocks. Continued lines are joined.
 fn code(text: &str) -> Vec<String> {
     let mut found = Vec::new();
     let mut fenced = false;
@@ -112,15 +111,15 @@ fn flags(text: &str) -> BTreeSet<String> {
         .collect()
 }
 
-/// A command of `orama`: the commands below it and its flags.
+/// A command of `orama`, with its subcommands and flags.
 #[derive(Default)]
-struct Known {
-    below: BTreeMap<String, Known>,
+struct CommandTree {
+    subcommands: BTreeMap<String, CommandTree>,
     flags: BTreeSet<String>,
 }
 
-impl Known {
-    fn ask(path: &mut Vec<String>) -> Self {
+impl CommandTree {
+    fn from_help(path: &mut Vec<String>) -> Self {
         let text = help(path);
         let list = text.split("Commands:\n").nth(1).unwrap_or_default();
         let names = list
@@ -129,27 +128,27 @@ impl Known {
             .filter(|line| !line.starts_with("   "))
             .filter_map(|line| line.split_whitespace().next())
             .filter(|name| *name != "help");
-        let mut below = BTreeMap::new();
+        let mut subcommands = BTreeMap::new();
         for name in names {
             path.push(name.to_owned());
-            below.insert(name.to_owned(), Self::ask(path));
+            subcommands.insert(name.to_owned(), Self::from_help(path));
             path.pop();
         }
         let options = text.split("Options:").skip(1).collect::<String>();
         Self {
-            below,
+            subcommands,
             flags: flags(&options),
         }
     }
 
     fn all_flags(&self, into: &mut BTreeSet<String>) {
         into.extend(self.flags.iter().cloned());
-        for one in self.below.values() {
+        for one in self.subcommands.values() {
             one.all_flags(into);
         }
     }
 
-    /// Whether these words are a command, as far as they name one; `a|b` are two.
+    /// Checks that the words name existing subcommands and flags. `a|b` names two alternatives.
     fn check(&self, words: &[&str]) -> Result<(), String> {
         let Some((word, rest)) = words.split_first() else {
             return Ok(());
@@ -160,11 +159,11 @@ impl Known {
                 false => Err(format!("has no {flag}")),
             };
         }
-        if self.below.is_empty() {
+        if self.subcommands.is_empty() {
             return self.check(rest);
         }
         for name in word.split('|') {
-            match self.below.get(name) {
+            match self.subcommands.get(name) {
                 Some(command) => command.check(rest)?,
                 // The value of a flag before the command.
                 None if !name.bytes().all(|b| b.is_ascii_lowercase()) => self.check(rest)?,
@@ -175,12 +174,12 @@ impl Known {
     }
 }
 
-/// The words of each call of `orama` in a piece of code, without what the shell does around it.
+/// The arguments of each `orama` command in a code snippet, without the surrounding shell syntax.
 fn calls(code: &str) -> Vec<Vec<&str>> {
     let code = code.split(" #").next().unwrap_or_default();
     let mut found = Vec::new();
     for part in code.split(['(', ')', ';', '&']) {
-        // To these, `orama` is a name of something in a Kubernetes cluster.
+        // For these tools, `orama` is the name of a Kubernetes resource.
         if ["kubectl ", "helm "]
             .iter()
             .any(|other| part.trim_start().starts_with(other))
@@ -189,7 +188,7 @@ fn calls(code: &str) -> Vec<Vec<&str>> {
         }
         let mut words = part.split_whitespace();
         if words.any(|word| word == "orama" || word.ends_with("/orama")) {
-            // What is piped on belongs to others; so do values in quotes.
+            // Stop at a pipe or a quoted value.
             found.push(
                 words
                     .take_while(|word| *word != "|" && !word.starts_with('\''))
@@ -201,33 +200,33 @@ fn calls(code: &str) -> Vec<Vec<&str>> {
 }
 
 #[test]
-fn commands_and_flags_exist() {
-    let known = Known::ask(&mut Vec::new());
+fn documented_commands_and_flags_exist() {
+    let known = CommandTree::from_help(&mut Vec::new());
     let mut all = BTreeSet::new();
     known.all_flags(&mut all);
-    all.extend(FLAGS_OF_OTHERS.iter().map(|(flag, _)| (*flag).to_owned()));
-    let (mut seen, mut wrong) = (0, Vec::new());
+    all.extend(FOREIGN_FLAGS.iter().map(|(flag, _)| (*flag).to_owned()));
+    let (mut seen, mut problems) = (0, Vec::new());
     for (name, text) in documents() {
         for code in code(&text) {
             for call in calls(&code) {
                 seen += 1;
                 if let Err(error) = known.check(&call) {
-                    wrong.push(format!("{name}: `{code}`: orama {error}"));
+                    problems.push(format!("{name}: `{code}`: orama {error}"));
                 }
             }
-            // A flag by itself is one of some command.
+            // A flag on its own must belong to some command.
             if code.starts_with("--") {
                 let unknown = flags(&code).into_iter().find(|flag| !all.contains(flag));
-                wrong.extend(unknown.map(|flag| format!("{name}: {flag}")));
+                problems.extend(unknown.map(|flag| format!("{name}: {flag}")));
             }
         }
     }
-    assert!(wrong.is_empty(), "{wrong:#?}");
+    assert!(problems.is_empty(), "{problems:#?}");
     assert!(seen > 30, "{seen}");
 }
 
 #[test]
-fn settings_exist() {
+fn documented_settings_exist() {
     let run = help(&["node".into(), "run".into()]);
     let dev = help(&["dev".into()]);
     let known = run + &dev + &help(&[]);
@@ -235,9 +234,9 @@ fn settings_exist() {
     for (name, text) in documents() {
         let words = text.split(|c: char| !(c.is_ascii_uppercase() || c == '_'));
         for word in words.filter(|word| word.starts_with("ORAMA_") && word.len() > 6) {
-            // Any setting may be in a file instead; those of builds and tests are not the program's.
+            // Any setting may have a `_FILE` variant. Build and test variables are not in the help.
             let setting = word.strip_suffix("_FILE").unwrap_or(word);
-            let not_ours = word.starts_with("ORAMA_BUILD_") || SETTINGS_OF_TESTS.contains(&word);
+            let not_ours = word.starts_with("ORAMA_BUILD_") || TEST_SETTINGS.contains(&word);
             assert!(not_ours || known.contains(setting), "{name}: {word}");
             seen += 1;
         }
@@ -245,8 +244,8 @@ fn settings_exist() {
     assert!(seen > 30, "{seen}");
 }
 
-/// Settings that the Helm chart makes from values of its own.
-const OF_THE_CHART: &[&str] = &[
+/// Settings that the Helm chart derives from its own values.
+const CHART_MANAGED: &[&str] = &[
     "ADMIN_TOKEN",
     "BASE_DOMAIN",
     "BOOTSTRAP_EXPECT",
@@ -275,7 +274,7 @@ const OF_THE_CHART: &[&str] = &[
 ];
 
 #[test]
-fn the_chart_takes_every_setting() {
+fn chart_schema_lists_every_setting() {
     let schema = std::fs::read_to_string(root().join("charts/orama/values.schema.json")).unwrap();
     let schema: serde_json::Value = serde_json::from_str(&schema).unwrap();
     let names = &schema["properties"]["settings"]["propertyNames"]["enum"];
@@ -287,13 +286,13 @@ fn the_chart_takes_every_setting() {
         let setting = &rest[..end.unwrap()];
         let plain = setting.strip_suffix("_FILE").unwrap_or(setting);
         let known = names.contains(&setting.to_lowercase());
-        assert_ne!(known, OF_THE_CHART.contains(&plain), "{setting}");
+        assert_ne!(known, CHART_MANAGED.contains(&plain), "{setting}");
         seen += usize::from(known);
     }
     assert!(seen > 15, "{seen}");
 }
 
-/// As the places that show Markdown make it from a heading.
+/// The anchor that Markdown renderers generate for a heading.
 fn anchor(heading: &str) -> String {
     heading
         .to_lowercase()
@@ -316,7 +315,7 @@ fn anchors(path: &Path) -> BTreeSet<String> {
 }
 
 #[test]
-fn links_lead_somewhere() {
+fn internal_links_resolve() {
     let mut seen = 0;
     for (name, text) in documents() {
         let path = root().join(&name);
@@ -340,8 +339,8 @@ fn links_lead_somewhere() {
 }
 
 #[test]
-fn files_exist() {
-    const TOPS: &[&str] = &[
+fn documented_paths_exist() {
+    const TOP_DIRS: &[&str] = &[
         "proto", "cluster", "actors", "node", "tests", "benches", "sdk", "docs", "deploy",
         "charts", "scripts",
     ];
@@ -350,7 +349,7 @@ fn files_exist() {
         for code in code(&text) {
             for word in code.split_whitespace() {
                 let top = word.split_once('/').map(|(top, _)| top);
-                if top.is_some_and(|top| TOPS.contains(&top)) {
+                if top.is_some_and(|top| TOP_DIRS.contains(&top)) {
                     let path = word.split('#').next().unwrap_or_default();
                     assert!(root().join(path).exists(), "{name}: {word}");
                     seen += 1;
@@ -369,11 +368,10 @@ fn prose<'a>(name: &str, line: &'a str) -> &'a str {
     }
 }
 
-/// A reader has this repository alone. A file that a comment names must be in it, and so must
-/// a document whose name is in capitals, with a section's number behind it. A rule that comes
-/// from elsewhere stands where it is obeyed, in its own words.
+/// A reader has only this repository, so comments and documents may cite only files in it. An upper-case word followed
+/// by a section number also counts as a citation. External rules must be restated where they apply.
 #[test]
-fn no_text_cites_a_document_that_is_not_here() {
+fn cited_documents_are_in_the_repository() {
     /// Words in capitals that a number may follow.
     const SQL: &[&str] = &["SELECT", "VALUES", "LIMIT", "INTEGER", "DEFAULT"];
     let list = Command::new("git")
@@ -383,7 +381,7 @@ fn no_text_cites_a_document_that_is_not_here() {
         .unwrap();
     assert!(list.status.success(), "{list:?}");
     let list = String::from_utf8(list.stdout).unwrap();
-    let (mut seen, mut wrong) = (0, Vec::new());
+    let (mut seen, mut problems) = (0, Vec::new());
     for name in list.lines() {
         let text = std::fs::read_to_string(root().join(name)).unwrap();
         for line in text.lines().map(|line| prose(name, line)) {
@@ -393,9 +391,9 @@ fn no_text_cites_a_document_that_is_not_here() {
                 .filter(|word| word.len() > 3 && word.ends_with(".md"))
             {
                 seen += 1;
-                let below = file.trim_start_matches("../");
-                if !list.lines().any(|path| Path::new(path).ends_with(below)) {
-                    wrong.push(format!("{name}: {file}"));
+                let suffix = file.trim_start_matches("../");
+                if !list.lines().any(|path| Path::new(path).ends_with(suffix)) {
+                    problems.push(format!("{name}: {file}"));
                 }
             }
             let words: Vec<&str> = line.split_whitespace().collect();
@@ -406,17 +404,17 @@ fn no_text_cites_a_document_that_is_not_here() {
                 let section = pair[1].starts_with(|c: char| c.is_ascii_digit() || c == '§')
                     || pair[1].starts_with("section");
                 if capitals && section && !SQL.contains(&document) {
-                    wrong.push(format!("{name}: {document} {}", pair[1]));
+                    problems.push(format!("{name}: {document} {}", pair[1]));
                 }
             }
         }
     }
-    assert!(wrong.is_empty(), "{wrong:#?}");
+    assert!(problems.is_empty(), "{problems:#?}");
     assert!(seen > 20, "{seen}");
 }
 
 #[test]
-fn errors_have_the_status_that_is_written() {
+fn error_reference_matches_the_error_codes() {
     let text = std::fs::read_to_string(root().join("docs/reference/errors.md")).unwrap();
     let (table, _) = text.split_once("## CLI exit codes").unwrap();
     let rows = table.lines().filter(|line| line.starts_with("| ["));

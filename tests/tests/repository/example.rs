@@ -1,5 +1,4 @@
-//! The examples, from outside: a function that rings phones, from the published invite to the push
-//! service; and a page on which everybody sees who is typing.
+//! Black-box tests of the examples: the guest book, the call push handler and the typing indicator.
 
 use std::path::Path;
 use std::process::Command;
@@ -14,7 +13,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 
-/// A push service that takes everything; each request is answered to the test as its head and its body.
+/// A mock push service that accepts every request, and sends its head and body to the test.
 async fn push_service() -> (String, mpsc::UnboundedReceiver<(String, Value)>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
@@ -31,8 +30,8 @@ async fn push_service() -> (String, mpsc::UnboundedReceiver<(String, Value)>) {
                     break (head.to_owned(), body);
                 }
             };
-            let answer = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\n{}";
-            client.write_all(answer.as_bytes()).await.unwrap();
+            let response = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\n{}";
+            client.write_all(response.as_bytes()).await.unwrap();
             requests.send((head, body)).unwrap();
         }
     });
@@ -40,12 +39,12 @@ async fn push_service() -> (String, mpsc::UnboundedReceiver<(String, Value)>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_guest_book_in_rust_is_signed_and_read() {
+async fn guestbook_example_stores_and_lists_entries() {
     let node = Node::start().await;
     let tenant = node.tenant("guests").await;
-    let orama = Orama::of(&tenant).with_rust();
+    let orama = Orama::for_tenant(&tenant).with_rust();
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
-    // Here its dependencies stay compiled.
+    // This directory persists, so the dependencies are compiled only once.
     let project = Path::new(env!("CARGO_TARGET_TMPDIR")).join("guestbook");
     std::fs::create_dir_all(project.join("src")).unwrap();
     for file in ["Cargo.toml", "function.yaml", "src/main.rs"] {
@@ -64,7 +63,7 @@ async fn a_guest_book_in_rust_is_signed_and_read() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_published_invite_rings_all_devices() {
+async fn call_push_example_notifies_all_devices() {
     let (service, mut requests) = push_service().await;
     let node = NodeBuilder::default()
         .arg("--egress-allow")
@@ -72,9 +71,9 @@ async fn a_published_invite_rings_all_devices() {
         .start()
         .await;
     let tenant = node.tenant("calls").await;
-    let orama = Orama::of(&tenant);
+    let orama = Orama::for_tenant(&tenant);
 
-    // The example as it is, but for the addresses in it.
+    // Copy the example, replacing only its URLs and paths.
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let project = orama.home().join("call-push-handler");
     std::fs::create_dir(&project).unwrap();
@@ -87,13 +86,13 @@ async fn a_published_invite_rings_all_devices() {
             .replace("../..", root.to_str().unwrap());
         std::fs::write(project.join(file), text).unwrap();
     }
-    let made = Command::new("openssl")
+    let keygen = Command::new("openssl")
         .args(["genpkey", "-algorithm", "EC", "-out", "AuthKey.p8"])
         .args(["-pkeyopt", "ec_paramgen_curve:P-256"])
         .current_dir(&project)
         .output()
         .unwrap();
-    assert!(made.status.success(), "{made:?}");
+    assert!(keygen.status.success(), "{keygen:?}");
 
     let devices = "INSERT INTO devices VALUES ('ada', 'a-1', 'android'), ('ada', 'i-1', 'ios'), ('bob', 'b', 'ios')";
     for words in [
@@ -142,9 +141,9 @@ async fn a_published_invite_rings_all_devices() {
         "{android}"
     );
     let caller = json!({"caller": "Charles", "type": "video"});
-    let wanted =
+    let expected =
         json!({"message": {"token": "a-1", "data": caller, "android": {"priority": "HIGH"}}});
-    assert_eq!(body, wanted);
+    assert_eq!(body, expected);
 
     let (ios, body) = next().await;
     assert!(ios.starts_with("POST /3/device/i-1 "), "{ios}");
@@ -162,10 +161,10 @@ async fn a_published_invite_rings_all_devices() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_page_shows_who_is_typing_until_they_leave() {
+async fn typing_example_tracks_users_until_they_disconnect() {
     let node = Node::start().await;
     let tenant = node.tenant("chat").await;
-    let orama = Orama::of(&tenant);
+    let orama = Orama::for_tenant(&tenant);
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     for part in ["room", "page"] {
         let project = orama.home().join(part);
@@ -186,7 +185,7 @@ async fn a_page_shows_who_is_typing_until_they_leave() {
         }
         orama.ok_in(&project, &["function", "deploy"]).await;
     }
-    // As a browser does it: without a credential.
+    // Like a browser, send no credential.
     let url = format!("{}/v1/invoke/chat/typing", tenant.url());
     let page = http_client().get(url).send().await.unwrap();
     assert_eq!(page.headers()["content-type"], "text/html; charset=utf-8");
@@ -202,17 +201,17 @@ async fn a_page_shows_who_is_typing_until_they_leave() {
     let mut bob = Socket::at(&tenant.url(), path).await.unwrap();
     assert_eq!(bob.json().await, json!({ "typing": [] }));
     bob.send(r#"{"name":"bob","typing":true}"#).await;
-    let heard = ada.json().await;
+    let event = ada.json().await;
     assert_eq!(
-        (&heard["_orama"], &heard["key"]),
+        (&event["_orama"], &event["key"]),
         (&json!("ephemeral.set"), &json!("bob"))
     );
     let mut late = Socket::at(&tenant.url(), path).await.unwrap();
     assert_eq!(late.json().await["typing"][0]["key"], "bob");
     bob.close().await;
-    let heard = ada.json().await;
+    let event = ada.json().await;
     assert_eq!(
-        (&heard["_orama"], &heard["reason"]),
+        (&event["_orama"], &event["reason"]),
         (&json!("ephemeral.clear"), &json!("disconnect"))
     );
     ada.send(r#"{"name":"ada","typing":false,"text":"hi"}"#)

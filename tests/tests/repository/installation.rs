@@ -1,6 +1,5 @@
-//! The program as users install it: from a git URL, and from the packages that `scripts/package`
-//! makes. Installed either way it starts a node in an empty directory, deploys a function to it
-//! and calls it. Nothing is installed on this machine.
+//! Installs the binary from a git URL and from the packages of `scripts/package`, then starts a node, deploys a
+//! function and invokes it. Everything is installed into temporary directories.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -16,38 +15,38 @@ fn root() -> PathBuf {
 }
 
 #[track_caller]
-fn must(command: &mut Command) -> String {
+fn run_ok(command: &mut Command) -> String {
     let Output {
         status,
         stdout,
         stderr,
     } = command.output().unwrap();
-    let said = String::from_utf8_lossy(&stdout).into_owned();
-    let complaints = String::from_utf8_lossy(&stderr);
-    assert!(status.success(), "{command:?}: {said}{complaints}");
-    said
+    let output = String::from_utf8_lossy(&stdout).into_owned();
+    let errors = String::from_utf8_lossy(&stderr);
+    assert!(status.success(), "{command:?}: {output}{errors}");
+    output
 }
 
-/// To a node that starts: a function is deployed and called.
-const MAIN_JOB: &str = "\
+/// Waits for a starting node, then deploys and invokes a function.
+const SMOKE_TEST: &str = "\
     orama cluster status --wait\n\
     orama namespace create shop --save\n\
     orama function init hello\n\
     orama function deploy hello --namespace shop\n\
     orama function invoke hello --namespace shop --data '{\"name\": \"World\"}'\n";
 
-async fn does_its_main_job(program: &Path, script: &str) {
-    if let Some(said) = run("an installed program", program, script).await {
-        assert!(said.contains("Hello, World!"), "{said}");
+async fn smoke_test(program: &Path, script: &str) {
+    if let Some(output) = run("an installed program", program, script).await {
+        assert!(output.contains("Hello, World!"), "{output}");
     }
 }
 
 #[tokio::test]
-async fn from_a_git_url() {
+async fn from_a_git_url_the_binary_installs_and_runs() {
     let dir = tempfile::tempdir().unwrap();
-    // What is committed, as for everybody else. The libraries that the tests compiled are used
-    // again; the program under test stays.
-    must(
+    // Install the committed code, as a user would. This reuses the compiled dependencies, and does not replace the
+    // binary under test.
+    run_ok(
         Command::new(env!("CARGO"))
             .args(["install", "--locked", "--debug", "--no-track", "--git"])
             .arg(format!("file://{}", root().display()))
@@ -68,14 +67,14 @@ async fn from_a_git_url() {
             .current_dir(dir.path()),
     );
     let script = format!(
-        "orama dev >dev.log 2>&1 &\nuntil grep -q 'Orama is running' dev.log; do sleep 0.1; done\n{MAIN_JOB}"
+        "orama dev >dev.log 2>&1 &\nuntil grep -q 'Orama is running' dev.log; do sleep 0.1; done\n{SMOKE_TEST}"
     );
-    does_its_main_job(&dir.path().join("bin/orama"), &script).await;
+    smoke_test(&dir.path().join("bin/orama"), &script).await;
 }
 
-/// `./check` installs what it needs; without root it names the command for somebody who may.
+/// `./check` installs the packages that it needs. Without root, it prints the command to run instead.
 #[test]
-fn missing_packages_are_named_to_those_who_are_not_root() {
+fn missing_packages_are_reported_without_root() {
     let script = fs::File::open(root().join("scripts/install-packages.sh")).unwrap();
     let mut command = Command::new("bash");
     if rustix::process::geteuid().is_root() {
@@ -87,23 +86,23 @@ fn missing_packages_are_named_to_those_who_are_not_root() {
         .stdin(script)
         .output()
         .unwrap();
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(!output.status.success(), "{said}");
-    assert!(said.contains("no-such-package"), "{said}");
-    assert!(said.contains("error: "), "{said}");
+    let printed = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success(), "{printed}");
+    assert!(printed.contains("no-such-package"), "{printed}");
+    assert!(printed.contains("error: "), "{printed}");
 }
 
 #[tokio::test]
-async fn from_packages() {
+async fn from_packages_the_binary_installs_and_runs() {
     let dir = tempfile::tempdir().unwrap();
-    let said = must(
+    let output = run_ok(
         Command::new(root().join("scripts/package"))
             .arg(orama_binary())
             .arg(dir.path()),
     );
-    let made = |ending: &str| said.lines().find(|line| line.ends_with(ending));
-    from_an_archive(dir.path(), made(".tar.gz").unwrap());
-    match made(".deb") {
+    let artifact = |ending: &str| output.lines().find(|line| line.ends_with(ending));
+    from_an_archive(dir.path(), artifact(".tar.gz").unwrap());
+    match artifact(".deb") {
         Some(package) => from_a_debian_package(dir.path(), package).await,
         None => println!("NOTICE: no dpkg-deb here: the Debian package is not covered"),
     }
@@ -111,22 +110,22 @@ async fn from_packages() {
 
 fn from_an_archive(dir: &Path, archive: &str) {
     let unpack = ["--strip-components", "1", "-xzf", archive];
-    must(Command::new("tar").args(unpack).current_dir(dir));
+    run_ok(Command::new("tar").args(unpack).current_dir(dir));
     let unit = fs::read_to_string(dir.join("lib/systemd/system/orama.service")).unwrap();
     assert!(unit.contains("ExecStart=/usr/local/bin/orama node run\n"));
-    let version = must(Command::new(dir.join("bin/orama")).arg("--version"));
+    let version = run_ok(Command::new(dir.join("bin/orama")).arg("--version"));
     assert!(version.starts_with("orama "), "{version}");
 }
 
 async fn from_a_debian_package(dir: &Path, package: &str) {
     // dpkg itself installs it, with its scripts, into a directory that has a database of its own.
     let system = dir.join("system");
-    for made in ["info", "updates"] {
-        fs::create_dir_all(system.join("var/lib/dpkg").join(made)).unwrap();
+    for subdir in ["info", "updates"] {
+        fs::create_dir_all(system.join("var/lib/dpkg").join(subdir)).unwrap();
     }
     fs::write(system.join("var/lib/dpkg/status"), "").unwrap();
     let install = || {
-        must(
+        run_ok(
             Command::new("dpkg")
                 .args(["--force-script-chrootless", "--force-not-root"])
                 .args(["--force-depends", "--force-bad-path"])
@@ -156,12 +155,12 @@ async fn from_a_debian_package(dir: &Path, package: &str) {
     let script = format!(
         "set -a; . {}; set +a\n\
          ORAMA_DATA_DIR=./data {start} >node.log 2>&1 &\n\
-         {MAIN_JOB}\
+         {SMOKE_TEST}\
          . {}; complete -p orama\n",
         settings.display(),
         system
             .join("usr/share/bash-completion/completions/orama")
             .display(),
     );
-    does_its_main_job(&system.join("usr/bin/orama"), &script).await;
+    smoke_test(&system.join("usr/bin/orama"), &script).await;
 }

@@ -1,5 +1,4 @@
-//! The repository itself: its rules, and that documents, examples, scripts and packages do what they
-//! say.
+//! Checks the repository's rules, and that its documents, examples, scripts and packages work.
 
 mod dashboards;
 mod dependencies;
@@ -12,9 +11,9 @@ mod installation;
 mod metrics_page;
 mod nginx;
 mod openapi;
-mod packages;
 mod prometheus;
 mod quickstart;
+mod sdk_parity;
 mod shopping_list;
 mod three_nodes;
 mod tls;

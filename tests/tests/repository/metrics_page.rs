@@ -1,4 +1,4 @@
-//! Writes `docs/reference/metrics.md` from what a node says about its own metrics.
+//! Generates `docs/reference/metrics.md` from a node's `/metrics`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -66,20 +66,20 @@ fn registered(dir: &Path, names: &mut BTreeSet<String>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_page_has_every_metric() {
+async fn metrics_reference_lists_every_metric() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     // Links have a series for each peer.
     let mut cluster = Cluster::start(1, Options::default()).await;
     cluster.add_worker().await;
     let node = cluster.node(0);
-    // A family whose labels name functions has no series before one ran.
+    // Per-function metrics have no series until a function has run.
     let tenant = node.tenant("shop").await;
     tenant
         .deploy(Deploy::new("one", &guests::constant("1")))
         .await;
     let reply = tenant.invoke("one", "").await.expect(200);
     orama_tests::await_record(&tenant, "one", &reply.request_id()).await;
-    // Nor has one about limits before a namespace has any.
+    // Limit metrics have no series until a namespace has a limit.
     let limits = Some(serde_json::json!({"limits": {"requests": "1/s"}}));
     let limited = node.admin(reqwest::Method::PATCH, "/v1/admin/limits", limits);
     limited.await.expect(200);
@@ -118,7 +118,7 @@ async fn the_page_has_every_metric() {
     if std::fs::read_to_string(&path).unwrap_or_default() != page {
         std::fs::write(&path, page).unwrap();
         panic!(
-            "docs/reference/metrics.md was out of date. It has been written anew: look at it and commit it."
+            "docs/reference/metrics.md was out of date. It has been regenerated: review and commit it."
         );
     }
 }

@@ -1,4 +1,4 @@
-//! The description of the API, from which clients are generated, keeps the rules of OpenAPI 3.1.
+//! The OpenAPI document, from which clients are generated, is valid OpenAPI 3.1.
 
 use std::path::Path;
 use std::process::{Command, Output};
@@ -18,37 +18,37 @@ fn python(code: &str, arguments: &[&Path]) -> Output {
 }
 
 #[tokio::test]
-async fn the_description_of_the_api_is_valid() {
+async fn openapi_document_is_valid() {
     if !python(INSTALLED, &[]).status.success() {
         println!("NOTICE: no openapi-spec-validator: scripts/install-test-tools.sh installs it");
         return;
     }
     let node = Node::start().await;
     let tenant = node.tenant("reader").await;
-    let description = tenant.get("/v1/openapi.json").await.expect(200);
+    let document = tenant.get("/v1/openapi.json").await.expect(200);
     let file = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(file.path(), description.text()).unwrap();
+    std::fs::write(file.path(), document.text()).unwrap();
     let output = python(VALIDATE, &[file.path()]);
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{said}");
-    // It does say what is wrong.
-    let wrong = description.text().replace("\"3.1.0\"", "3");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{stderr}");
+    // Check that the validator rejects an invalid document.
+    let wrong = document.text().replace("\"3.1.0\"", "3");
     std::fs::write(file.path(), wrong).unwrap();
     assert!(!python(VALIDATE, &[file.path()]).status.success());
 }
 
 /// `scripts/lint-js` checks the console against this copy, without building a node.
 #[tokio::test]
-async fn the_stored_description_is_current() {
+async fn stored_openapi_document_is_current() {
     let node = Node::start().await;
     let response = node.anonymous(Method::GET, "/v1/openapi.json", "").await;
-    let mut description = response.expect(200).json();
+    let mut document = response.expect(200).json();
     // Otherwise every release would change the file.
-    description["info"]["version"] = "".into();
+    document["info"]["version"] = "".into();
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/openapi.json");
     let stored = std::fs::read(&path).unwrap_or_default();
-    if serde_json::from_slice::<Value>(&stored).ok().as_ref() != Some(&description) {
-        std::fs::write(&path, format!("{description:#}\n")).unwrap();
+    if serde_json::from_slice::<Value>(&stored).ok().as_ref() != Some(&document) {
+        std::fs::write(&path, format!("{document:#}\n")).unwrap();
         panic!("docs/reference/openapi.json was out of date. It has been regenerated: commit it.");
     }
 }

@@ -26,11 +26,11 @@ fn queries(dashboard: &Path, cluster: &str) -> Vec<String> {
     let dashboard: Value = serde_json::from_slice(&std::fs::read(dashboard).unwrap()).unwrap();
     let panels = dashboard["panels"].as_array().unwrap().iter();
     let targets = panels.filter_map(|panel| panel["targets"].as_array());
-    let of_panels = targets.flatten().map(|it| it["expr"].as_str().unwrap());
+    let panel_queries = targets.flatten().map(|it| it["expr"].as_str().unwrap());
     let variables = dashboard["templating"]["list"].as_array().unwrap().iter();
     let variables = variables.filter_map(|variable| variable["query"]["query"].as_str());
     // Grafana itself evaluates the outer function of these.
-    let of_variables = variables.map(|query| match query.split_once('(').unwrap() {
+    let variable_queries = variables.map(|query| match query.split_once('(').unwrap() {
         ("label_values", rest) => rest.rsplit_once(',').unwrap().0,
         (_, rest) => rest.strip_suffix(')').unwrap(),
     });
@@ -47,7 +47,7 @@ fn queries(dashboard: &Path, cluster: &str) -> Vec<String> {
             it.replace(name, value)
         })
     };
-    of_panels.chain(of_variables).map(fill).collect()
+    panel_queries.chain(variable_queries).map(fill).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -69,7 +69,7 @@ async fn a_flooding_tenant_fills_the_panels_and_raises_the_alerts() {
         .exec("CREATE TABLE t (n)", vec![])
         .await
         .done();
-    let operator = Orama::of(&shop).env("ORAMA_ADMIN_TOKEN", node.admin_token());
+    let operator = Orama::for_tenant(&shop).env("ORAMA_ADMIN_TOKEN", node.admin_token());
     for command in [
         "namespace limits shop --requests 2/s --database-bytes 4KiB --file-bytes 1MiB --force",
         "namespace suspend suspended",

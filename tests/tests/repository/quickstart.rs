@@ -10,10 +10,10 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 
 const MINIMAL: &str = include_str!("../../guests/go/spec_minimal/function.go");
 
-/// Steps 1 to 6 of the specification; the command line knows its node already.
-async fn six_steps(orama: &Orama) {
-    let said = orama.ok(&["function", "init", "my-function"]).await;
-    assert!(said.contains("my-function"), "{said}");
+/// Runs steps 1 to 6 of the specification. The CLI must already be configured.
+async fn run_quickstart(orama: &Orama) {
+    let output = orama.ok(&["function", "init", "my-function"]).await;
+    assert!(output.contains("my-function"), "{output}");
     let project = orama.home().join("my-function");
     for file in ["function.go", "function.yaml"] {
         assert!(project.join(file).is_file(), "{file}");
@@ -24,7 +24,7 @@ async fn six_steps(orama: &Orama) {
         "{twice:?}"
     );
 
-    // The scaffold builds by itself, and so does the specification's function in its place.
+    // Both the scaffold and the specification's function build.
     orama.ok_in(&project, &["function", "build"]).await;
     assert!(project.join("function.wasm").is_file());
     std::fs::write(project.join("function.go"), MINIMAL).unwrap();
@@ -61,7 +61,7 @@ async fn six_steps(orama: &Orama) {
         .find(|word| uuid::Uuid::parse_str(word).is_ok())
         .expect("the request id is shown")
         .to_owned();
-    // The journal follows the answer closely.
+    // The record reaches the journal shortly after the response.
     let began = Instant::now();
     loop {
         let logs = orama
@@ -74,7 +74,7 @@ async fn six_steps(orama: &Orama) {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 
-    // A source newer than the module is built again by deploy itself.
+    // A deploy rebuilds a changed source.
     tokio::time::sleep(Duration::from_millis(20)).await;
     std::fs::write(
         project.join("function.go"),
@@ -94,11 +94,11 @@ async fn six_steps(orama: &Orama) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn through_a_node() {
+async fn quickstart_works_against_a_node() {
     assert_eq!(guests::go("spec_minimal")[..4], *b"\0asm");
     let node = Node::start().await;
     let tenant = node.tenant("default").await;
-    six_steps(&Orama::of(&tenant)).await;
+    run_quickstart(&Orama::for_tenant(&tenant)).await;
 }
 
 async fn start_dev(orama: &Orama, data: &Path) -> (tokio::process::Child, String, Vec<String>) {
@@ -115,7 +115,7 @@ async fn start_dev(orama: &Orama, data: &Path) -> (tokio::process::Child, String
         .spawn()
         .unwrap();
     let mut lines = BufReader::new(dev.stdout.take().unwrap()).lines();
-    let mut said = Vec::new();
+    let mut output = Vec::new();
     let mut url = None;
     // It prints the URL, the key and three commands to try.
     let began = Instant::now();
@@ -131,51 +131,51 @@ async fn start_dev(orama: &Orama, data: &Path) -> (tokio::process::Child, String
                         .map_or(line.len(), |e| at + e);
                     url = Some(line[at..end].trim_end_matches(['/', '.', ',']).to_owned());
                 }
-                said.push(line);
+                output.push(line);
             }
             Ok(end) => {
                 let stderr = std::fs::read_to_string(orama.home().join("dev.stderr")).unwrap();
-                panic!("orama dev ended: {end:?} {said:?}\n{stderr}")
+                panic!("orama dev ended: {end:?} {output:?}\n{stderr}")
             }
-            // A second of silence after the URL: it has said everything.
+            // The banner is complete after a second without output.
             Err(_) if url.is_some() => break,
             Err(_) => assert!(
                 began.elapsed() < PATIENCE,
-                "orama dev says nothing: {said:?}"
+                "orama dev says nothing: {output:?}"
             ),
         }
     }
-    // Its output is read on, so that it never blocks on a full pipe.
+    // Keep reading, so that the process never blocks on a full pipe.
     tokio::spawn(async move { while let Ok(Some(_)) = lines.next_line().await {} });
-    (dev, url.unwrap(), said)
+    (dev, url.unwrap(), output)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn through_orama_dev() {
+async fn quickstart_works_with_orama_dev() {
     let orama = Orama::new();
     let data = orama.home().join("dev-data");
-    let (mut dev, url, said) = start_dev(&orama, &data).await;
-    let text = said.join("\n");
+    let (mut dev, url, output) = start_dev(&orama, &data).await;
+    let text = output.join("\n");
     assert!(
         text.matches("orama function").count() >= 3,
         "three commands to try: {text}"
     );
-    // Nothing but the environment that `dev` made tells the command line where to go.
-    six_steps(&orama).await;
+    // The CLI finds the node only through the environment that `dev` created.
+    run_quickstart(&orama).await;
     let current = orama.ok(&["env", "current"]).await;
     assert!(current.contains("local"), "{current}");
-    let who = orama.json(&["auth", "whoami"]).await;
-    assert_eq!(who["namespace"], "default", "{who}");
+    let identity = orama.json(&["auth", "whoami"]).await;
+    assert_eq!(identity["namespace"], "default", "{identity}");
     assert!(url.starts_with("http://127.0.0.1:"));
 
-    // Started again it is the same: same key, same functions.
+    // A restart keeps the key and the functions.
     let pid = rustix::process::Pid::from_raw(dev.id().unwrap() as i32).unwrap();
     rustix::process::kill_process(pid, rustix::process::Signal::INT).unwrap();
     let status = tokio::time::timeout(Duration::from_secs(30), dev.wait())
         .await
         .unwrap()
         .unwrap();
-    assert!(status.success(), "Ctrl-C ends it well: {status}");
+    assert!(status.success(), "Ctrl-C must exit cleanly: {status}");
     let (mut dev, _, _) = start_dev(&orama, &data).await;
     let list = orama.ok(&["function", "list"]).await;
     assert!(list.contains("my-function"), "{list}");

@@ -15,14 +15,14 @@ use tokio::net::{TcpListener, TcpStream};
 
 /// A PNG of one pixel.
 const PICTURE: &str = "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mNk+M9QDwADhgGAWjR9awAAAABJRU5ErkJggg==";
-/// The items that a page shows; `+` follows what is bought.
+/// The items that a page shows. Bought items end with `+`.
 const ITEMS: &str = "[...document.querySelectorAll('li')]
     .map(row => row.querySelector('span').textContent + (row.querySelector(':checked') ? '+' : ''))";
 /// Markup in an item must stay text.
 const BREAD: &str = "<b>bread</b>";
 
 async fn deploy(tenant: &Tenant, push_service: &str) -> Orama {
-    let orama = Orama::of(tenant).with_rust();
+    let orama = Orama::for_tenant(tenant).with_rust();
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let (from, dir) = (root.join("examples/shopping-list"), orama.home());
     let files = [
@@ -46,7 +46,7 @@ async fn deploy(tenant: &Tenant, push_service: &str) -> Orama {
     orama
         .ok(&["push", "config", "set", "--ntfy-url", push_service])
         .await;
-    // Each command has a time of its own, which a slow machine needs.
+    // Build separately, so that each command gets its own timeout on a slow machine.
     for function in ["accounts", "list"] {
         orama.ok(&["function", "build", function]).await;
     }
@@ -87,7 +87,7 @@ async fn submit(tab: &mut Tab, form: &str, text: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn two_people_share_a_list_while_a_node_restarts() {
+async fn two_users_share_a_list_while_a_node_restarts() {
     let phones = Upstream::start(|_| (200, "{}".into())).await;
     let args = ["--base-domain", "localhost", "--egress-allow", "127.0.0.1"];
     let options = Options {
@@ -105,7 +105,7 @@ async fn two_people_share_a_list_while_a_node_restarts() {
     let mut bob = sign_up(&browser, &second, "bob@example.com").await;
     let (adas, bobs) = ("#user_1 form", "#user_2 form");
 
-    // Each has rows of their own.
+    // Each user sees only their own items.
     submit(&mut ada, adas, "milk").await;
     submit(&mut bob, "#notify", "bobs-phone").await;
     submit(&mut bob, bobs, "tea").await;
@@ -119,7 +119,7 @@ async fn two_people_share_a_list_while_a_node_restarts() {
         .await
         .expect(403);
 
-    // Sharing notifies the other one, who then sees each change, pictures too.
+    // Sharing notifies Bob, who then sees every change, including pictures.
     submit(&mut ada, "#share", "bob@example.com").await;
     bob.until(ITEMS, json!(["tea", "milk"])).await;
     let picture = orama.home().join("milk.png");
@@ -134,7 +134,7 @@ async fn two_people_share_a_list_while_a_node_restarts() {
     assert_eq!(notified.len(), 1);
     assert!(format!("{} {}", notified[0].line, notified[0].body).contains("bobs-phone"));
 
-    // Bob's node dies. Both go on, and when it is back both have everything, once.
+    // Bob's node dies while both keep editing. After its restart, both see every change exactly once.
     cluster.kill(1);
     submit(&mut bob, adas, "eggs").await;
     bob.click("#user_1 [type=checkbox]").await;
@@ -150,7 +150,7 @@ async fn two_people_share_a_list_while_a_node_restarts() {
     bob.until(ITEMS, json!(["tea", "milk+", BREAD, "eggs"]))
         .await;
 
-    // Two days later the clean-up runs; a message starts it here in place of the clock. Both see that at once.
+    // The cleanup deletes items that were bought two days ago. A message triggers it here instead of cron.
     orama
         .ok(&["db", "exec", "UPDATE items SET bought = bought - 2 * 86400"])
         .await;
@@ -163,10 +163,10 @@ async fn two_people_share_a_list_while_a_node_restarts() {
     bob.until(ITEMS, json!(["tea", BREAD, "eggs"])).await;
     assert_eq!(shop.get("/v1/storage/files").await.json()["count"], 0);
 
-    // A token that has ended is renewed without a login.
-    let ended =
+    // An expired token is renewed without a new login.
+    let expire_token =
         "localStorage.login = JSON.stringify({...JSON.parse(localStorage.login), token: 'ended'})";
-    assert!(bob.value(ended).await.is_string());
+    assert!(bob.value(expire_token).await.is_string());
     bob.go(&format!("{second}nothing")).await;
     bob.click("a[href='/']").await;
     bob.until(ITEMS, json!(["tea", BREAD, "eggs"])).await;

@@ -1,5 +1,5 @@
-//! The README's section "Three nodes", through the script that does just that:
-//! form a cluster, deploy through one node, invoke through all.
+//! Runs the script for the README's section "Three nodes": form a cluster, deploy through one node, and invoke through
+//! all.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use orama_tests::{COMPILER_VARIABLE, guests, orama_binary, shared_compiler};
 
-/// Building the function takes most of it.
+/// The script's time limit. Building the function takes most of it.
 const LIMIT: Duration = Duration::from_secs(300);
 
 fn root() -> &'static Path {
@@ -15,20 +15,20 @@ fn root() -> &'static Path {
 }
 
 #[tokio::test]
-async fn three_nodes_are_one_cluster_by_the_readmes_commands() {
+async fn three_nodes_script_forms_a_working_cluster() {
     let mut command = tokio::process::Command::new(root().join("deploy/three-nodes"));
     command
         .env("ORAMA_BIN", orama_binary())
         .env("ORAMA_GO", guests::go_toolchain())
         .envs(guests::go_environment())
         .env(COMPILER_VARIABLE, shared_compiler(&orama_binary()))
-        // Must not lead anything astray.
+        // The script must ignore these inherited settings.
         .env("ORAMA_JOIN", "/ip4/203.0.113.1/tcp/4001")
         .env("ORAMA_API_URL", "http://203.0.113.1")
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
-    // Not killed on drop: its own trap stops the nodes when the time is over.
+    // On a timeout the script gets SIGTERM, so that its trap can stop the nodes.
     let child = command.spawn().unwrap();
     let pid = child
         .id()
@@ -42,37 +42,40 @@ async fn three_nodes_are_one_cluster_by_the_readmes_commands() {
             output.await.unwrap()
         }
     };
-    let (said, complaints) = (
+    let (stdout, stderr) = (
         String::from_utf8_lossy(&output.stdout),
         String::from_utf8_lossy(&output.stderr),
     );
     assert!(
         output.status.success(),
-        "{}\n{said}\n{complaints}",
+        "{}\n{stdout}\n{stderr}",
         output.status
     );
     assert!(
-        said.contains("\n3 of 3 nodes respond; every group has a leader.\n"),
-        "{said}"
+        stdout.contains("\n3 of 3 nodes respond; every group has a leader.\n"),
+        "{stdout}"
     );
     for name in ["n1", "n2", "n3"] {
-        let line = said
+        let line = stdout
             .lines()
             .find(|line| line.starts_with(&format!("{name}  ")));
-        assert!(line.is_some_and(|l| l.contains("active")), "{name}: {said}");
+        assert!(
+            line.is_some_and(|l| l.contains("active")),
+            "{name}: {stdout}"
+        );
     }
     for group in ["meta", "data-1", "data-4"] {
         assert!(
-            said.lines().any(|l| l.starts_with(&format!("{group} "))),
-            "{group}: {said}"
+            stdout.lines().any(|l| l.starts_with(&format!("{group} "))),
+            "{group}: {stdout}"
         );
     }
-    assert_eq!(said.matches("Hello, World!").count(), 3, "{said}");
+    assert_eq!(stdout.matches("Hello, World!").count(), 3, "{stdout}");
 }
 
-/// The README's commands are those that the script prints and runs.
+/// The README must show the commands that the script runs.
 #[test]
-fn the_readme_says_what_the_script_does() {
+fn readme_matches_the_three_nodes_script() {
     let readme = std::fs::read_to_string(root().join("README.md")).unwrap();
     let script = std::fs::read_to_string(root().join("deploy/three-nodes")).unwrap();
     let section = readme.split("## Three nodes").nth(1).unwrap();

@@ -1,6 +1,6 @@
-// Call_push is the specification's call-push-handler with its comments carried out: it is given a call invite,
-// reads the callee's device from a table of the namespace's own and a key from the secrets, sends the
-// notification and logs it.
+// Call_push implements the specification's call-push-handler.
+// For a call invite, it reads the callee's device from a table and a key from the secrets.
+// Then it sends the notification and logs it.
 package main
 
 import (
@@ -10,7 +10,7 @@ import (
 	"unsafe"
 )
 
-// What the host allocated stays reachable until it was taken.
+// Keeps the host's allocations alive until they have been read.
 var pinned = map[unsafe.Pointer][]byte{}
 
 //go:wasmexport malloc

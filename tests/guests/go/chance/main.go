@@ -1,5 +1,5 @@
-// Chance answers what a program leaves to it, as JSON: random numbers, the order of a map, the choice of select. It
-// reads the environment of its start-up too: what it made there must be whole in every call.
+// Chance prints random results as JSON: numbers, the order of a map, and the choices of select.
+// It also reads data that it built at startup, which must be intact in every invocation.
 package main
 
 import (

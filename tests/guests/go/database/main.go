@@ -1,7 +1,7 @@
-// Database makes the calls that its input lists and answers what each of them
-// answered: {"calls":[{"call":"db_query_v2","sql":"…","args":[…]}, …]}. With
-// "loop" it makes so many writes one after the other, and reads each back when
-// "read" names a level.
+// Database makes the calls that its input lists, and prints their results:
+// {"calls":[{"call":"db_query_v2","sql":"…","args":[…]}, …]}.
+// With "loop", it makes that many sequential writes.
+// If "read" names a consistency level, it reads each write back.
 package main
 
 import (
@@ -13,7 +13,7 @@ import (
 	"unsafe"
 )
 
-// What the host allocated stays reachable until it was taken.
+// Keeps the host's allocations alive until they have been read.
 var pinned = map[unsafe.Pointer][]byte{}
 
 //go:wasmexport malloc
@@ -66,8 +66,8 @@ func text(bytes []byte) (unsafe.Pointer, uint32) {
 	return unsafe.Pointer(&bytes[0]), uint32(len(bytes))
 }
 
-// taken is what the host put into our memory; JSON null for 0.
-func taken(packed uint64) json.RawMessage {
+// hostResult returns the bytes that the host wrote to our memory, or JSON null for 0.
+func hostResult(packed uint64) json.RawMessage {
 	if packed == 0 {
 		return json.RawMessage("null")
 	}
@@ -83,17 +83,17 @@ func (c call) make() json.RawMessage {
 	ops, opsLen := text(c.Ops)
 	switch c.Call {
 	case "db_query":
-		return taken(dbQuery(sql, sqlLen, args, argsLen))
+		return hostResult(dbQuery(sql, sqlLen, args, argsLen))
 	case "db_execute":
 		return json.RawMessage(fmt.Sprint(dbExecute(sql, sqlLen, args, argsLen)))
 	case "db_query_v2":
-		return taken(dbQueryV2(sql, sqlLen, args, argsLen))
+		return hostResult(dbQueryV2(sql, sqlLen, args, argsLen))
 	case "db_execute_v2":
-		return taken(dbExecuteV2(sql, sqlLen, args, argsLen))
+		return hostResult(dbExecuteV2(sql, sqlLen, args, argsLen))
 	case "db_transaction":
-		return taken(dbTransaction(ops, opsLen))
+		return hostResult(dbTransaction(ops, opsLen))
 	case "db_query_batch":
-		return taken(dbQueryBatch(ops, opsLen))
+		return hostResult(dbQueryBatch(ops, opsLen))
 	}
 	panic("unknown call " + c.Call)
 }
@@ -103,7 +103,7 @@ func loop(in input) json.RawMessage {
 	began, slowest := time.Now(), time.Duration(0)
 	for i := in.From; i < in.From+in.Loop; i++ {
 		at := time.Now()
-		answer := call{
+		response := call{
 			Call: "db_execute_v2", SQL: "INSERT INTO steps (n) VALUES (?)",
 			Args: json.RawMessage(fmt.Sprintf("[%d]", i)),
 		}.make()
@@ -111,14 +111,14 @@ func loop(in input) json.RawMessage {
 			RowsAffected int64  `json:"rows_affected"`
 			Error        string `json:"error"`
 		}
-		if err := json.Unmarshal(answer, &written); err != nil || written.Error != "" || written.RowsAffected != 1 {
-			panic(fmt.Sprintf("write %d: %s", i, answer))
+		if err := json.Unmarshal(response, &written); err != nil || written.Error != "" || written.RowsAffected != 1 {
+			panic(fmt.Sprintf("write %d: %s", i, response))
 		}
 		slowest = max(slowest, time.Since(at))
 		if in.Read == "" {
 			continue
 		}
-		answer = call{
+		response = call{
 			Call: "db_query_batch",
 			Ops: json.RawMessage(fmt.Sprintf(
 				`{"ops":[{"sql":"SELECT count(*) AS c FROM steps WHERE n = ?","args":[%d]}],"consistency":%q}`, i, in.Read)),
@@ -131,16 +131,16 @@ func loop(in input) json.RawMessage {
 			} `json:"results"`
 			Error string `json:"error"`
 		}
-		if err := json.Unmarshal(answer, &read); err != nil || read.Error != "" || len(read.Results) != 1 ||
+		if err := json.Unmarshal(response, &read); err != nil || read.Error != "" || len(read.Results) != 1 ||
 			len(read.Results[0].Rows) != 1 || read.Results[0].Rows[0].C != 1 {
-			panic(fmt.Sprintf("read of write %d: %s", i, answer))
+			panic(fmt.Sprintf("read of write %d: %s", i, response))
 		}
 	}
 	took := time.Since(began)
-	answer, _ := json.Marshal(map[string]any{
+	response, _ := json.Marshal(map[string]any{
 		"writes": in.Loop, "millis": took.Milliseconds(), "slowest_micros": slowest.Microseconds(),
 	})
-	return answer
+	return response
 }
 
 func main() {
@@ -152,14 +152,14 @@ func main() {
 	if err := json.Unmarshal(bytes, &in); err != nil {
 		panic(err)
 	}
-	answers := []json.RawMessage{}
+	responses := []json.RawMessage{}
 	for _, c := range in.Calls {
-		answers = append(answers, c.make())
+		responses = append(responses, c.make())
 	}
 	if in.Loop > 0 {
-		answers = append(answers, loop(in))
+		responses = append(responses, loop(in))
 	}
-	output, err := json.Marshal(answers)
+	output, err := json.Marshal(responses)
 	if err != nil {
 		panic(err)
 	}

@@ -1,4 +1,4 @@
-// Echo answers the bytes it was given.
+// Echo returns its input.
 package main
 
 import (

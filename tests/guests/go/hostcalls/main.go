@@ -1,5 +1,5 @@
 // Hostcalls calls every host function under one of the three module names and
-// answers what it got.
+// prints the results.
 package main
 
 import (
@@ -10,7 +10,7 @@ import (
 	"unsafe"
 )
 
-// What the host allocated stays reachable until the process ends.
+// Keeps the host's allocations alive until the process exits.
 var pinned = map[unsafe.Pointer][]byte{}
 
 //go:wasmexport malloc

@@ -31,7 +31,7 @@ func recurse(n int) int {
 	return recurse(n+1) + frame[(n*7)%128]
 }
 
-func answer(value any) {
+func respond(value any) {
 	text, err := json.Marshal(value)
 	if err != nil {
 		panic(err)
@@ -59,7 +59,7 @@ func panicBelow(depth int, text string) int {
 
 func main() {
 	if len(os.Args) > 0 && os.Args[0] == "nostdin" {
-		answer(map[string]any{"args": os.Args, "environ": len(os.Environ())})
+		respond(map[string]any{"args": os.Args, "environ": len(os.Environ())})
 		return
 	}
 	input, err := io.ReadAll(os.Stdin)
@@ -78,7 +78,7 @@ func main() {
 			panic(err)
 		}
 		value["keys"] = len(value)
-		answer(value)
+		respond(value)
 	case "text":
 		os.Stdout.WriteString(r.Text)
 	case "binary":
@@ -100,25 +100,25 @@ func main() {
 			}
 			sink = append(sink, block)
 		}
-		answer(map[string]any{"mib": len(sink)})
+		respond(map[string]any{"mib": len(sink)})
 	case "sleep":
 		started := time.Now()
 		time.Sleep(time.Duration(r.N) * time.Millisecond)
-		answer(map[string]any{"slept_ms": time.Since(started).Milliseconds()})
+		respond(map[string]any{"slept_ms": time.Since(started).Milliseconds()})
 	case "clock":
 		wall, started := time.Now(), time.Now()
 		spins := 0
 		for time.Since(started) < 20*time.Millisecond {
 			spins++
 		}
-		answer(map[string]any{
+		respond(map[string]any{
 			"unix_ms": wall.UnixMilli(), "elapsed_ns": time.Since(started).Nanoseconds(), "spins": spins,
 			"crypto": random(), "crypto2": random(), "math": fmt.Sprint(mrand.Int63()),
 		})
 	case "stderr":
 		fmt.Fprintln(os.Stderr, "first line on stderr")
 		fmt.Fprintln(os.Stderr, "second: "+r.Text)
-		answer("done")
+		respond("done")
 	case "exit":
 		os.Stdout.WriteString("words on stdout")
 		fmt.Fprintln(os.Stderr, "words on stderr")
@@ -128,7 +128,7 @@ func main() {
 			fmt.Fprintf(os.Stderr, "too early by %d ms\n", r.Until-now)
 			os.Exit(1)
 		}
-		answer("late enough")
+		respond("late enough")
 	case "output":
 		// A JSON string of exactly N bytes, quotes included.
 		os.Stdout.Write(append(append([]byte{'"'}, bytes.Repeat([]byte{'x'}, r.N-2)...), '"'))
@@ -147,7 +147,7 @@ func main() {
 		for i := 0; i < r.N; i++ {
 			sum += <-results
 		}
-		answer(map[string]any{"sum": sum})
+		respond(map[string]any{"sum": sum})
 	default:
 		fmt.Fprintf(os.Stderr, "unknown op %q\n", r.Op)
 		os.Exit(1)

@@ -1,4 +1,4 @@
-// Proxy fetches the URL that it is given and answers over HTTP what it got there.
+// Proxy fetches the URL in its input, and returns that response as its own.
 package main
 
 import (
@@ -9,7 +9,7 @@ import (
 	"unsafe"
 )
 
-// What the host allocated stays reachable until it was taken.
+// Keeps the host's allocations alive until they have been read.
 var pinned = map[unsafe.Pointer][]byte{}
 
 //go:wasmexport malloc
@@ -35,14 +35,14 @@ func main() {
 	url, _ := io.ReadAll(os.Stdin)
 	urlAt, urlLen := text(string(url))
 	packed := httpFetch(nil, 0, urlAt, urlLen, nil, 0, nil, 0)
-	answer := pinned[unsafe.Pointer(uintptr(packed>>32))][:uint32(packed)]
+	fetched := pinned[unsafe.Pointer(uintptr(packed>>32))][:uint32(packed)]
 	var got struct {
 		Status     uint32          `json:"status"`
 		Headers    json.RawMessage `json:"headers"`
 		Body       string          `json:"body"`
 		BodyBase64 string          `json:"body_base64"`
 	}
-	json.Unmarshal(answer, &got)
+	json.Unmarshal(fetched, &got)
 	if got.BodyBase64 != "" {
 		bytes, _ := base64.StdEncoding.DecodeString(got.BodyBase64)
 		got.Body = string(bytes)
@@ -50,6 +50,6 @@ func main() {
 	headers, headersLen := text(string(got.Headers))
 	body, bodyLen := text(got.Body)
 	if setHTTPResponse(got.Status, headers, headersLen, body, bodyLen) == 0 {
-		os.Stdout.Write(answer)
+		os.Stdout.Write(fetched)
 	}
 }

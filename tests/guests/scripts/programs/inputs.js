@@ -70,7 +70,7 @@ export const VALUES = [
   { "": [{}] },
 ];
 
-/** Bytes that follow from a number; many are not UTF-8. */
+/** Bytes derived from a number. Many are not valid UTF-8. */
 export const bytesOf = (n) =>
   Uint8Array.from(
     { length: n * 3 },
@@ -81,7 +81,7 @@ export const bytesOf = (n) =>
 export const hex = (buffer) =>
   Array.from(new Uint8Array(buffer), (byte) => byte.toString(16).padStart(2, "0")).join("");
 
-/** What a function answers, or the name of what it throws. */
+/** A function's result, or the name of the error that it throws. */
 export async function outcome(work) {
   try {
     return await work();

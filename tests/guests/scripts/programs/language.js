@@ -102,7 +102,7 @@ export const order = {
   inputs: twenty((n) => [n % 3, (n * 7) % 5, n % 2].map((delay) => delay * 4)),
   async run(delays) {
     const seen = [];
-    // One delay only, as Node orders others by when it has read its clock.
+    // Use a single delay, because Node's order for different delays depends on timing.
     const timers = delays.map(
       (_, at) => new Promise((resolve) => setTimeout((word) => resolve(seen.push(word)), delays[0], `timer ${at}`)),
     );

@@ -23,7 +23,7 @@ export const readers = {
   inputs: twenty((n) => n),
   async run(n) {
     const seen = [];
-    // It ends well before or after the reading does, so that it does not matter how far it is ahead.
+    // The source ends well before or after the reading, so read-ahead does not affect the result.
     const stream = counting(n < 5 ? n : 12, seen);
     const reader = stream.getReader();
     seen.push(await reader.read(), stream.locked, await outcome(() => stream.getReader()));

@@ -1,10 +1,10 @@
-//! Plain SQLite as the judge of the statements.
+//! Checks the workload against plain SQLite.
 
 use rusqlite::types::Value as Sql;
 
 use super::*;
 
-fn bound(value: &Value) -> Sql {
+fn to_sql(value: &Value) -> Sql {
     match value {
         Value::Null => Sql::Null,
         Value::Bool(b) => Sql::Integer((*b).into()),
@@ -17,14 +17,14 @@ fn bound(value: &Value) -> Sql {
 
 fn run(conn: &rusqlite::Connection, op: &Op) -> rusqlite::Result<()> {
     let mut statement = conn.prepare(&op.sql)?;
-    let mut rows = statement.query(rusqlite::params_from_iter(op.args.iter().map(bound)))?;
+    let mut rows = statement.query(rusqlite::params_from_iter(op.args.iter().map(to_sql)))?;
     while rows.next()?.is_some() {}
     Ok(())
 }
 
-/// The statements are what they are meant to be: plain SQLite takes those that can succeed.
+/// Statements that only the platform rejects are skipped.
 #[test]
-fn sqlite_takes_what_can_succeed_and_refuses_what_cannot() {
+fn expected_outcomes_match_plain_sqlite() {
     let mut conn = rusqlite::Connection::open_in_memory().unwrap();
     conn.execute_batch("PRAGMA foreign_keys = ON").unwrap();
     for sql in SCHEMA {
@@ -58,13 +58,13 @@ fn sqlite_takes_what_can_succeed_and_refuses_what_cannot() {
     }
     let wrong = tally.check(1);
     assert!(wrong.is_empty(), "{}\n{}", wrong.join("\n"), tally.table());
-    for query in NOTHING_LEFT {
+    for query in LEFTOVER_QUERIES {
         let left: i64 = conn.query_row(query, [], |row| row.get(0)).unwrap();
         assert_eq!(left, 0, "{query}");
     }
 }
 
-/// Statements that need what another one made are certain to succeed once in each run.
+/// This guarantees that statements which depend on earlier changes succeed once in each run.
 #[test]
 fn every_change_of_the_schema_succeeds_in_order() {
     let conn = rusqlite::Connection::open_in_memory().unwrap();
@@ -82,7 +82,7 @@ fn every_change_of_the_schema_succeeds_in_order() {
 }
 
 #[test]
-fn the_same_seed_draws_the_same() {
+fn same_seed_generates_the_same_statements() {
     let draw = |seed| {
         let mut workload = Workload::new(Rng::new(seed));
         (0..50).map(|_| workload.draw()).collect::<Vec<_>>()

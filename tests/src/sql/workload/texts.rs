@@ -2,7 +2,7 @@
 
 use super::Expect;
 
-/// What every run begins with, one statement each.
+/// The statements that create the initial schema.
 pub const SCHEMA: &[&str] = &[
     "CREATE TABLE people(
         id INTEGER PRIMARY KEY,
@@ -58,15 +58,15 @@ pub const SCHEMA: &[&str] = &[
      END",
 ];
 
-/// Nothing that a statement of kind [`Expect::Fails`] wrote may be there: these queries count 0.
-pub const NOTHING_LEFT: &[&str] = &[
+/// These queries count rows that failed statements ([`Expect::Fails`]) left behind. Each must return 0.
+pub const LEFTOVER_QUERIES: &[&str] = &[
     "SELECT count(*) FROM pairs WHERE a LIKE 'undone%'",
     "SELECT count(*) FROM notes WHERE body LIKE 'raise%'",
     "SELECT count(*) FROM people WHERE score <= -1000",
     "SELECT count(*) FROM notes WHERE person IS NOT NULL AND person NOT IN (SELECT id FROM people)",
 ];
 
-/// Statements without arguments: kind, how they may end, text.
+/// Statements without arguments: kind, expected outcome and SQL.
 pub(super) const FIXED: &[(&str, Expect, &str)] = {
     use Expect::{Any, Denied, Done, Fails};
     &[

@@ -5,10 +5,14 @@ use orama_tests::Node;
 use super::mock_s3::{Fault, MockS3, WEB_IDENTITY};
 use super::{operator, upload};
 
-const PLACE: &str = "s3://backups/orama";
+const LOCATION: &str = "s3://backups/orama";
 
 /// Fails the first `count` requests that begin with `request`.
-fn first(mut count: u32, request: &'static str, fault: Fault) -> impl FnMut(&str) -> Option<Fault> {
+fn fail_first(
+    mut count: u32,
+    request: &'static str,
+    fault: Fault,
+) -> impl FnMut(&str) -> Option<Fault> {
     move |line| {
         count = count.checked_sub(1).filter(|_| line.starts_with(request))?;
         Some(fault)
@@ -16,11 +20,14 @@ fn first(mut count: u32, request: &'static str, fault: Fault) -> impl FnMut(&str
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_standard_aws_settings_reach_the_bucket() {
+async fn s3_client_uses_the_standard_aws_settings() {
     let (s3, node) = (MockS3::start(), Node::start().await);
-    let list = ["backup", "list", PLACE];
-    let refused = s3.for_cli(operator(&node)).run(&list).await.expect_code(1);
-    assert!(refused.stderr.contains("no S3 credentials"), "{refused:?}");
+    let list = ["backup", "list", LOCATION];
+    let rejected = s3.for_cli(operator(&node)).run(&list).await.expect_code(1);
+    assert!(
+        rejected.stderr.contains("no S3 credentials"),
+        "{rejected:?}"
+    );
     assert_eq!(s3.last_head(), "");
 
     // A profile, over HTTPS with a private CA.
@@ -34,7 +41,7 @@ async fn the_standard_aws_settings_reach_the_bucket() {
         "[profile nightly]\nregion = eu-west-3\n",
     )
     .unwrap();
-    orama.ok(&["backup", PLACE]).await;
+    orama.ok(&["backup", LOCATION]).await;
     let head = s3.last_head();
     assert!(
         head.contains("Credential=key-of-profile/") && head.contains("/eu-west-3/s3/"),
@@ -61,10 +68,10 @@ async fn the_standard_aws_settings_reach_the_bucket() {
         "{head}"
     );
     std::fs::write(&token, "rejected-token").unwrap();
-    let refused = orama.run(&list).await.expect_code(1);
+    let rejected = orama.run(&list).await.expect_code(1);
     assert!(
-        refused.stderr.contains("403") && !refused.all().contains("rejected-token"),
-        "{refused:?}"
+        rejected.stderr.contains("403") && !rejected.all().contains("rejected-token"),
+        "{rejected:?}"
     );
 }
 
@@ -78,21 +85,37 @@ async fn requests_are_retried_and_a_failed_upload_publishes_nothing() {
         .env("AWS_ACCESS_KEY_ID", "key")
         .env("AWS_SECRET_ACCESS_KEY", "secret")
         .env("AWS_TIMEOUT", "2s");
-    s3.fail(first(1, "PUT /backups/orama/pieces/", Fault::Stall));
-    assert_eq!(orama.json(&["backup", PLACE]).await["namespaces"], 2);
+    s3.fail(fail_first(1, "PUT /backups/orama/pieces/", Fault::Stall));
+    assert_eq!(orama.json(&["backup", LOCATION]).await["namespaces"], 2);
 
-    // One upload fails for good, while later ones would succeed.
+    // One upload fails with an error that is not retried, while later uploads would succeed.
     upload(&shop, "new.txt", b"new".to_vec()).await;
-    s3.fail(first(1, "PUT /backups/orama/pieces/", Fault::Status(403)));
-    let failed = orama.run(&["backup", PLACE]).await.expect_code(1);
+    s3.fail(fail_first(
+        1,
+        "PUT /backups/orama/pieces/",
+        Fault::Status(403),
+    ));
+    let failed = orama.run(&["backup", LOCATION]).await.expect_code(1);
     assert!(failed.stderr.contains("403"), "{failed:?}");
-    assert_eq!(orama.json(&["backup", "verify", PLACE]).await["backups"], 1);
+    assert_eq!(
+        orama.json(&["backup", "verify", LOCATION]).await["backups"],
+        1
+    );
 
     // The client's default is to give up after 10 retries.
-    s3.fail(first(11, "PUT /backups/orama/backups/", Fault::Status(503)));
-    orama.ok(&["backup", PLACE]).await;
+    s3.fail(fail_first(
+        11,
+        "PUT /backups/orama/backups/",
+        Fault::Status(503),
+    ));
+    orama.ok(&["backup", LOCATION]).await;
 
-    s3.fail(first(1, "POST /backups?delete", Fault::Stall));
-    orama.ok(&["backup", "prune", PLACE, "--keep", "1"]).await;
-    assert_eq!(orama.json(&["backup", "verify", PLACE]).await["backups"], 1);
+    s3.fail(fail_first(1, "POST /backups?delete", Fault::Stall));
+    orama
+        .ok(&["backup", "prune", LOCATION, "--keep", "1"])
+        .await;
+    assert_eq!(
+        orama.json(&["backup", "verify", LOCATION]).await["backups"],
+        1
+    );
 }

@@ -35,7 +35,7 @@ async fn anonymous_statuses(node: &Node) -> Vec<u16> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_table_comes_back_from_a_copy_that_stays_offline() {
+async fn one_table_is_recovered_from_an_offline_copy_of_the_namespace() {
     let node = Node::builder().args(vec!["--base-domain".into(), "example.com".into()]);
     let node = node.start().await;
     let shop = node.tenant("shop").await;
@@ -81,14 +81,19 @@ async fn one_table_comes_back_from_a_copy_that_stays_offline() {
         .expect(200);
 
     let file = node.scratch().join("before.db").display().to_string();
-    Orama::of(&copy).ok(&["db", "export", &file]).await;
-    let live = Orama::of(&shop);
-    let refused = live.run(&["db", "import", &file]).await.expect_code(1);
-    assert!(refused.stderr.contains("--table NAME"), "{refused:?}");
-    let refused = live
+    Orama::for_tenant(&copy).ok(&["db", "export", &file]).await;
+    let live = Orama::for_tenant(&shop);
+    let rejected = live.run(&["db", "import", &file]).await.expect_code(1);
+    assert!(rejected.stderr.contains("--table NAME"), "{rejected:?}");
+    let rejected = live
         .run(&["db", "import", &file, "--table", "names", "--replace"])
         .await;
-    assert!(refused.expect_code(1).stderr.contains("no table \"names\""));
+    assert!(
+        rejected
+            .expect_code(1)
+            .stderr
+            .contains("no table \"names\"")
+    );
     let import = ["db", "import", &file, "--table", "Users"];
     live.run(&import).await.expect_code(1);
     for flags in [&["--replace"][..], &["--replace", "--chunked"]] {
@@ -112,12 +117,12 @@ async fn a_table_is_replaced_completely_or_not_at_all() {
         .start()
         .await;
     let shop = node.tenant("shop").await;
-    let (database, orama) = (Database::of(&shop), Orama::of(&shop));
+    let (database, orama) = (Database::of(&shop), Orama::for_tenant(&shop));
     let exec = async |sql: &str| database.exec(sql, Vec::new()).await.done();
     let value = async |sql: &str| database.value(sql, Vec::new()).await;
     let path = node.scratch().join("old.db");
     let file = rusqlite::Connection::open(&path).unwrap();
-    // Rows for several transactions, with gaps in their rowids, and a value that is sent in pieces.
+    // The rows need several transactions and have gaps in their rowids. One value is sent in chunks.
     file.execute_batch(
         r#"CREATE TABLE "a)""b"("(x" UNIQUE, twice AS ("(x" * 2), data);
         CREATE INDEX taken ON "a)""b"(twice);
@@ -147,9 +152,12 @@ async fn a_table_is_replaced_completely_or_not_at_all() {
     let before = value(state).await;
 
     // One fails in the last transaction, the other while its rows are loaded.
-    for (table, why) in [("a)\"b", "taken already exists"), ("large", "--chunked")] {
-        let said = replace(table).await.stderr;
-        assert!(said.contains(why) && said.contains("unchanged"), "{said}");
+    for (table, reason) in [("a)\"b", "taken already exists"), ("large", "--chunked")] {
+        let output = replace(table).await.stderr;
+        assert!(
+            output.contains(reason) && output.contains("unchanged"),
+            "{output}"
+        );
         assert_eq!(value(state).await, before);
     }
 

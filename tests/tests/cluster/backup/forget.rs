@@ -7,10 +7,10 @@ use reqwest::Method;
 use serde_json::json;
 
 use super::mock_s3::{Fault, MockS3};
-use super::{operator, pieces, said, upload};
+use super::{chunk_files, operator, output_of, upload};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_forgotten_tenant_leaves_only_shared_data_and_the_others_restore() {
+async fn forget_removes_a_tenant_and_keeps_shared_chunks() {
     let home = tempfile::tempdir().unwrap();
     let dir = home.path().to_str().unwrap();
     let node = Node::start().await;
@@ -20,32 +20,32 @@ async fn a_forgotten_tenant_leaves_only_shared_data_and_the_others_restore() {
     blog.deploy(greet()).await;
     let shared = upload(&blog, "logo.png", b"shared".to_vec()).await;
     orama.ok(&["backup", dir, "-n", "blog"]).await;
-    let stored = || BTreeSet::from_iter(pieces(home.path()));
-    let of_blog = stored();
+    let stored = || BTreeSet::from_iter(chunk_files(home.path()));
+    let blog_chunks = stored();
 
     let shop = node.tenant("shop").await;
     shop.deploy(greet()).await;
     upload(&shop, "logo.png", b"shared".to_vec()).await;
     upload(&shop, "orders.csv", b"private".to_vec()).await;
     let single = orama.json(&["backup", dir, "-n", "shop"]).await;
-    let of_shop = &stored() - &of_blog;
-    assert!(of_shop.len() >= 3, "{of_shop:?}");
+    let shop_chunks = &stored() - &blog_chunks;
+    assert!(shop_chunks.len() >= 3, "{shop_chunks:?}");
     let full = orama.json(&["backup", dir]).await;
     let all = stored();
 
     let forget = |name| ["backup", "forget", dir, "--force", "-n", name];
     let unnamed = orama.run(&forget("")[..4]).await.expect_code(2);
     assert!(unnamed.stderr.contains("--namespace"), "{unnamed:?}");
-    let unasked = orama.run(&["backup", "forget", dir, "-n", "shop"]).await;
-    assert!(unasked.expect_code(2).stderr.contains("--force"));
+    let unconfirmed = orama.run(&["backup", "forget", dir, "-n", "shop"]).await;
+    assert!(unconfirmed.expect_code(2).stderr.contains("--force"));
     orama.run(&forget("shpo")).await.expect_code(4);
-    // An unreadable backup may need any piece.
+    // An unreadable backup may refer to any chunk.
     let damaged = home.path().join("backups/damaged");
     std::fs::write(&damaged, "?").unwrap();
-    let refused = orama.run(&forget("shop")).await.expect_code(1);
+    let rejected = orama.run(&forget("shop")).await.expect_code(1);
     assert!(
-        refused.stderr.contains("nothing was removed"),
-        "{refused:?}"
+        rejected.stderr.contains("nothing was removed"),
+        "{rejected:?}"
     );
     std::fs::remove_file(damaged).unwrap();
     assert_eq!(stored(), all);
@@ -53,16 +53,16 @@ async fn a_forgotten_tenant_leaves_only_shared_data_and_the_others_restore() {
     let done = orama.json(&forget("shop")).await;
     assert_eq!(done["changed"], json!([full["backup"]]));
     assert_eq!(done["deleted"], json!([single["backup"]]));
-    assert!(stored().is_disjoint(&of_shop) && stored().is_superset(&of_blog));
+    assert!(stored().is_disjoint(&shop_chunks) && stored().is_superset(&blog_chunks));
     assert_eq!(orama.json(&["backup", "verify", dir]).await["backups"], 2);
 
-    let (s3, place) = (MockS3::start(), "s3://backups/orama");
+    let (s3, location) = (MockS3::start(), "s3://backups/orama");
     let bucket = s3
         .for_cli(operator(&node))
         .env("AWS_ACCESS_KEY_ID", "key")
         .env("AWS_SECRET_ACCESS_KEY", "secret");
-    bucket.ok(&["backup", place]).await;
-    let forget = ["backup", "forget", place, "--force", "-n", "shop"];
+    bucket.ok(&["backup", location]).await;
+    let forget = ["backup", "forget", location, "--force", "-n", "shop"];
     // Another backup completes while the command retries its first write.
     let (retrying, mut retries) = tokio::sync::mpsc::unbounded_channel();
     let mut first = None;
@@ -73,7 +73,7 @@ async fn a_forgotten_tenant_leaves_only_shared_data_and_the_others_restore() {
     upload(&blog, "new.png", b"newer".to_vec()).await;
     let (overtaken, ()) = tokio::join!(bucket.run(&forget), async {
         retries.recv().await;
-        bucket.ok(&["backup", place]).await;
+        bucket.ok(&["backup", location]).await;
         retries.close();
     });
     let overtaken = overtaken.expect_code(1);
@@ -82,11 +82,11 @@ async fn a_forgotten_tenant_leaves_only_shared_data_and_the_others_restore() {
     for request in ["PUT /backups/orama/backups/", "POST /backups?delete"] {
         s3.fail(move |line| line.starts_with(request).then_some(Fault::Status(403)));
         bucket.run(&forget).await.expect_code(1);
-        bucket.ok(&["backup", "verify", place]).await;
+        bucket.ok(&["backup", "verify", location]).await;
     }
     s3.fail(|_| None);
     assert_ne!(bucket.json(&forget).await["bytes_freed"], 0);
-    bucket.ok(&["backup", "verify", place]).await;
+    bucket.ok(&["backup", "verify", location]).await;
     bucket.run(&forget).await.expect_code(4);
 
     for name in ["blog", "shop"] {
@@ -95,7 +95,7 @@ async fn a_forgotten_tenant_leaves_only_shared_data_and_the_others_restore() {
     }
     let restored = orama.json(&["restore", dir]).await;
     assert_eq!(restored["restored"], json!(["blog"]));
-    assert_eq!(said(&blog, "greet", "").await, b"\"hello\"");
+    assert_eq!(output_of(&blog, "greet", "").await, b"\"hello\"");
     let file = blog.get(&format!("/v1/storage/get/{shared}")).await;
     assert_eq!(file.expect(200).body, b"shared");
 }

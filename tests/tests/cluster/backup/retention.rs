@@ -7,12 +7,12 @@ use super::operator;
 
 /// Runs `orama backup` and returns the name of the backup.
 async fn backup(orama: &Orama, args: &[&str]) -> String {
-    let taken = orama.json(&[&["backup"], args].concat()).await;
-    taken["backup"].as_str().unwrap().to_owned()
+    let result = orama.json(&[&["backup"], args].concat()).await;
+    result["backup"].as_str().unwrap().to_owned()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn backups_of_a_new_cluster_do_not_displace_those_of_the_lost_one() {
+async fn pruning_on_a_new_cluster_keeps_the_lost_clusters_backup() {
     let home = tempfile::tempdir().unwrap();
     let dir = home.path().to_str().unwrap();
     let prune = ["backup", "prune", dir, "--keep", "1"];
@@ -47,11 +47,11 @@ async fn backups_of_a_new_cluster_do_not_displace_those_of_the_lost_one() {
     assert_eq!(orama.json(&prune).await["kept"], json!([with_data, empty]));
     let advice = format!("--from {with_data}");
     for args in [&["restore", dir][..], &["restore", dir, "--from", &empty]] {
-        let refused = orama.run(args).await.expect_code(1);
-        assert!(refused.stderr.contains(&advice), "{refused:?}");
+        let rejected = orama.run(args).await.expect_code(1);
+        assert!(rejected.stderr.contains(&advice), "{rejected:?}");
     }
 
-    // It runs again after somebody has created a namespace there.
+    // The job runs again after a namespace has been created on the new cluster.
     node.tenant("shop").await;
     let other = backup(&orama, &[dir]).await;
     assert_eq!(orama.json(&prune).await["kept"], json!([with_data, other]));
@@ -59,15 +59,15 @@ async fn backups_of_a_new_cluster_do_not_displace_those_of_the_lost_one() {
         &["restore", dir][..],
         &["restore", dir, "-n", "shop", "--as", "copy"],
     ] {
-        let refused = orama.run(args).await.expect_code(1);
-        assert!(refused.stderr.contains(&advice), "{refused:?}");
+        let rejected = orama.run(args).await.expect_code(1);
+        assert!(rejected.stderr.contains(&advice), "{rejected:?}");
     }
     orama.ok(&["namespace", "delete", "shop", "--force"]).await;
 
-    // It runs during an unfinished restore: `blog` is complete, `chat` is not, and `shop` is still missing.
+    // The job runs during an unfinished restore: `blog` is complete, `chat` is not, and `shop` is still missing.
     let restore = ["restore", dir, "--from", &with_data];
-    let without_room = operator(&node).env("TMPDIR", "/nowhere");
-    without_room.run(&restore).await.expect_code(1);
+    let without_tmpdir = operator(&node).env("TMPDIR", "/nowhere");
+    without_tmpdir.run(&restore).await.expect_code(1);
     let failed = orama.run(&["backup", dir]).await.expect_code(1);
     assert!(
         failed.stderr.contains("no backup was created"),

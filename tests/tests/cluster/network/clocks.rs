@@ -1,4 +1,4 @@
-//! A clock that is ten minutes ahead for a moment stops nothing for ten minutes.
+//! A clock that is briefly ten minutes ahead must not stall schedules, events or workflows.
 
 use orama_tests::clock::Clock;
 
@@ -19,18 +19,18 @@ async fn schedules_and_sleeps_resume_on_a_single_node() {
     let node = clock.install(Node::builder()).start().await;
     let shop = application(&node).await;
     clock.set_ahead(600);
-    let ticks = seen(&shop, "tick").await;
+    let ticks = row_count(&shop, "tick").await;
     until("ticks by the wrong clock", async || {
-        seen(&shop, "tick").await > ticks + 1
+        row_count(&shop, "tick").await > ticks + 1
     })
     .await;
     start_run(&shop, "short", "5s").await;
     start_run(&shop, "long", "1h").await;
     clock.set_ahead(0);
-    let ticks = seen(&shop, "tick").await;
-    until("ticks", async || seen(&shop, "tick").await > ticks + 1).await;
+    let ticks = row_count(&shop, "tick").await;
+    until("ticks", async || row_count(&shop, "tick").await > ticks + 1).await;
     until("the short sleep ends", async || {
-        seen(&shop, "run").await == 1
+        row_count(&shop, "run").await == 1
     })
     .await;
     assert!(shop.get("/v1/runs/long").await.json()["run"]["ended_at"].is_null());
@@ -45,7 +45,7 @@ async fn schedules_and_sleeps_resume_on_a_single_node() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_with_a_wrong_clock_hands_over_and_starts_nothing_early() {
     let clock = Clock::default();
-    let mut cluster = three(Options::default()).await;
+    let mut cluster = start_three_nodes(Options::default()).await;
     cluster.stop(0).await;
     cluster
         .node_mut(0)
@@ -68,10 +68,10 @@ async fn a_leader_with_a_wrong_clock_hands_over_and_starts_nothing_early() {
             == 200
     };
     until("publishing", publish).await;
-    until("the event", async || seen(&shop, "event").await > 0).await;
-    let ticks = seen(&shop, "tick").await;
-    until("ticks", async || seen(&shop, "tick").await > ticks).await;
-    assert_eq!(seen(&shop, "run").await, 0);
+    until("the event", async || row_count(&shop, "event").await > 0).await;
+    let ticks = row_count(&shop, "tick").await;
+    until("ticks", async || row_count(&shop, "tick").await > ticks).await;
+    assert_eq!(row_count(&shop, "run").await, 0);
     assert!(
         cluster
             .node(0)

@@ -1,7 +1,7 @@
 //! One quick test for each mechanism that handles bad links.
 
 use orama_tests::cluster::{Latency, Net, in_private_network};
-use orama_tests::{Heard, Orama, Subscriber};
+use orama_tests::{Orama, Subscriber, SubscriberEvent};
 
 use super::*;
 
@@ -16,7 +16,7 @@ fn with_worker<F: Future<Output = ()>>(
         }
         let args = args.iter().map(ToString::to_string).collect();
         let env = vec![("ORAMA_DATA_GROUPS".into(), "1".into())];
-        let mut cluster = three(Options {
+        let mut cluster = start_three_nodes(Options {
             net,
             args,
             env,
@@ -57,24 +57,24 @@ fn operator(node: &Node) -> Orama {
 }
 
 #[test]
-fn calls_and_revocations_go_around_a_cut_link() {
+fn calls_and_revocations_are_relayed_around_a_cut_link() {
     with_worker(&[], async |mut cluster, shop| {
         let key = new_key(cluster.node(0)).await;
         cluster.cut(0, 1);
         cluster.cut(0, 3);
         for node in 0..4 {
             let is_named = |status: &ClusterStatus| {
-                let both = names_link(status, "n1", "n2") && names_link(status, "n1", "n4");
+                let both =
+                    reports_bad_link(status, "n1", "n2") && reports_bad_link(status, "n1", "n4");
                 unless(
                     both && status.silent.is_empty(),
                     "both links, and no silent node",
                 )
             };
             cluster.wait_until(node, is_named).await;
-            let through = cluster.node(node).tenant_of(&shop);
-            until("writes", async || can_write(&through).await).await;
-            through
-                .deploy(Deploy::new("f", &guests::constant(&node.to_string())))
+            let via = cluster.node(node).tenant_of(&shop);
+            until("writes", async || can_write(&via).await).await;
+            via.deploy(Deploy::new("f", &guests::constant(&node.to_string())))
                 .await;
         }
         let shown = operator(cluster.node(2)).run(&["cluster", "status"]).await;
@@ -85,20 +85,21 @@ fn calls_and_revocations_go_around_a_cut_link() {
 
         revoke(cluster.node(0), &key).await.expect(200);
         for node in [1, 3] {
-            let through = cluster.node(node).tenant_of(&shop);
+            let via = cluster.node(node).tenant_of(&shop);
             until("the revocation", async || {
-                status_with(&through, &key).await == 401
+                status_with(&via, &key).await == 401
             })
             .await;
         }
         cluster.heal();
-        let is_whole = |status: &ClusterStatus| unless(!names_link(status, "n1", "n2"), "the link");
-        cluster.wait_until(2, is_whole).await;
+        let is_healed =
+            |status: &ClusterStatus| unless(!reports_bad_link(status, "n1", "n2"), "the link");
+        cluster.wait_until(2, is_healed).await;
     });
 }
 
 #[test]
-fn a_node_that_is_cut_off_fails_calls_at_once() {
+fn isolated_node_fails_calls_immediately() {
     with_worker(&[], async |mut cluster, shop| {
         cluster.isolate(0);
         let node = cluster.node(0);
@@ -138,7 +139,7 @@ fn a_node_that_is_cut_off_fails_calls_at_once() {
 }
 
 #[test]
-fn a_node_that_is_cut_off_is_named_in_a_revocation_and_stops_trusting_credentials() {
+fn isolated_node_stops_trusting_stale_credentials() {
     with_worker(
         &["--max-credential-staleness", "15s"],
         async |mut cluster, shop| {
@@ -149,10 +150,10 @@ fn a_node_that_is_cut_off_is_named_in_a_revocation_and_stops_trusting_credential
                 |status: &ClusterStatus| unless(is_led_without(status, "n1"), "new leaders");
             cluster.wait_until(1, others).await;
             let revoke = ["key", "revoke", &key.id, "--namespace", "shop", "--force"];
-            let said = operator(cluster.node(1)).ok(&revoke).await;
-            assert!(said.contains("Not confirmed by n1"), "{said}");
+            let output = operator(cluster.node(1)).ok(&revoke).await;
+            assert!(output.contains("Not confirmed by n1"), "{output}");
             until("503", async || status_with(&shop, &key).await == 503).await;
-            assert_eq!(subscriber.next().await, Heard::Closed(Some(1013)));
+            assert_eq!(subscriber.next().await, SubscriberEvent::Closed(Some(1013)));
             cluster.status(0).await;
 
             cluster.heal();
@@ -168,9 +169,9 @@ fn a_node_that_is_cut_off_is_named_in_a_revocation_and_stops_trusting_credential
 }
 
 #[test]
-fn leadership_and_callers_leave_a_node_that_loses_packets() {
+fn lossy_node_loses_leadership_and_is_avoided() {
     with_worker(&[], async |mut cluster, shop| {
-        // Few enough that the leader's heartbeats mostly arrive, so that it has to hand over by itself.
+        // The loss is low enough that no election starts, so the leader must hand over by itself.
         cluster.lossy(0, 15);
         let is_avoided = |status: &ClusterStatus| {
             let is_named = status.network.unstable == ["n1"];
@@ -182,43 +183,43 @@ fn leadership_and_callers_leave_a_node_that_loses_packets() {
         cluster.wait_until(1, is_avoided).await;
         let unstable = async || cluster.node(0).metric("orama_cluster_node_unstable").await == 1.0;
         until("the metric", unstable).await;
-        let through = cluster.node(3).tenant_of(&shop);
-        until("writes", async || can_write(&through).await).await;
+        let via = cluster.node(3).tenant_of(&shop);
+        until("writes", async || can_write(&via).await).await;
     });
 }
 
 #[test]
-fn a_worker_that_was_removed_joins_again_and_no_message_is_lost_or_repeated() {
+fn removed_worker_rejoins_without_losing_or_repeating_messages() {
     with_worker(&[], async |mut cluster, shop| {
-        let through = cluster.node(3).tenant_of(&shop);
-        let mut ends = [
+        let via = cluster.node(3).tenant_of(&shop);
+        let mut subscribers = [
             Subscriber::open(&shop, "news").await,
-            Subscriber::open(&through, "news").await,
+            Subscriber::open(&via, "news").await,
         ];
         let id = cluster.status(0).await.workers[0].id.clone();
-        let hears = async |end: &mut Subscriber, text: &str| {
-            assert_eq!(end.next().await, Heard::Message(text.into()));
+        let expect_message = async |end: &mut Subscriber, text: &str| {
+            assert_eq!(end.next().await, SubscriberEvent::Message(text.into()));
         };
-        ends[1].send("before").await;
-        for end in &mut ends {
-            hears(end, "before").await;
+        subscribers[1].send("before").await;
+        for end in &mut subscribers {
+            expect_message(end, "before").await;
         }
         cluster.isolate(3);
         let texts = ["from the member", "from the worker"];
         let is_removed = |status: &ClusterStatus| unless(status.workers.is_empty(), "no worker");
         cluster.wait_until(0, is_removed).await;
-        for (end, text) in ends.iter_mut().zip(texts) {
+        for (end, text) in subscribers.iter_mut().zip(texts) {
             end.send(text).await;
-            hears(end, text).await;
+            expect_message(end, text).await;
         }
         cluster.heal();
-        for (end, text) in ends.iter_mut().zip(texts.into_iter().rev()) {
-            hears(end, text).await;
+        for (end, text) in subscribers.iter_mut().zip(texts.into_iter().rev()) {
+            expect_message(end, text).await;
         }
         assert_eq!(cluster.status(0).await.workers[0].id, id);
         shop.deploy(Deploy::new("f", &guests::constant("1"))).await;
         until("the deploy", async || {
-            through.invoke("f", "").await.status == 200
+            via.invoke("f", "").await.status == 200
         })
         .await;
     });
@@ -228,7 +229,7 @@ fn a_worker_that_was_removed_joins_again_and_no_message_is_lost_or_repeated() {
 async fn distant_nodes_keep_their_leaders_with_a_longer_heartbeat() {
     let latency = Latency::default();
     let args = vec!["--raft-heartbeat".into(), "750ms".into()];
-    let cluster = three(Options {
+    let cluster = start_three_nodes(Options {
         args,
         latency: Some(latency.clone()),
         ..Options::default()
@@ -244,10 +245,10 @@ async fn distant_nodes_keep_their_leaders_with_a_longer_heartbeat() {
     let term = meta_term().await;
     latency.set(Duration::from_millis(150));
     for node in 0..3 {
-        let through = cluster.node(node).tenant_of(&shop);
-        until("writes", async || can_write(&through).await).await;
+        let via = cluster.node(node).tenant_of(&shop);
+        until("writes", async || can_write(&via).await).await;
         // The lease is often over before the next heartbeat is acknowledged.
-        let (database, count) = (Database::of(&through), "SELECT count(*) FROM seen");
+        let (database, count) = (Database::of(&via), "SELECT count(*) FROM seen");
         assert!(database.value_at("weak", count, vec![]).await.as_u64() > Some(node as u64));
     }
     assert_eq!(meta_term().await, term);

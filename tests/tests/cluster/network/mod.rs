@@ -14,21 +14,21 @@ use orama_tests::{Deploy, Node, PATIENCE, Reply, Tenant, guests, http_client};
 use reqwest::Method;
 use serde_json::json;
 
-pub(crate) async fn until(what: &str, holds: impl AsyncFn() -> bool) {
+pub(crate) async fn until(description: &str, condition: impl AsyncFn() -> bool) {
     let began = Instant::now();
-    while !holds().await {
-        assert!(began.elapsed() < PATIENCE, "not seen: {what}");
+    while !condition().await {
+        assert!(began.elapsed() < PATIENCE, "not seen: {description}");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }
 
-async fn three(options: Options) -> Cluster {
+async fn start_three_nodes(options: Options) -> Cluster {
     let cluster = Cluster::start(3, options).await;
-    let wanted = Convergence {
+    let expected = Convergence {
         members: 3,
         voters: 3,
     };
-    cluster.converged(wanted).await;
+    cluster.converged(expected).await;
     cluster
 }
 
@@ -58,7 +58,7 @@ async fn application(node: &Node) -> Tenant {
 }
 
 /// The number of rows of a kind; 0 if they cannot be read now.
-async fn seen(tenant: &Tenant, kind: &str) -> u64 {
+async fn row_count(tenant: &Tenant, kind: &str) -> u64 {
     let (database, sql) = (
         Database::of(tenant),
         "SELECT count(*) FROM seen WHERE kind = ?",
@@ -92,7 +92,7 @@ async fn status_with(tenant: &Tenant, key: &CreateKeyResponse) -> u16 {
         .status
 }
 
-fn names_link(status: &ClusterStatus, a: &str, b: &str) -> bool {
+fn reports_bad_link(status: &ClusterStatus, a: &str, b: &str) -> bool {
     let network = &status.network;
     let mut links = network.links_down.iter().chain(&network.links_degraded);
     links.any(|link| *link == [a, b])
@@ -105,6 +105,6 @@ fn is_led_without(status: &ClusterStatus, name: &str) -> bool {
     leaders.all(|leader| leader.is_some_and(|id| *id != node.id))
 }
 
-fn unless(holds: bool, what: &str) -> Option<String> {
-    (!holds).then(|| what.to_owned())
+fn unless(holds: bool, description: &str) -> Option<String> {
+    (!holds).then(|| description.to_owned())
 }

@@ -14,7 +14,7 @@ use super::*;
 const ZONES: [&str; 5] = ["north", "north", "south", "south", "west"];
 const WORKER: usize = 5;
 const ALL: [usize; 6] = [0, 1, 2, 3, 4, WORKER];
-const BUT_FIRST: [usize; 5] = [1, 2, 3, 4, WORKER];
+const ALL_BUT_FIRST: [usize; 5] = [1, 2, 3, 4, WORKER];
 const FAULT_TIME: Duration = Duration::from_secs(45);
 
 fn secs(seconds: u64) -> Duration {
@@ -23,7 +23,7 @@ fn secs(seconds: u64) -> Duration {
 
 /// At first, `n1` leads the metadata and the application's data group.
 struct Trial {
-    // Before the cluster, so that its clients end first.
+    // Declared before `cluster`, so that the clients are dropped first.
     load: Workload,
     cluster: Cluster,
     shop: Tenant,
@@ -126,12 +126,8 @@ impl Trial {
             .await
             .expect(200);
         for node in nodes {
-            let through = self.cluster.node(*node).tenant_of(&self.shop);
-            assert_eq!(
-                status_with(&through, &self.key).await,
-                401,
-                "on node {node}"
-            );
+            let via = self.cluster.node(*node).tenant_of(&self.shop);
+            assert_eq!(status_with(&via, &self.key).await, 401, "on node {node}");
         }
         reply.json()["unconfirmed_nodes"].clone()
     }
@@ -139,12 +135,15 @@ impl Trial {
     /// Waits for the end of the fault's time, in which cron must keep running.
     async fn wait_out(&self, began: Instant) -> Instant {
         let end = (began + FAULT_TIME).max(Instant::now() + secs(20));
-        let through = self.cluster.node(4).tenant_of(&self.shop);
+        let via = self.cluster.node(4).tenant_of(&self.shop);
         sleep_until((end - secs(15)).into()).await;
-        let (ticks, events) = (seen(&through, "tick").await, seen(&through, "event").await);
+        let (ticks, events) = (
+            row_count(&via, "tick").await,
+            row_count(&via, "event").await,
+        );
         sleep_until(end.into()).await;
-        let ticks = seen(&through, "tick").await - ticks;
-        let events = seen(&through, "event").await - events;
+        let ticks = row_count(&via, "tick").await - ticks;
+        let events = row_count(&via, "event").await - events;
         println!("{ticks} cron runs and {events} events in 15 s");
         assert!(ticks >= 3, "cron has stopped");
         end
@@ -157,7 +156,8 @@ impl Trial {
         self.load.verify().await;
     }
 
-    /// Every call through these nodes succeeded, and the usual one took at most `extra` more than thrice its time.
+    /// Asserts that every call through these nodes succeeded, with a median latency of at most three times the baseline
+    /// plus `extra`.
     fn assert_available(&self, nodes: &[usize], period: Range<Instant>, extra: Duration) {
         let calls = self.load.calls(nodes, &period);
         let failed = Vec::from_iter(calls.iter().filter(|call| call.error.is_some()));
@@ -207,8 +207,9 @@ impl Trial {
         status.groups.iter().map(|group| group.term).collect()
     }
 
-    /// `n1` has a bad network from `began` on. It loses its leaderships for good, and the others stay available.
-    async fn avoids_first(&self, began: Instant) -> Range<Instant> {
+    /// Asserts that `n1`, whose network is bad from `began` on, stops leading groups, and that no further elections
+    /// follow.
+    async fn assert_first_is_avoided(&self, began: Instant) -> Range<Instant> {
         let is_avoided = |status: &ClusterStatus| {
             let is_named = status.network.unstable == ["n1"];
             unless(
@@ -229,7 +230,7 @@ impl Trial {
         // Each node judges its own link to n1, and the controller may still balance the other leaders.
         sleep(secs(10)).await;
         let (since, terms) = (Instant::now(), self.terms().await);
-        self.revoke_on(&BUT_FIRST).await;
+        self.revoke_on(&ALL_BUT_FIRST).await;
         let end = self.wait_out(began).await;
         assert_eq!(self.terms().await, terms);
         since..end
@@ -240,7 +241,7 @@ const NEARLY_NORMAL: Duration = Duration::from_millis(50);
 
 #[test]
 #[ignore = "takes over a minute; `./check --full` runs it"]
-fn a_zone_is_lost() {
+fn cluster_stays_available_when_a_zone_is_lost() {
     trial(Options::default(), async |mut trial| {
         let rest = [2, 3, 4, WORKER];
         for (lost, other) in [0, 1]
@@ -261,7 +262,7 @@ fn a_zone_is_lost() {
 
 #[test]
 #[ignore = "takes over a minute; `./check --full` runs it"]
-fn one_link_is_cut_and_a_worker_loses_the_leader() {
+fn cluster_stays_available_when_links_to_the_leader_are_cut() {
     trial(Options::default(), async |mut trial| {
         let follower = trial.follower;
         trial.cluster.cut(0, follower);
@@ -272,7 +273,7 @@ fn one_link_is_cut_and_a_worker_loses_the_leader() {
             let status = trial.cluster.status(node).await;
             let name = trial.cluster.name(follower);
             assert!(
-                names_link(&status, "n1", &name) && status.silent.is_empty(),
+                reports_bad_link(&status, "n1", &name) && status.silent.is_empty(),
                 "{status:#?}"
             );
         }
@@ -286,7 +287,7 @@ fn one_link_is_cut_and_a_worker_loses_the_leader() {
 
 #[test]
 #[ignore = "takes over a minute; `./check --full` runs it"]
-fn a_member_and_the_worker_are_cut_off() {
+fn cluster_stays_available_when_a_member_and_a_worker_are_isolated() {
     trial(Options::default(), async |mut trial| {
         trial.cluster.isolate(0);
         trial.cluster.isolate(WORKER);
@@ -307,7 +308,7 @@ fn a_member_and_the_worker_are_cut_off() {
 
 #[test]
 #[ignore = "takes over a minute; `./check --full` runs it"]
-fn no_quorum_anywhere() {
+fn calls_fail_fast_without_a_quorum() {
     trial(Options::default(), async |mut trial| {
         for member in 0..WORKER {
             trial.cluster.isolate(member);
@@ -328,24 +329,24 @@ fn no_quorum_anywhere() {
 
 #[test]
 #[ignore = "takes over a minute; `./check --full` runs it"]
-fn a_node_flaps() {
+fn flapping_node_is_avoided() {
     trial(Options::default(), async |mut trial| {
         let flapping = trial.cluster.flap(0, secs(4), secs(6));
-        let period = trial.avoids_first(Instant::now()).await;
+        let period = trial.assert_first_is_avoided(Instant::now()).await;
         drop(flapping);
         trial.finish().await;
-        trial.assert_available(&BUT_FIRST, period, NEARLY_NORMAL);
+        trial.assert_available(&ALL_BUT_FIRST, period, NEARLY_NORMAL);
     });
 }
 
 #[test]
 #[ignore = "takes over a minute; `./check --full` runs it"]
-fn a_node_loses_a_fifth_of_its_packets() {
+fn node_with_20_percent_packet_loss_is_avoided() {
     trial(Options::default(), async |mut trial| {
         trial.cluster.lossy(0, 20);
-        let period = trial.avoids_first(Instant::now()).await;
+        let period = trial.assert_first_is_avoided(Instant::now()).await;
         trial.finish().await;
-        trial.assert_available(&BUT_FIRST, period, NEARLY_NORMAL);
+        trial.assert_available(&ALL_BUT_FIRST, period, NEARLY_NORMAL);
         let recovered =
             |status: &ClusterStatus| unless(status.network.unstable.is_empty(), "n1 is stable");
         trial.cluster.wait_until(4, recovered).await;
@@ -354,18 +355,18 @@ fn a_node_loses_a_fifth_of_its_packets() {
 
 #[test]
 #[ignore = "takes over a minute; `./check --full` runs it"]
-fn a_node_drops_large_packets() {
+fn node_that_drops_large_packets_is_avoided() {
     trial(Options::default(), async |mut trial| {
         trial.cluster.drop_large_packets(0);
-        let period = trial.avoids_first(Instant::now()).await;
+        let period = trial.assert_first_is_avoided(Instant::now()).await;
         trial.finish().await;
-        trial.assert_available(&BUT_FIRST, period, NEARLY_NORMAL);
+        trial.assert_available(&ALL_BUT_FIRST, period, NEARLY_NORMAL);
     });
 }
 
 #[test]
 #[ignore = "takes over a minute; `./check --full` runs it"]
-fn a_clock_is_ahead_for_a_while() {
+fn cluster_stays_available_while_a_clock_is_ahead() {
     trial(Options::default(), async |mut trial| {
         trial.clock.set_ahead(600);
         let began = Instant::now();
@@ -383,7 +384,7 @@ fn a_clock_is_ahead_for_a_while() {
 
 #[test]
 #[ignore = "takes over a minute; `./check --full` runs it"]
-fn nodes_are_150_ms_apart() {
+fn leaders_are_stable_when_nodes_are_150_ms_apart() {
     let latency = Latency::default();
     let args = vec!["--raft-heartbeat".into(), "500ms".into()];
     let options = Options {
@@ -400,10 +401,10 @@ fn nodes_are_150_ms_apart() {
         sleep(secs(5)).await;
         trial.revoke_on(&ALL).await;
         // Each cron run takes several commits in sequence, so they are too few to count in a fixed time.
-        let through = trial.cluster.node(4).tenant_of(&trial.shop);
+        let via = trial.cluster.node(4).tenant_of(&trial.shop);
         sleep_until((began + FAULT_TIME).into()).await;
-        let ticks = seen(&through, "tick").await;
-        until("a cron run", async || seen(&through, "tick").await > ticks).await;
+        let ticks = row_count(&via, "tick").await;
+        until("a cron run", async || row_count(&via, "tick").await > ticks).await;
         let end = Instant::now();
         assert_eq!(trial.terms().await, terms);
         trial.finish().await;

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use orama_tests::{Heard, Subscriber};
+use orama_tests::{Subscriber, SubscriberEvent};
 use parking_lot::Mutex;
 use reqwest::multipart::{Form, Part};
 use serde_json::Value;
@@ -27,7 +27,7 @@ pub(super) enum Kind {
     Deploy,
 }
 
-/// With the pause between two calls of a client, in milliseconds.
+/// Each kind of call, with a client's pause between two calls in milliseconds.
 const KINDS: [(Kind, u64); 8] = [
     (Kind::Write, 200),
     (Kind::Read, 200),
@@ -58,7 +58,7 @@ struct Records {
     /// The largest acknowledged value of the counter in the cache.
     counter: u64,
     /// For each node, its subscriber's messages and the count of those that were announced as dropped.
-    heard: BTreeMap<usize, (Vec<String>, u64)>,
+    received: BTreeMap<usize, (Vec<String>, u64)>,
 }
 
 #[derive(Clone)]
@@ -153,7 +153,7 @@ impl Client {
                 let deploy = Deploy::new(&format!("f{}", self.node), &module);
                 let reply = self
                     .tenant
-                    .deploy_or_die(deploy)
+                    .deploy_if_alive(deploy)
                     .await
                     .ok_or("no response")?;
                 if reply.status != 201 {
@@ -190,10 +190,10 @@ impl Client {
         loop {
             let next = subscriber.next().await;
             let mut records = self.records.lock();
-            let (messages, dropped) = records.heard.entry(self.node).or_default();
+            let (messages, dropped) = records.received.entry(self.node).or_default();
             match next {
-                Heard::Message(bytes) => messages.push(String::from_utf8(bytes).unwrap()),
-                Heard::Dropped(count) => *dropped += count,
+                SubscriberEvent::Message(bytes) => messages.push(String::from_utf8(bytes).unwrap()),
+                SubscriberEvent::Dropped(count) => *dropped += count,
                 other => panic!("the subscriber on node {} got {other:?}", self.node),
             }
         }
@@ -283,8 +283,8 @@ impl Workload {
             until("a file", async || client.download(file).await.is_ok()).await;
         }
         for Client { node, .. } in &self.clients {
-            let knows_all = async || {
-                let (messages, dropped) = self.records.lock().heard[node].clone();
+            let received_all = async || {
+                let (messages, dropped) = self.records.lock().received[node].clone();
                 let distinct = BTreeSet::from_iter(&messages);
                 assert_eq!(distinct.len(), messages.len(), "a message was repeated");
                 let missing = acknowledged[&Kind::Publish]
@@ -292,7 +292,7 @@ impl Workload {
                     .filter(|id| !distinct.contains(id));
                 missing.count() as u64 <= dropped
             };
-            until("every message, or a notice of its loss", knows_all).await;
+            until("every message, or a notice of its loss", received_all).await;
         }
     }
 }

@@ -1,18 +1,18 @@
-//! The file itself: exports, what the operator sees, what becomes of it.
+//! Database files: exports, the operator's listing, restarts and deletion.
 
 use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_export_is_an_sqlite_file() {
     let node = Node::start().await;
-    let tenant = steady(&node, "export").await;
+    let tenant = seeded_tenant(&node, "export").await;
     let file = tenant.get("/v1/rqlite/export").await.expect(200);
     assert_eq!(file.header("content-type"), "application/vnd.sqlite3");
     assert!(file.header("content-disposition").contains("export.db"));
     assert_eq!(file.header("content-length"), file.body.len().to_string());
     assert!(file.body.starts_with(b"SQLite format 3\0"));
-    let nobody = node.anonymous(Method::GET, "/v1/rqlite/export", "").await;
-    assert_eq!(nobody.status, 401);
+    let anonymous = node.anonymous(Method::GET, "/v1/rqlite/export", "").await;
+    assert_eq!(anonymous.status, 401);
     // A namespace without a database has an empty one.
     let empty = node.tenant("nothing").await;
     let file = empty.get("/v1/rqlite/export").await.expect(200);
@@ -22,7 +22,7 @@ async fn an_export_is_an_sqlite_file() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_operator_sees_databases_and_their_hashes() {
     let node = Node::builder().several_data_groups().start().await;
-    let tenant = steady(&node, "seen").await;
+    let tenant = seeded_tenant(&node, "seen").await;
     let mut all = Vec::new();
     for group in 1..=4 {
         let path = format!("/v1/admin/cluster/groups/data-{group}/databases");
@@ -56,11 +56,11 @@ async fn the_operator_sees_databases_and_their_hashes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_database_goes_with_its_namespace_and_survives_a_restart() {
+async fn database_survives_a_restart_and_is_deleted_with_its_namespace() {
     let mut node = Node::start().await;
-    let tenant = steady(&node, "lasting").await;
+    let tenant = seeded_tenant(&node, "lasting").await;
     node.crash_and_restart().await;
-    unharmed(&tenant).await;
+    assert_unchanged(&tenant).await;
     node.admin(Method::DELETE, "/v1/admin/namespaces/lasting", None)
         .await
         .expect(200);

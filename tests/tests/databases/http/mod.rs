@@ -1,11 +1,10 @@
-//! The database over HTTP: every endpoint and its statuses,
-//! and input that is wrong in every way, after which what was there is there.
+//! The database's HTTP API: every endpoint and its statuses. Invalid input must leave existing data unchanged.
 
+mod bad_input;
 mod databases;
 mod requests;
 mod responses;
 mod runaway;
-mod wrong;
 
 use orama_proto::error::ErrorCode;
 use orama_tests::{Node, Reply, Tenant};
@@ -20,7 +19,7 @@ async fn post(tenant: &Tenant, endpoint: &str, body: Value) -> Reply {
     tenant.json(Method::POST, &path, &body).await
 }
 
-/// A body byte by byte.
+/// Posts a raw body.
 async fn raw(tenant: &Tenant, endpoint: &str, body: impl Into<Vec<u8>>) -> Reply {
     let path = format!("/v1/rqlite/{endpoint}");
     tenant.call(Method::POST, &path, body).await
@@ -36,8 +35,8 @@ async fn items(tenant: &Tenant, sql: &str) -> Value {
     reply.expect(200).json()["items"].clone()
 }
 
-/// A tenant with a table that must survive everything.
-async fn steady(node: &Node, namespace: &str) -> Tenant {
+/// Creates a tenant with a table that the test must leave unchanged.
+async fn seeded_tenant(node: &Node, namespace: &str) -> Tenant {
     let tenant = node.tenant(namespace).await;
     exec(
         &tenant,
@@ -54,7 +53,7 @@ async fn steady(node: &Node, namespace: &str) -> Tenant {
     tenant
 }
 
-async fn unharmed(tenant: &Tenant) {
+async fn assert_unchanged(tenant: &Tenant) {
     assert_eq!(
         items(tenant, "SELECT * FROM steady ORDER BY id").await,
         json!([{"id": 1, "name": "a", "n": 1}, {"id": 2, "name": "b", "n": null}])

@@ -1,11 +1,11 @@
-//! Structured requests, and how fresh a read must be.
+//! Structured queries and consistency levels.
 
 use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn structured_requests() {
+async fn find_and_select_return_matching_rows() {
     let node = Node::start().await;
-    let tenant = steady(&node, "structured").await;
+    let tenant = seeded_tenant(&node, "structured").await;
     let found = post(
         &tenant,
         "find",
@@ -40,7 +40,7 @@ async fn structured_requests() {
     )
     .await
     .expect_error(ErrorCode::NotFound, &["not found"]);
-    // A column that is none is an error, and not the text of its name.
+    // An unknown column is an error. SQLite must not treat its name as a string literal.
     post(
         &tenant,
         "find",
@@ -71,7 +71,7 @@ async fn structured_requests() {
         selected["items"],
         json!([{"name": "a", "other": "b"}, {"name": "b", "other": null}])
     );
-    // What the SDK sends for count() and getOne(), which reads `items`.
+    // The SDK sends this request for count() and getOne(), and reads `items`.
     let count = post(
         &tenant,
         "select",
@@ -89,13 +89,13 @@ async fn structured_requests() {
     )
     .await
     .expect_error(ErrorCode::NotFound, &[]);
-    unharmed(&tenant).await;
+    assert_unchanged(&tenant).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn levels_are_taken_from_body_and_query() {
+async fn consistency_level_is_read_from_the_body_or_the_query_string() {
     let node = Node::start().await;
-    let tenant = steady(&node, "levels").await;
+    let tenant = seeded_tenant(&node, "levels").await;
     for level in ["none", "weak", "strong", "linearizable", "NONE", "Weak"] {
         let body = json!({"sql": "SELECT count(*) AS n FROM steady", "level": level});
         let rows = post(&tenant, "query", body).await.expect(200).json();

@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn statements_and_their_answers() {
+async fn statements_return_rows_counts_and_schema() {
     let node = Node::start().await;
     let tenant = node.tenant("answers").await;
     // Before its first write a database is empty.
@@ -11,14 +11,14 @@ async fn statements_and_their_answers() {
     let empty = tenant.get("/v1/rqlite/schema").await.expect(200).json();
     assert_eq!((&empty["tables"], &empty["count"]), (&json!([]), &json!(0)));
 
-    let made = post(
+    let created = post(
         &tenant,
         "create-table",
         json!({"schema": "CREATE TABLE t(id INTEGER PRIMARY KEY, v)"}),
     )
     .await
     .expect(201);
-    assert_eq!(made.json(), json!({"status": "ok"}));
+    assert_eq!(created.json(), json!({"status": "ok"}));
     let done = exec(&tenant, "INSERT INTO t(v) VALUES(?), (?)", json!([1, "x"])).await;
     assert_eq!(
         done,
@@ -63,7 +63,7 @@ async fn statements_and_their_answers() {
 
     let dropped = post(&tenant, "drop-table", json!({"table": "t"})).await;
     assert_eq!(dropped.expect(200).json(), json!({"status": "ok"}));
-    // As upstream: what is not there is dropped, too.
+    // As upstream, dropping a missing table succeeds.
     post(&tenant, "drop-table", json!({"table": "t"}))
         .await
         .expect(200);
@@ -73,9 +73,9 @@ async fn statements_and_their_answers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn transactions() {
+async fn transactions_commit_or_roll_back_atomically() {
     let node = Node::start().await;
-    let tenant = steady(&node, "transactions").await;
+    let tenant = seeded_tenant(&node, "transactions").await;
     let ops = json!([
         {"kind": "exec", "sql": "INSERT INTO steady(name) VALUES(?)", "args": ["c"]},
         {"kind": "query", "sql": "SELECT count(*) AS n FROM steady"},
@@ -156,11 +156,11 @@ async fn transactions() {
             .await
             .expect_error(INVALID, words);
     }
-    unharmed(&tenant).await;
+    assert_unchanged(&tenant).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn rows_in_circles_come_in_one_transaction() {
+async fn circular_foreign_keys_can_be_deferred_in_a_transaction() {
     let node = Node::start().await;
     let tenant = node.tenant("circles").await;
     let send = async |statements: &[&str]| {
@@ -181,12 +181,12 @@ async fn rows_in_circles_come_in_one_transaction() {
     assert_eq!(body["code"], "CONSTRAINT_VIOLATION", "{body}");
     let off = "PRAGMA foreign_keys = OFF";
     send(&[off, "INSERT INTO a VALUES(2, 7)"]).await.expect(200);
-    let wrong = items(&tenant, "PRAGMA foreign_key_check").await;
+    let violations = items(&tenant, "PRAGMA foreign_key_check").await;
     assert_eq!(
-        (&wrong[0]["table"], &wrong[0]["rowid"]),
+        (&violations[0]["table"], &violations[0]["rowid"]),
         (&json!("a"), &json!(2))
     );
-    // It held for that transaction alone.
+    // The pragma applied only to that transaction.
     send(&["INSERT INTO a VALUES(3, 7)"]).await.expect(409);
     let body = send(&["DELETE FROM b WHERE id = 9", off])
         .await

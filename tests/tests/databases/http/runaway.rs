@@ -1,13 +1,13 @@
-//! Statements and results that are too much.
+//! Limits on a statement's run time, a result's size and a database's size.
 
 use std::time::{Duration, Instant};
 
 use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn runaway_statements_are_ended() {
+async fn runaway_statements_time_out() {
     let node = Node::start().await;
-    let tenant = steady(&node, "runaway").await;
+    let tenant = seeded_tenant(&node, "runaway").await;
     let endless = "WITH RECURSIVE n(a) AS (SELECT 1 UNION ALL SELECT a + 1 FROM n) SELECT count(*) AS c FROM n";
     let began = Instant::now();
     let read = post(&tenant, "query", json!({"sql": endless})).await;
@@ -35,7 +35,7 @@ async fn runaway_statements_are_ended() {
         json!([]),
     )
     .await;
-    // SQLite runs a trigger once unless it is told otherwise, which nobody may.
+    // Triggers do not recurse by default, and tenants may not enable that.
     let reply = post(
         &tenant,
         "exec",
@@ -55,20 +55,20 @@ async fn runaway_statements_are_ended() {
     );
     let rows = items(&tenant, "SELECT count(*) AS n FROM loops").await;
     assert!(rows[0]["n"].as_i64().unwrap() <= 2, "{rows}");
-    unharmed(&tenant).await;
+    assert_unchanged(&tenant).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_result_that_is_too_long_is_refused() {
+async fn a_result_that_is_too_long_is_rejected() {
     let node = Node::start().await;
-    let tenant = steady(&node, "long").await;
+    let tenant = seeded_tenant(&node, "long").await;
     let many = "WITH RECURSIVE n(a) AS (SELECT 1 UNION ALL SELECT a + 1 FROM n WHERE a < 1000000) SELECT a FROM n";
     post(&tenant, "query", json!({"sql": many}))
         .await
         .expect_error(TOO_LARGE, &["100000", "33554432"]);
     let some = items(&tenant, &format!("{many} LIMIT 100000")).await;
     assert_eq!(some.as_array().unwrap().len(), 100_000);
-    // A million rows of a table, put in by one statement after the other.
+    // Fill a table with a million rows, in batches.
     exec(&tenant, "CREATE TABLE big(a INTEGER)", json!([])).await;
     for start in 0..10 {
         let sql = format!(
@@ -88,16 +88,16 @@ async fn a_result_that_is_too_long_is_refused() {
         items(&tenant, "SELECT count(*) AS n, max(a) AS m FROM big").await,
         json!([{"n": 1_000_000, "m": 999_999}])
     );
-    unharmed(&tenant).await;
+    assert_unchanged(&tenant).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_database_has_a_size() {
+async fn database_size_limit_is_enforced() {
     let node = Node::builder()
         .arg("--database-max-bytes=1MiB")
         .start()
         .await;
-    let tenant = steady(&node, "small").await;
+    let tenant = seeded_tenant(&node, "small").await;
     exec(&tenant, "CREATE TABLE b(v)", json!([])).await;
     let mut full = None;
     for _ in 0..20 {
@@ -114,8 +114,8 @@ async fn a_database_has_a_size() {
     }
     let full = full.expect("a full database");
     full.expect_error(ErrorCode::StorageQuotaExceeded, &[]);
-    // Room can be made.
+    // Deleting rows frees space for new writes.
     exec(&tenant, "DELETE FROM b", json!([])).await;
     exec(&tenant, "INSERT INTO b VALUES(1)", json!([])).await;
-    unharmed(&tenant).await;
+    assert_unchanged(&tenant).await;
 }

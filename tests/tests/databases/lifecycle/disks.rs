@@ -1,14 +1,13 @@
-//! Files that somebody changed, and a disk that is full: the replica is fenced
-//! and made again, and nobody reads a wrong row.
+//! Modified database files and full disks. A damaged replica is fenced and rebuilt, and no read returns wrong data.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use orama_tests::cluster::{Cluster, Options, SmallDisk};
-use orama_tests::sql::Answer;
+use orama_tests::sql::SqlOutcome;
 use orama_tests::{Node, PATIENCE, Tenant};
 
-use super::{THREE, all_caught_up, files_below, three, through};
+use super::{THREE_NODES, all_caught_up, database_via, files_below, three};
 
 /// The live database files of a stopped node that hold a table of this name.
 fn live_files(node: &Node, table: &str) -> Vec<PathBuf> {
@@ -29,19 +28,22 @@ fn has_table(path: &Path, table: &str) -> bool {
     file.query_row(sql, [table], |row| row.get::<_, i64>(0)) == Ok(1)
 }
 
-/// What a node may say at level ERROR when its file was changed behind its back.
-const MENDED: &[&str] = &["fenced", "damaged", "differs", "diverge", "malformed"];
+/// The ERROR messages that a node may log after its file was modified externally.
+const EXPECTED_ERRORS: &[&str] = &["fenced", "damaged", "differs", "diverge", "malformed"];
 
-/// Three nodes and a database of some pages; the table's name tells its file.
+/// Starts three nodes with a database of several pages. The table's name identifies the database file.
 async fn with_rows(namespace: &str, table: &str) -> (Cluster, Tenant) {
     let options = Options {
-        allowed: MENDED.iter().map(|text| (*text).to_owned()).collect(),
+        allowed: EXPECTED_ERRORS
+            .iter()
+            .map(|text| (*text).to_owned())
+            .collect(),
         env: vec![("ORAMA_SNAPSHOT_EVERY".into(), "2".into())],
         ..Options::default()
     };
     let cluster = three(options).await;
     let tenant = cluster.node(0).tenant(namespace).await;
-    let database = through(&cluster, 0, &tenant);
+    let database = database_via(&cluster, 0, &tenant);
     let create = format!("CREATE TABLE {table}(id INTEGER PRIMARY KEY, v TEXT)");
     database.exec(&create, vec![]).await.done();
     for _ in 0..60 {
@@ -51,8 +53,8 @@ async fn with_rows(namespace: &str, table: &str) -> (Cluster, Tenant) {
     (cluster, tenant)
 }
 
-/// Sum of a counter on a node; 0 when it was never raised.
-async fn counted(node: &Node, metric: &str) -> f64 {
+/// Sums a counter on a node. Returns 0 if it was never incremented.
+async fn counter(node: &Node, metric: &str) -> f64 {
     let text = node.metrics_text().await;
     let lines = text.lines().filter(|line| {
         line.strip_prefix(metric)
@@ -63,13 +65,13 @@ async fn counted(node: &Node, metric: &str) -> f64 {
         .sum()
 }
 
-async fn mended(cluster: &Cluster, tenant: &Tenant, node: usize, metric: &str) {
+async fn await_rebuild(cluster: &Cluster, tenant: &Tenant, node: usize, metric: &str) {
     let began = Instant::now();
-    while counted(cluster.node(node), "orama_sql_rebuilds_total").await < 1.0 {
-        // What it answers meanwhile may be nothing, but is no error of the statement's.
-        let database = through(cluster, node, tenant);
-        let answer = database.query_at("none", "SELECT 1 AS one", vec![]).await;
-        assert!(!matches!(answer, Answer::Failed(..)), "{answer:?}");
+    while counter(cluster.node(node), "orama_sql_rebuilds_total").await < 1.0 {
+        // During the rebuild the node may be unavailable, but must not blame the statement.
+        let database = database_via(cluster, node, tenant);
+        let response = database.query_at("none", "SELECT 1 AS one", vec![]).await;
+        assert!(!matches!(response, SqlOutcome::Failed(..)), "{response:?}");
         assert!(
             began.elapsed() < PATIENCE,
             "it was not rebuilt:\n{}",
@@ -78,21 +80,21 @@ async fn mended(cluster: &Cluster, tenant: &Tenant, node: usize, metric: &str) {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     assert!(
-        counted(cluster.node(node), metric).await >= 1.0,
+        counter(cluster.node(node), metric).await >= 1.0,
         "{metric} counts it"
     );
     for other in (0..3).filter(|i| *i != node) {
-        let rebuilt = counted(cluster.node(other), "orama_sql_rebuilds_total").await;
-        assert_eq!(rebuilt, 0.0, "n{} was right", other + 1);
+        let rebuilt = counter(cluster.node(other), "orama_sql_rebuilds_total").await;
+        assert_eq!(rebuilt, 0.0, "n{} needed no rebuild", other + 1);
     }
     cluster.replicas_equal(0, &tenant.namespace, 3, true).await;
     cluster.dumps_equal(&[0, 1, 2], tenant).await;
-    let said = cluster.node(node).log();
-    assert!(said.contains("rebuilt"), "the log says so");
+    let log = cluster.node(node).log();
+    assert!(log.contains("rebuilt"), "the rebuild was not logged");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replica_with_another_row_is_fenced_and_rebuilt() {
+async fn replica_with_a_modified_row_is_fenced_and_rebuilt() {
     let (mut cluster, tenant) = with_rows("changed", "changed_rows").await;
     cluster.stop(2).await;
     let files = live_files(cluster.node(2), "changed_rows");
@@ -102,17 +104,17 @@ async fn a_replica_with_another_row_is_fenced_and_rebuilt() {
     assert_eq!(file.execute(sql, []).unwrap(), 1);
     drop(file);
     cluster.start_node(2).await;
-    cluster.converged(THREE).await;
-    // Every replica rewrites the row; one of them finds another one there.
-    through(&cluster, 0, &tenant)
+    cluster.converged(THREE_NODES).await;
+    // Updating the modified row makes this replica's hash diverge.
+    database_via(&cluster, 0, &tenant)
         .exec("UPDATE changed_rows SET v = v || '!' WHERE id < 20", vec![])
         .await
         .done();
-    mended(&cluster, &tenant, 2, "orama_sql_divergences_total").await;
+    await_rebuild(&cluster, &tenant, 2, "orama_sql_divergences_total").await;
     let sql = "SELECT count(*) AS n FROM changed_rows WHERE v LIKE 'somebody%'";
     for i in 0..3 {
         assert_eq!(
-            through(&cluster, i, &tenant)
+            database_via(&cluster, i, &tenant)
                 .value_at("none", sql, vec![])
                 .await,
             0
@@ -128,26 +130,26 @@ async fn a_replica_with_damaged_pages_is_fenced_and_rebuilt() {
     assert_eq!(files.len(), 1, "{files:?}");
     let mut bytes = std::fs::read(&files[0]).unwrap();
     assert!(bytes.len() > 10 * 4096, "{} bytes", bytes.len());
-    // The head of every page but the first, which has the schema.
+    // Corrupt the header of every page except the first, which holds the schema.
     for page in bytes.chunks_mut(4096).skip(1) {
         page[..32].fill(0xa5);
     }
     std::fs::write(&files[0], &bytes).unwrap();
     cluster.start_node(1).await;
-    cluster.converged(THREE).await;
-    // Whatever it answers meanwhile, it is no wrong row.
+    cluster.converged(THREE_NODES).await;
+    // A read may fail, but must not return wrong data.
     let sum = "SELECT sum(length(v)) AS n FROM damaged_rows";
-    let answer = through(&cluster, 1, &tenant).query(sum, vec![]).await;
-    if let Answer::Done(rows) = &answer {
+    let response = database_via(&cluster, 1, &tenant).query(sum, vec![]).await;
+    if let SqlOutcome::Done(rows) = &response {
         assert_eq!(rows[0]["n"], 60 * 1400, "{rows:?}");
     }
-    through(&cluster, 0, &tenant)
+    database_via(&cluster, 0, &tenant)
         .exec("UPDATE damaged_rows SET v = v || '!'", vec![])
         .await
         .done();
-    mended(&cluster, &tenant, 1, "orama_sql_rebuilds_total").await;
+    await_rebuild(&cluster, &tenant, 1, "orama_sql_rebuilds_total").await;
     assert_eq!(
-        through(&cluster, 1, &tenant)
+        database_via(&cluster, 1, &tenant)
             .value_at("none", sum, vec![])
             .await,
         60 * 1401
@@ -167,45 +169,47 @@ async fn a_full_disk_stops_one_replica_and_changes_nothing() {
     };
     let mut cluster = three(options).await;
     let tenant = cluster.node(0).tenant("full-disk").await;
-    let database = through(&cluster, 0, &tenant);
+    let database = database_via(&cluster, 0, &tenant);
     let create = "CREATE TABLE t(id INTEGER PRIMARY KEY, v BLOB)";
     database.exec(create, vec![]).await.done();
     cluster.replicas_equal(0, "full-disk", 3, false).await;
     cluster.disk(2).fill(1);
-    // More than fits there, also when the log gives up what it keeps for itself; a majority has room.
+    // Write more than fits on that disk, even with the log's reserve. A quorum still has space.
     let insert = "INSERT INTO t(v) VALUES (randomblob(900000))";
     let mut rows = 0;
     while rows < 80 {
         match database.exec(insert, vec![]).await {
-            Answer::Done(done) => assert_eq!(done.rows_affected, 1),
-            Answer::Failed(status, body) => panic!("the statement is right: {status} {body}"),
+            SqlOutcome::Done(done) => assert_eq!(done.rows_affected, 1),
+            SqlOutcome::Failed(status, body) => panic!("a valid statement failed: {status} {body}"),
             // The full node may have led the group.
-            Answer::Refused(_) => {
+            SqlOutcome::Rejected(_) => {
                 tokio::time::sleep(Duration::from_millis(100)).await;
                 continue;
             }
-            Answer::Unknown(_) => {}
+            SqlOutcome::Unknown(_) => {}
         }
         rows += 1;
     }
     let count = "SELECT count(*) AS n FROM t";
-    let there = database.value(count, vec![]).await.as_i64().unwrap_or(0);
-    assert!(there > 0 && there <= 80, "{there}");
+    let stored = database.value(count, vec![]).await.as_i64().unwrap_or(0);
+    assert!(stored > 0 && stored <= 80, "{stored}");
     assert_eq!(
-        through(&cluster, 1, &tenant).value(count, vec![]).await,
-        there
+        database_via(&cluster, 1, &tenant)
+            .value(count, vec![])
+            .await,
+        stored
     );
-    // The full one answers what is true, or that it cannot.
-    let short = through(&cluster, 2, &tenant).patience(Duration::from_secs(12));
-    match short.query(count, vec![]).await {
-        Answer::Done(rows) => assert_eq!(rows[0]["n"], there),
-        Answer::Failed(status, body) => panic!("the statement is right: {status} {body}"),
-        Answer::Refused(_) | Answer::Unknown(_) => {}
+    // The full node either returns the correct result or is unavailable.
+    let on_full_node = database_via(&cluster, 2, &tenant).timeout(Duration::from_secs(12));
+    match on_full_node.query(count, vec![]).await {
+        SqlOutcome::Done(rows) => assert_eq!(rows[0]["n"], stored),
+        SqlOutcome::Failed(status, body) => panic!("a valid statement failed: {status} {body}"),
+        SqlOutcome::Rejected(_) | SqlOutcome::Unknown(_) => {}
     }
     let group = cluster.group_of(0, "full-disk").await;
-    for ask in [0, 2] {
-        let seen = cluster.replicas_of(ask, group, "full-disk").await;
-        println!("{there} rows; n{} sees {seen:#?}", ask + 1);
+    for via in [0, 2] {
+        let seen = cluster.replicas_of(via, group, "full-disk").await;
+        println!("{stored} rows; n{} sees {seen:#?}", via + 1);
     }
     let began = Instant::now();
     while !full.iter().any(|text| cluster.node(2).log().contains(text)) {
@@ -217,20 +221,22 @@ async fn a_full_disk_stops_one_replica_and_changes_nothing() {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     // The others agree with each other meanwhile.
-    cluster.dumps_equal_of(&[0, 1], &tenant, count).await;
+    cluster.query_results_equal(&[0, 1], &tenant, count).await;
 
     cluster.disk(2).free();
     cluster.kill(2);
     cluster.start_node(2).await;
-    cluster.converged(THREE).await;
+    cluster.converged(THREE_NODES).await;
     all_caught_up(&cluster, &tenant).await;
     cluster.replicas_equal(0, "full-disk", 3, false).await;
     let hashes = "SELECT id, length(v) AS n, hex(substr(v, 1, 16)) AS head, hex(substr(v, -16)) AS tail FROM t";
-    cluster.dumps_equal_of(&[0, 1, 2], &tenant, hashes).await;
+    cluster
+        .query_results_equal(&[0, 1, 2], &tenant, hashes)
+        .await;
     assert_eq!(
-        through(&cluster, 2, &tenant)
+        database_via(&cluster, 2, &tenant)
             .value_at("none", count, vec![])
             .await,
-        there
+        stored
     );
 }

@@ -1,6 +1,4 @@
-//! Databases over the life of their namespace and of the nodes: restarts that
-//! apply nothing twice, deleted namespaces, groups that move, files that somebody
-//! changed, a disk that is full.
+//! The lifecycle of databases: restarts, deleted namespaces, moving groups, modified files and full disks.
 
 mod disks;
 mod namespaces;
@@ -12,25 +10,25 @@ use orama_tests::Tenant;
 use orama_tests::cluster::{Cluster, Convergence, Options};
 use orama_tests::sql::{Database, replicas};
 
-const THREE: Convergence = Convergence {
+const THREE_NODES: Convergence = Convergence {
     members: 3,
     voters: 3,
 };
 
 async fn three(options: Options) -> Cluster {
     let cluster = Cluster::start(3, options).await;
-    cluster.converged(THREE).await;
+    cluster.converged(THREE_NODES).await;
     cluster
 }
 
 /// The tenant's database through a node.
-fn through(cluster: &Cluster, node: usize, tenant: &Tenant) -> Database {
+fn database_via(cluster: &Cluster, node: usize, tenant: &Tenant) -> Database {
     Database::of(&cluster.node(node).tenant_of(tenant))
 }
 
 async fn all_caught_up(cluster: &Cluster, tenant: &Tenant) {
     for i in cluster.running() {
-        replicas::caught_up(&through(cluster, i, tenant)).await;
+        replicas::caught_up(&database_via(cluster, i, tenant)).await;
     }
 }
 

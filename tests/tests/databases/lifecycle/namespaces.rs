@@ -7,16 +7,16 @@ use orama_tests::cluster::{Cluster, Convergence, Options};
 use reqwest::Method;
 use serde_json::json;
 
-use super::{THREE, all_caught_up, files_below, three, through};
+use super::{THREE_NODES, all_caught_up, database_via, files_below, three};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_deleted_namespace_leaves_no_file_and_no_row() {
     let cluster = three(Options::default()).await;
     let tenant = cluster.node(0).tenant("short-lived").await;
-    let database = through(&cluster, 0, &tenant);
+    let database = database_via(&cluster, 0, &tenant);
     let create = "CREATE TABLE short_lived_rows(v TEXT)";
     database.exec(create, vec![]).await.done();
-    // Long enough to have pages of its own, and a text that can be searched for.
+    // A searchable marker that is long enough to fill several pages.
     let secret = "a row of the first namespace of this name".repeat(20);
     let row = "INSERT INTO short_lived_rows VALUES (?)";
     for _ in 0..20 {
@@ -31,10 +31,10 @@ async fn a_deleted_namespace_leaves_no_file_and_no_row() {
         .await
         .expect(200);
 
-    // At once, under the same name: nothing of the first is seen.
+    // A namespace that is recreated at once with the same name sees none of the old data.
     let again = cluster.node(2).tenant("short-lived").await;
     for i in 0..3 {
-        let database = through(&cluster, i, &again);
+        let database = database_via(&cluster, i, &again);
         for level in ["linearizable", "weak", "none"] {
             let tables = database
                 .value_at(level, "SELECT count(*) AS n FROM sqlite_master WHERE name NOT LIKE '\\_orama%' ESCAPE '\\'", vec![])
@@ -42,15 +42,18 @@ async fn a_deleted_namespace_leaves_no_file_and_no_row() {
             assert_eq!(tables, 0, "{level} at n{}", i + 1);
         }
     }
-    let database = through(&cluster, 1, &again);
+    let database = database_via(&cluster, 1, &again);
     database
         .exec("CREATE TABLE other(v TEXT)", vec![])
         .await
         .done();
     let began = Instant::now();
     loop {
-        let there = cluster.replicas_of(0, group, "short-lived").await;
-        let old = there.iter().filter(|d| d.born == first[0].born).count();
+        let present = cluster.replicas_of(0, group, "short-lived").await;
+        let old = present
+            .iter()
+            .filter(|d| d.generation == first[0].generation)
+            .count();
         let mut files = Vec::new();
         for i in 0..3 {
             files_below(cluster.node(i).data_dir(), &mut files);
@@ -63,7 +66,7 @@ async fn a_deleted_namespace_leaves_no_file_and_no_row() {
                 .any(|part| part == &secret.as_bytes()[..32])
         });
         if old == 0 && files.is_empty() {
-            assert_eq!(there.len(), 3, "{there:?}");
+            assert_eq!(present.len(), 3, "{present:?}");
             break;
         }
         assert!(
@@ -76,7 +79,7 @@ async fn a_deleted_namespace_leaves_no_file_and_no_row() {
     cluster.dumps_equal(&[0, 1, 2], &again).await;
 }
 
-/// The nodes that have a replica of a group, and those that have none.
+/// Splits the nodes by whether they have a replica of the group.
 async fn holders(cluster: &Cluster, group: u32) -> (Vec<usize>, Vec<usize>) {
     let status = cluster.status(0).await;
     let voters = &status
@@ -101,7 +104,7 @@ async fn a_group_moves_and_nodes_without_a_replica_serve() {
     };
     let mut cluster = three(options).await;
     let tenant = cluster.node(0).tenant("moving").await;
-    let database = through(&cluster, 0, &tenant);
+    let database = database_via(&cluster, 0, &tenant);
     let create = "CREATE TABLE t(id INTEGER PRIMARY KEY, v TEXT DEFAULT (hex(randomblob(20))))";
     database.exec(create, vec![]).await.done();
     for _ in 0..120 {
@@ -118,26 +121,26 @@ async fn a_group_moves_and_nodes_without_a_replica_serve() {
     let (with, without) = holders(&cluster, group).await;
     assert_eq!((with.len(), without.len()), (3, 1), "{with:?} {without:?}");
 
-    // Who has no replica asks one that has: reads at every level, and writes.
-    let stranger = through(&cluster, without[0], &tenant);
+    // A node without a replica forwards writes, and reads at every level.
+    let non_replica = database_via(&cluster, without[0], &tenant);
     let count = "SELECT count(*) AS n FROM t";
     for level in ["linearizable", "weak", "none"] {
         assert_eq!(
-            stranger.value_at(level, count, vec![]).await,
+            non_replica.value_at(level, count, vec![]).await,
             120,
             "{level}"
         );
     }
-    let done = stranger
+    let done = non_replica
         .exec("INSERT INTO t DEFAULT VALUES", vec![])
         .await
         .done();
     assert_eq!((done.rows_affected, done.last_insert_id), (1, 121));
-    assert_eq!(stranger.value(count, vec![]).await, 121);
-    let size = stranger.export().await.expect(200).body.len();
+    assert_eq!(non_replica.value(count, vec![]).await, 121);
+    let size = non_replica.export().await.expect(200).body.len();
     assert!(size >= 8192, "{size}");
 
-    // One that has a replica leaves: its replica moves to the one that had none.
+    // When a node with a replica leaves, the replica moves to the node that had none.
     let leaver = *with.iter().find(|i| **i != 0).expect("another than n1");
     let name = cluster.name(leaver);
     cluster
@@ -146,18 +149,18 @@ async fn a_group_moves_and_nodes_without_a_replica_serve() {
         .expect(200);
     cluster
         .wait_until(0, |status| {
-            let there = status.nodes.iter().any(|n| n.name == name);
-            there.then(|| format!("{name} is still a member"))
+            let present = status.nodes.iter().any(|n| n.name == name);
+            present.then(|| format!("{name} is still a member"))
         })
         .await;
     let node = cluster.node_mut(leaver);
     node.terminate();
     node.wait(Duration::from_secs(40)).await;
-    cluster.converged(THREE).await;
+    cluster.converged(THREE_NODES).await;
     let (with, without_now) = holders(&cluster, group).await;
     assert!(without_now.is_empty(), "{without_now:?}");
     assert!(with.contains(&without[0]), "{with:?}");
-    stranger
+    non_replica
         .exec("UPDATE t SET v = v || 'x' WHERE id % 3 = 0", vec![])
         .await
         .done();

@@ -2,7 +2,7 @@
 
 use orama_tests::cluster::{Cluster, Convergence, Options};
 
-use super::through;
+use super::database_via;
 
 const ONE: Convergence = Convergence {
     members: 1,
@@ -18,14 +18,14 @@ async fn a_restart_applies_nothing_twice_and_loses_nothing() {
     let mut cluster = Cluster::start(1, options).await;
     cluster.converged(ONE).await;
     let tenant = cluster.node(0).tenant("counted").await;
-    let database = through(&cluster, 0, &tenant);
+    let database = database_via(&cluster, 0, &tenant);
     let create =
         "CREATE TABLE counter(id INTEGER PRIMARY KEY, n INTEGER, r INTEGER DEFAULT (random()))";
     database.exec(create, vec![]).await.done();
     let first = "INSERT INTO counter(id, n) VALUES (1, 0)";
     database.exec(first, vec![]).await.done();
     let mut expected = 0;
-    // The log is replayed from wherever it begins; every entry counts once all the same.
+    // Each entry takes effect once, wherever the replay of the log starts.
     for round in 0..4 {
         for _ in 0..70 {
             let done = database
@@ -40,7 +40,7 @@ async fn a_restart_applies_nothing_twice_and_loses_nothing() {
         }
         let group = cluster.group_of(0, "counted").await;
         let before = cluster.replicas_of(0, group, "counted").await;
-        let drawn = database.value("SELECT r FROM counter", vec![]).await;
+        let random_value = database.value("SELECT r FROM counter", vec![]).await;
         let took = if round % 2 == 0 {
             cluster.node_mut(0).crash_and_restart().await
         } else {
@@ -51,13 +51,13 @@ async fn a_restart_applies_nothing_twice_and_loses_nothing() {
         let n = database.value("SELECT n FROM counter", vec![]).await;
         assert_eq!(n, expected, "round {round}");
         let again = database.value("SELECT r FROM counter", vec![]).await;
-        assert_eq!(again, drawn, "what was drawn stays");
+        assert_eq!(again, random_value, "replay must not change random values");
         let after = cluster.replicas_of(0, group, "counted").await;
         assert_eq!(before[0].hash, after[0].hash);
         assert_eq!(before[0].applied, after[0].applied);
         println!("round {round}: ready after {took:?}, n = {n}");
     }
-    // Nothing was thrown away and made again.
+    // The database was never rebuilt.
     let text = cluster.node(0).metrics_text().await;
     for metric in ["orama_sql_rebuilds_total", "orama_sql_divergences_total"] {
         let lines = text.lines().filter(|line| line.starts_with(metric));

@@ -25,7 +25,7 @@ async fn contents(tenant: &Tenant) -> String {
 async fn a_mistaken_delete_is_undone_with_two_commands() {
     let node = Node::start().await;
     let shop = node.tenant("shop").await;
-    let orama = Orama::of(&shop);
+    let orama = Orama::for_tenant(&shop);
     let empty = orama.ok(&["db", "history"]).await;
     assert!(empty.starts_with("No large changes"), "{empty}");
     write(&shop, &SHOP).await;
@@ -59,13 +59,13 @@ async fn a_mistaken_delete_is_undone_with_two_commands() {
     let sql = std::fs::read_to_string(orama.home().join("past.sql")).unwrap();
     assert!(sql.contains("Grace") && !sql.contains("Edsger"), "{sql}");
 
-    let unasked = orama.run(&["db", "restore", "--at", at]).await;
-    let unasked = unasked.expect_code(2).stderr;
-    assert!(unasked.contains("Passwords and sessions") && unasked.contains("add --yes"));
+    let unconfirmed = orama.run(&["db", "restore", "--at", at]).await;
+    let unconfirmed = unconfirmed.expect_code(2).stderr;
+    assert!(unconfirmed.contains("Passwords and sessions") && unconfirmed.contains("add --yes"));
     assert_eq!(contents(&shop).await, after);
-    let said = orama.ok(&["db", "restore", "--at", at, "--yes"]).await;
+    let output = orama.ok(&["db", "restore", "--at", at, "--yes"]).await;
     assert_eq!(contents(&shop).await, before);
-    let (_, undo) = said.split_once("To undo this: orama ").expect(&said);
+    let (_, undo) = output.split_once("To undo this: orama ").expect(&output);
     let undo: Vec<&str> = undo.split_whitespace().chain(["--yes"]).collect();
     assert!(orama.ok(&["db", "history"]).await.contains(undo[3]));
     orama.ok(&undo).await;
@@ -183,7 +183,7 @@ async fn newer_uploads_and_queued_events_survive_a_restore() {
     })
     .await;
 
-    // The past shows the platform's tables no more than the present does.
+    // The platform's tables are hidden in past states too.
     let own = "SELECT name FROM sqlite_master WHERE type = 'table' AND name GLOB '_orama_*'";
     let export = shop.get(&format!("{HISTORY}/export?at={at}")).await;
     let path = node.scratch().join("past.db");

@@ -23,16 +23,16 @@ const BAD: &str = "0 0";
 
 /// Waits until all three replicas have the same hash and the same rows. Returns [`STATE`].
 async fn agreed_state(cluster: &Cluster, shop: &Tenant) -> Value {
-    cluster.converged(THREE).await;
+    cluster.converged(THREE_NODES).await;
     cluster.replicas_equal(0, "shop", 3, false).await;
     let rows = "SELECT id, hex(substr(body, 1, 8)) FROM orders UNION ALL SELECT n, '' FROM visits";
-    cluster.dumps_equal_of(&[0, 1, 2], shop, rows).await;
+    cluster.query_results_equal(&[0, 1, 2], shop, rows).await;
     value(shop, STATE).await
 }
 
-/// The same after a replica has missed a restore. It is fenced until it has rebuilt the database from another one.
+/// Like [`agreed_state`], for a replica that missed a restore and is fenced until it has been rebuilt.
 async fn rebuilt_state(cluster: &Cluster, shop: &Tenant) -> Value {
-    cluster.converged(THREE).await;
+    cluster.converged(THREE_NODES).await;
     cluster.replicas_equal(0, "shop", 3, true).await;
     agreed_state(cluster, shop).await
 }
@@ -64,7 +64,7 @@ async fn restore_during_writes(shop: &Tenant, at: Timestamp, tables: &[&str]) ->
 async fn a_restore_is_atomic_during_writes_and_crashes() {
     let mut rng = Rng::new(seed());
     let mut cluster = Cluster::start(3, Options::default()).await;
-    cluster.converged(THREE).await;
+    cluster.converged(THREE_NODES).await;
     let shop = cluster.node(0).tenant("shop").await;
     let at = write(&shop, &SHOP).await;
     write(&shop, &MISTAKE).await;
@@ -97,7 +97,7 @@ async fn a_restore_is_atomic_during_writes_and_crashes() {
         let response = restoring.await.unwrap();
         let is_acknowledged = response.is_ok_and(|response| response.status() == 200);
         for node in 0..3 {
-            cluster.begin(node);
+            cluster.spawn(node);
         }
         for node in 0..3 {
             cluster.await_ready(node).await;
@@ -118,7 +118,7 @@ async fn a_restore_is_atomic_during_writes_and_crashes() {
 async fn a_restore_works_without_the_old_leader_and_through_a_new_member() {
     let mut cluster = Cluster::start(3, Options::default()).await;
     cluster.allow_error(MISSED_RESTORE);
-    cluster.converged(THREE).await;
+    cluster.converged(THREE_NODES).await;
     let shop = cluster.node(0).tenant("shop").await;
     let at = write(&shop, &SHOP).await;
     let group = cluster.group_of(0, "shop").await;
@@ -187,7 +187,7 @@ async fn recovery_waits_until_every_member_is_upgraded() {
             reply.expect_error(ErrorCode::ServiceUnavailable, &["older release"]);
         }
     }
-    cluster.converged(THREE).await;
+    cluster.converged(THREE_NODES).await;
     until("the upgrade is complete", async || {
         shop.get(HISTORY).await.status == 200
     })

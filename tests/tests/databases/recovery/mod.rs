@@ -19,11 +19,11 @@ use serde_json::{Value, json};
 const HISTORY: &str = "/v1/rqlite/history";
 const QUERY: &str = "/v1/rqlite/history/query";
 const RESTORE: &str = "/v1/rqlite/history/restore";
-const THREE: Convergence = Convergence {
+const THREE_NODES: Convergence = Convergence {
     members: 3,
     voters: 3,
 };
-/// What a replica logs when it missed a restore, and copies the database from another one.
+/// A replica logs this when it has missed a restore, and copies the database from another replica.
 const MISSED_RESTORE: &str = "the past copy for entry";
 
 /// Commits statements as one transaction. Returns a time after it, and before any later one: the nodes of a test share
@@ -31,12 +31,12 @@ const MISSED_RESTORE: &str = "the past copy for entry";
 async fn write(tenant: &Tenant, statements: &[&str]) -> Timestamp {
     let ops = statements.iter().map(|sql| Op::exec(*sql, Vec::new()));
     let ops: Vec<Op> = ops.collect();
-    let database = Database::of(tenant).patience(PATIENCE);
+    let database = Database::of(tenant).timeout(PATIENCE);
     database.transaction(&ops).await.done();
     Timestamp::now()
 }
 
-/// Repeats a request while the node says that nothing happened, as during an election.
+/// Repeats a request while it returns a retryable 503, as during an election.
 async fn post(tenant: &Tenant, path: &str, body: &Value) -> Reply {
     let began = Instant::now();
     loop {
@@ -81,10 +81,13 @@ async fn history(tenant: &Tenant) -> DatabaseHistory {
     tenant.get(HISTORY).await.expect(200).parse()
 }
 
-async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) {
+async fn until(description: &str, mut condition: impl AsyncFnMut() -> bool) {
     let began = Instant::now();
-    while !is_so().await {
-        assert!(began.elapsed() < PATIENCE, "timed out waiting until {what}");
+    while !condition().await {
+        assert!(
+            began.elapsed() < PATIENCE,
+            "timed out waiting until {description}"
+        );
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }

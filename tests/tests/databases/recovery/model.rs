@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use orama_tests::cluster::{Cluster, Options};
-use orama_tests::sql::Answer;
+use orama_tests::sql::SqlOutcome;
 use orama_tests::{Rng, seed, setting};
 
 use super::*;
@@ -47,25 +47,25 @@ async fn commit(nodes: &[Tenant], mut rng: Rng, step: u64, op: Op) {
     until("a write is committed", async || {
         let database = Database::of(&nodes[rng.below(3) as usize]);
         match database.transaction(&ops).await {
-            Answer::Done(_) => true,
-            Answer::Failed(_, body) => {
+            SqlOutcome::Done(_) => true,
+            SqlOutcome::Failed(_, body) => {
                 assert!(body.to_string().contains("steps.n"), "{body}");
                 true
             }
-            Answer::Refused(_) | Answer::Unknown(_) => false,
+            SqlOutcome::Rejected(_) | SqlOutcome::Unknown(_) => false,
         }
     })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_past_equals_a_model_after_random_writes_and_kills() {
+async fn past_states_match_a_model_after_random_writes_and_kills() {
     let mut rng = Rng::new(seed());
     let steps = setting("ORAMA_SQL_STATEMENTS", 150);
     let mut cluster = Cluster::start(3, Options::default().several_data_groups()).await;
     // A node that has just returned may miss a restore. Any other fence still fails the test, by its log line.
     cluster.allow_error(MISSED_RESTORE);
-    cluster.converged(THREE).await;
+    cluster.converged(THREE_NODES).await;
     let shop = cluster.node(0).tenant("shop").await;
     let nodes: Vec<Tenant> = (0..3).map(|i| cluster.node(i).tenant_of(&shop)).collect();
     let schema = [
@@ -98,7 +98,7 @@ async fn the_past_equals_a_model_after_random_writes_and_kills() {
             cluster.start_node(killed).await;
         }
         if step % round == round * 3 / 4 {
-            cluster.converged(THREE).await;
+            cluster.converged(THREE_NODES).await;
             let (at, then) = past[rng.below(past.len() as u64) as usize].clone();
             restore(&nodes[rng.below(3) as usize], at, &["t"]).await;
             model = then;

@@ -1,4 +1,4 @@
-//! What a restore must not do to ids, and what its preview says.
+//! A restore must not cause ids to be reused, and its preview names the affected tables.
 
 use orama_proto::ErrorCode;
 use orama_tests::cluster::{Cluster, Options};
@@ -11,10 +11,10 @@ const SIGN_UP: &str = "INSERT INTO users DEFAULT VALUES";
 const LAST_ID: &str = "SELECT max(id) FROM users";
 
 #[tokio::test]
-async fn the_preview_names_dropped_tables_and_those_that_a_cascade_reaches() {
+async fn preview_names_dropped_and_cascaded_tables() {
     let node = Node::start().await;
     let shop = node.tenant("shop").await;
-    let orama = Orama::of(&shop);
+    let orama = Orama::for_tenant(&shop);
     let schema = [
         USERS,
         "CREATE TABLE Orders(id INTEGER PRIMARY KEY, user REFERENCES users ON DELETE CASCADE)",
@@ -36,24 +36,27 @@ async fn the_preview_names_dropped_tables_and_those_that_a_cascade_reaches() {
         let args = ["db", "restore", "--at", &at, "--table", table, "--yes"];
         orama.run(&args).await.expect_code(0).all()
     };
-    let said = restore("users").await;
-    assert!(said.contains("add --table items --table orders"), "{said}");
-    let said = restore("memos").await;
+    let output = restore("users").await;
+    assert!(
+        output.contains("add --table items --table orders"),
+        "{output}"
+    );
+    let output = restore("memos").await;
     for words in [
         "this drops table memos",
         "then: table notes",
         "Dropped table memos",
     ] {
-        assert!(said.contains(words), "{said}");
+        assert!(output.contains(words), "{output}");
     }
-    assert!(!said.contains("Restored"), "{said}");
+    assert!(!output.contains("Restored"), "{output}");
 }
 
 #[tokio::test]
 async fn counters_of_dropped_tables_survive_a_scrub_and_stay_out_of_exports() {
     let node = Node::start().await;
     let shop = node.tenant("shop").await;
-    let orama = Orama::of(&shop);
+    let orama = Orama::for_tenant(&shop);
     let at = write(&shop, &["CREATE TABLE notes(text)"]).await;
     write(&shop, &[USERS, SIGN_UP, SIGN_UP]).await;
     restore(&shop, at, &[]).await;
@@ -73,7 +76,7 @@ async fn restores_keep_counters_once_the_last_older_member_is_upgraded() {
         ..Options::default()
     };
     let mut cluster = Cluster::start(3, options).await;
-    cluster.converged(THREE).await;
+    cluster.converged(THREE_NODES).await;
     let shop = cluster.node(0).tenant("shop").await;
     let at = write(&shop, &[USERS, SIGN_UP]).await;
     for upgraded in 0..3 {
@@ -88,7 +91,7 @@ async fn restores_keep_counters_once_the_last_older_member_is_upgraded() {
         let node = cluster.node_mut(upgraded);
         node.reconfigure(|builder| builder.binary(orama_binary()));
         cluster.start_node(upgraded).await;
-        cluster.converged(THREE).await;
+        cluster.converged(THREE_NODES).await;
         if upgraded < 2 {
             let early = try_restore(&cluster.node(upgraded).tenant_of(&shop), at, &[]).await;
             early.expect_error(ErrorCode::ServiceUnavailable, &["older release"]);

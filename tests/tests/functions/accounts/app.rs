@@ -23,13 +23,13 @@ pub fn text<'a>(object: &'a Value, field: &str) -> &'a str {
     found.unwrap_or_else(|| panic!("no {field} in {object}"))
 }
 
-async fn eventually<T>(what: &str, find: impl AsyncFn() -> Option<T>) -> T {
+async fn eventually<T>(description: &str, find: impl AsyncFn() -> Option<T>) -> T {
     let deadline = Instant::now() + PATIENCE;
     loop {
         if let Some(found) = find().await {
             return found;
         }
-        assert!(Instant::now() < deadline, "still missing: {what}");
+        assert!(Instant::now() < deadline, "still missing: {description}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
@@ -64,7 +64,7 @@ impl App {
             (200, "{}".into())
         })
         .await;
-        let orama = Orama::of(&tenant);
+        let orama = Orama::for_tenant(&tenant);
         let init = format!("function init accounts --template accounts --language {language}");
         orama.ok(&init.split(' ').collect::<Vec<_>>()).await;
         let dir = orama.home().join("accounts");
@@ -189,10 +189,10 @@ impl App {
     /// Waits for an email, removes it from the inbox, and returns its text.
     pub async fn email(&self, to: &str, purpose: &str) -> String {
         let subject = format!("Your account: {purpose}");
-        let wanted = |email: &Value| email["to"] == to && email["subject"] == subject;
+        let expected = |email: &Value| email["to"] == to && email["subject"] == subject;
         let email = eventually(&format!("{subject} to {to}"), async || {
             let mut inbox = self.inbox.lock();
-            let at = inbox.iter().position(wanted)?;
+            let at = inbox.iter().position(expected)?;
             Some(inbox.remove(at))
         })
         .await;
@@ -205,10 +205,10 @@ impl App {
     }
 
     /// Waits until the function's log contains a text, and returns the log.
-    pub async fn logs_with(&self, wanted: &str) -> String {
-        eventually(wanted, async || {
+    pub async fn logs_with(&self, expected: &str) -> String {
+        eventually(expected, async || {
             let logs = json!(self.tenant.logs("accounts").await.logs).to_string();
-            logs.contains(wanted).then_some(logs)
+            logs.contains(expected).then_some(logs)
         })
         .await
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use orama_tests::{Asked, Reply};
+use orama_tests::{RecordedRequest, Reply};
 use reqwest::Url;
 use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
@@ -23,7 +23,7 @@ fn decode(token: &str) -> Value {
 }
 
 /// The mock keeps no state: a code, which also serves as the access token, encodes the user and the PKCE challenge.
-pub fn provider(request: &Asked) -> (u16, String) {
+pub fn provider(request: &RecordedRequest) -> (u16, String) {
     let redeem = |name: &str, error_status: u16| {
         assert_eq!(request.header("accept"), "application/json");
         assert!(
@@ -247,7 +247,7 @@ pub async fn a_reset_locks_out_an_earlier_owner_of_the_address(app: &App) {
             .await
             .expect(409);
         app.renew(&earlier).await.expect(401);
-        // What the owner links afterwards survives the next reset.
+        // A provider that the owner links afterwards survives the next reset.
         let own = verified(id + 1, email);
         sign_in_as(app, &owner, provider, own.clone())
             .await

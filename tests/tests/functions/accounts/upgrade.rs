@@ -23,7 +23,7 @@ pub async fn an_old_database_is_migrated(app: &App, old: Tenant) {
          CREATE INDEX own ON people(joined);",
         text(&ada[0], "password")
     );
-    let orama = Orama::of(&old);
+    let orama = Orama::for_tenant(&old);
     let migrations = orama.home().join("migrations");
     std::fs::create_dir(&migrations).unwrap();
     for (name, sql) in [("1.sql", OLD_SCHEMA), ("2.sql", &data), ("3.sql", UPGRADE)] {

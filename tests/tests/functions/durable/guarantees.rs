@@ -56,7 +56,7 @@ async fn long_work_yields_and_a_step_has_the_functions_timeout() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_timeout_is_a_failed_attempt_and_a_crash_after_progress_is_none() {
+async fn timeout_counts_as_an_attempt_but_a_crash_after_progress_does_not() {
     let node = Node::start().await;
     let shop = shop(&node, 120).await;
     let output = shop.run("hanging", "completed").await["output"].clone();
@@ -70,7 +70,7 @@ async fn a_timeout_is_a_failed_attempt_and_a_crash_after_progress_is_none() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn results_arrive_in_their_first_order_and_with_their_details() {
+async fn replay_keeps_the_order_and_details_of_results() {
     let node = Node::start().await;
     let shop = shop(&node, 120).await;
     shop.run("branches", "sleeping").await;
@@ -108,7 +108,7 @@ async fn results_arrive_in_their_first_order_and_with_their_details() {
 async fn a_retry_repeats_only_unhandled_failures_and_a_cancellation_stops_a_fan_out() {
     let node = Node::start().await;
     let shop = shop(&node, 120).await;
-    let orama = Orama::of(&shop.0);
+    let orama = Orama::for_tenant(&shop.0);
     let failed = shop.run("compensated", "failed").await;
     assert_eq!(column(&failed["steps"], "name"), json!(["ship", "refund"]));
     let again = ["workflow", "start", "jobs", "--id", "compensated"];
@@ -128,9 +128,17 @@ async fn a_retry_repeats_only_unhandled_failures_and_a_cancellation_stops_a_fan_
         "--version",
         "2",
     ];
-    let said = orama.run(&retry).await.expect_code(0).all();
-    assert_eq!(said.matches("that are repeated: 1").count(), 2, "{said}");
-    assert_eq!(said.matches("begun to handle it: 1").count(), 1, "{said}");
+    let output = orama.run(&retry).await.expect_code(0).all();
+    assert_eq!(
+        output.matches("that are repeated: 1").count(),
+        2,
+        "{output}"
+    );
+    assert_eq!(
+        output.matches("begun to handle it: 1").count(),
+        1,
+        "{output}"
+    );
     assert_eq!(shop.output("compensated").await, "refunded");
     assert_eq!(shop.effects("compensated ship").await, 1);
     assert_eq!(attempts(&shop.reaches("settled", "completed").await), 40);
@@ -143,8 +151,8 @@ async fn a_retry_repeats_only_unhandled_failures_and_a_cancellation_stops_a_fan_
     })
     .await;
     shop.run("unknown", "failed").await;
-    let said = orama.run(&["workflow", "retry", "unknown"]).await.all();
-    assert!(said.contains("No failed step is repeated"), "{said}");
+    let output = orama.run(&["workflow", "retry", "unknown"]).await.all();
+    assert!(output.contains("No failed step is repeated"), "{output}");
 
     shop.run("cancelled", "cancelled").await;
     let warns = |found: &Value| found.to_string().contains("superseded");
@@ -152,10 +160,14 @@ async fn a_retry_repeats_only_unhandled_failures_and_a_cancellation_stops_a_fan_
     assert_eq!(shop.effects("cancelled charge").await, 16);
 
     shop.run("branches", "sleeping").await;
-    let said = orama
+    let output = orama
         .run(&["function", "delete", "jobs@2", "--force"])
         .await;
-    assert!(said.stderr.contains("fails 1 unfinished"), "{}", said.all());
+    assert!(
+        output.stderr.contains("fails 1 unfinished"),
+        "{}",
+        output.all()
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -175,7 +187,7 @@ async fn admitted_steps_are_recorded_beyond_a_limit() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_space_a_run_pauses_before_its_next_step_and_says_so() {
+async fn run_pauses_with_a_reason_when_the_database_is_full() {
     let node = Node::start().await;
     let shop = shop(&node, 120).await;
     let limit = async |bytes: &str| {

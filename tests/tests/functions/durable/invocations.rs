@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::{Shop, column, invocation_path, note, until};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn invocations_run_later_once_and_in_order_within_a_quota() {
+async fn async_invocations_honour_delays_ids_keys_and_quotas() {
     let node = Node::builder()
         .arg("--database-max-bytes=8MiB")
         .start()
@@ -23,8 +23,8 @@ async fn invocations_run_later_once_and_in_order_within_a_quota() {
 
     a_key_runs_one_at_a_time(&shop).await;
     a_key_keeps_its_order_through_failures(&shop).await;
-    a_delayed_one_is_not_early(&shop).await;
-    a_delayed_one_can_be_cancelled(&shop).await;
+    delayed_invocation_never_runs_early(&shop).await;
+    delayed_invocation_can_be_cancelled(&shop).await;
     an_id_is_accepted_once(&shop).await;
     invalid_options_are_rejected(&shop).await;
     the_quota_spares_other_events(&shop).await;
@@ -60,7 +60,7 @@ async fn a_key_keeps_its_order_through_failures(shop: &Shop) {
     assert_eq!(column(&dead["dead_letters"], "key"), json!(["broken"]));
 }
 
-async fn a_delayed_one_is_not_early(shop: &Shop) {
+async fn delayed_invocation_never_runs_early(shop: &Shop) {
     let due = Timestamp(Timestamp::now().0 + 1_000_000);
     let at = json!(due);
     let mut paths = Vec::new();
@@ -81,7 +81,7 @@ async fn a_delayed_one_is_not_early(shop: &Shop) {
     }
 }
 
-async fn a_delayed_one_can_be_cancelled(shop: &Shop) {
+async fn delayed_invocation_can_be_cancelled(shop: &Shop) {
     let accepted = shop.queue(&[("delay", "365d")], note("never", "1")).await;
     let accepted = accepted.expect(202).json();
     assert_eq!(accepted["status"], "scheduled");

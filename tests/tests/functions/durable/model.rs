@@ -17,7 +17,7 @@ const BRANCHES: [&str; 6] = ["sequence", "try", "all", "allSettled", "race", "an
 struct Event {
     kind: String,
     name: String,
-    /// Of a call: the step's retries. Of a result: what the workflow received.
+    /// For a call, the step's retry limit. For a result, the value that the workflow received.
     value: String,
 }
 
@@ -77,11 +77,11 @@ async fn record(shop: &Shop, id: &str, input: &Value) -> Vec<Event> {
     }
 }
 
-fn of<'a>(events: &'a [Event], kind: &'a str) -> impl Iterator<Item = &'a Event> {
+fn of_kind<'a>(events: &'a [Event], kind: &'a str) -> impl Iterator<Item = &'a Event> {
     events.iter().filter(move |event| event.kind == kind)
 }
 
-/// Between two retries, each invocation sees what the earlier ones saw, as far as it gets.
+/// Between two retries, every invocation replays the same sequence of calls and results.
 fn replay_is_deterministic(events: &[Event]) -> Result<(), String> {
     for start in events.split(|event| event.kind == "retry") {
         let mut longest: Vec<&Event> = Vec::new();
@@ -99,12 +99,14 @@ fn replay_is_deterministic(events: &[Event]) -> Result<(), String> {
 
 fn attempts_are_limited(events: &[Event]) -> Result<(), String> {
     let retries =
-        of(events, "call").filter_map(|call| Some((&call.name, call.value.parse().ok()?)));
+        of_kind(events, "call").filter_map(|call| Some((&call.name, call.value.parse().ok()?)));
     let retries: BTreeMap<&String, usize> = retries.collect();
     for start in events.split(|event| event.kind == "retry") {
         for (name, retries) in &retries {
-            let count = of(start, "effect").filter(|e| e.name == **name).count();
-            if count > retries + 1 + of(start, "crash").count() {
+            let count = of_kind(start, "effect")
+                .filter(|e| e.name == **name)
+                .count();
+            if count > retries + 1 + of_kind(start, "crash").count() {
                 return Err(format!("{name} ran {count} times with {retries} retries"));
             }
         }
@@ -114,7 +116,7 @@ fn attempts_are_limited(events: &[Event]) -> Result<(), String> {
 
 fn nothing_starts_after_a_cancellation(events: &[Event]) -> Result<(), String> {
     let later = events.split(|event| event.kind == "cancel").nth(1);
-    match of(later.unwrap_or_default(), "effect").next() {
+    match of_kind(later.unwrap_or_default(), "effect").next() {
         Some(effect) => Err(format!("{} ran after the cancellation", effect.name)),
         None => Ok(()),
     }
@@ -166,7 +168,9 @@ async fn generated_workflows_keep_the_guarantees_wherever_they_are_interrupted()
         let program = program(&mut rng, branch);
         let input = json!({"program": program, "interruption": "none", "at": 0});
         let events = run((n.to_string(), input)).await;
-        let points = of(&events, "effect").chain(of(&events, "result")).count();
+        let points = of_kind(&events, "effect")
+            .chain(of_kind(&events, "result"))
+            .count();
         for (at, interruption) in (1..=points).flat_map(|at| INTERRUPTIONS.map(|i| (at, i))) {
             let input = json!({"program": program, "interruption": interruption, "at": at});
             cases.push((format!("{n}-{interruption}-{at}"), input));
@@ -175,7 +179,7 @@ async fn generated_workflows_keep_the_guarantees_wherever_they_are_interrupted()
     let records = stream::iter(cases).map(run).buffer_unordered(64);
     let events: Vec<Event> = records.concat().await;
     for kind in INTERRUPTIONS.into_iter().chain(["retry"]) {
-        let count = of(&events, kind).count();
+        let count = of_kind(&events, kind).count();
         println!("{kind}: {count}");
         assert!(count >= 10, "only {count} runs had a {kind}");
     }

@@ -138,7 +138,7 @@ async fn a_cancelled_attempt_cannot_write(shop: &Shop) {
 async fn bad_input_gets_a_clear_error() {
     let node = Node::start().await;
     let shop = Shop::on(&node).await;
-    // These workflows catch every error, which must not save them.
+    // These workflows catch every error, but must still fail.
     for (workflow, words) in [
         ("twice", ["two steps", "\"same\""]),
         ("largeStep", ["\"large\"", "limit is 786432"]),
@@ -168,9 +168,9 @@ async fn bad_input_gets_a_clear_error() {
     shop.post("/v1/runs/waiting/retry", r#"{"version":9}"#)
         .await
         .expect(404);
-    let stranger = Shop(node.tenant("other").await);
-    stranger.0.get("/v1/runs/waiting").await.expect(404);
-    stranger.post(signal, "").await.expect(404);
+    let other_tenant = Shop(node.tenant("other").await);
+    other_tenant.0.get("/v1/runs/waiting").await.expect(404);
+    other_tenant.post(signal, "").await.expect(404);
     shop.post(signal, "").await.expect(200);
     assert_eq!(shop.output("waiting").await, "first");
 }

@@ -7,7 +7,7 @@ use orama_proto::ErrorCode;
 use orama_tests::{Deploy, Orama, Tenant, guests};
 use serde_json::{Value, json};
 
-pub async fn they_work_at_the_top_level_and_name_their_limits(tenant: &Tenant) {
+pub async fn crypto_and_intl_work_at_the_top_level_and_report_limits(tenant: &Tenant) {
     let module = guests::script(include_str!("../../../guests/scripts/crypto-intl.js"));
     tenant.deploy(Deploy::new("cases", &module)).await;
     let top_level =
@@ -44,8 +44,8 @@ pub async fn they_work_at_the_top_level_and_name_their_limits(tenant: &Tenant) {
     }
 }
 
-pub async fn node_crypto_computes_what_node_does(tenant: &Tenant) {
-    let orama = Orama::of(tenant);
+pub async fn node_crypto_results_match_node(tenant: &Tenant) {
+    let orama = Orama::for_tenant(tenant);
     let dir = orama.home().join("keys");
     std::fs::create_dir(&dir).unwrap();
     for (name, content) in [

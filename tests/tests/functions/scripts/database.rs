@@ -5,7 +5,7 @@ use orama_tests::{Deploy, Node, Tenant, Upstream, await_record, guests};
 use reqwest::Method;
 use serde_json::{Value, json};
 
-/// Ranking is allowed only in reads, so the binding has to send a WITH as one.
+/// Ranking is allowed only in reads, so the binding must send this WITH statement as a read.
 const SEARCH: &str = r#"export default { async fetch(_request, env) {
   await env.DB.exec("CREATE VIRTUAL TABLE words USING fts5(a)\nINSERT INTO words VALUES ('fox')");
   const sql = "WITH m AS (SELECT rank FROM words(?)) SELECT rank < 0, vec_distance_l2(?, ?) FROM m";

@@ -42,7 +42,7 @@ fn older_script() -> Vec<u8> {
     fs::read(dir.path().join("function.wasm")).unwrap()
 }
 
-/// Makes a stopped node read the blobs of scripts again.
+/// Deletes a stopped node's script snapshots, so that it has to read the blobs again.
 fn remove_states(node: &Node) {
     for dir in entries(&node.data_dir().join("compiled")) {
         for file in entries(&dir) {

@@ -62,11 +62,13 @@ pub async fn async_context_errors_and_logs_are_as_in_node(tenant: &Tenant) {
     tenant.deploy(Deploy::new("throws", &module)).await;
     let id = tenant.invoke("throws", "").await.request_id();
     await_record(tenant, "throws", &id).await;
-    let shown = Orama::of(tenant).ok(&["function", "logs", "throws"]).await;
+    let shown = Orama::for_tenant(tenant)
+        .ok(&["function", "logs", "throws"])
+        .await;
     assert_eq!(shown.matches("only once").count(), 1, "{shown}");
 }
 
-pub async fn the_top_level_gets_its_environment_and_stores_none(node: &Node, shop: &Tenant) {
+pub async fn top_level_reads_secrets_without_storing_them_in_snapshots(node: &Node, shop: &Tenant) {
     let source = "import { env } from 'cloudflare:workers';
         globalThis.runs = (globalThis.runs ?? 0) + 1;
         const [key, place, isSnapshot] = [process.env.KEY, env.PLACE, Date.now() === 0];
@@ -115,8 +117,8 @@ pub async fn the_top_level_gets_its_environment_and_stores_none(node: &Node, sho
     let persistent = Deploy::new("needs", &module).metadata("ws_persistent", json!(true));
     shop.deploy(persistent).await;
     let mut socket = Socket::open(shop, "needs").await;
-    socket.ask("first").await;
-    assert_eq!(socket.ask("second").await, format!("{secret} 2"));
+    socket.exchange("first").await;
+    assert_eq!(socket.exchange("second").await, format!("{secret} 2"));
 
     let mut files = 0;
     for dir in fs::read_dir(node.data_dir().join("compiled")).unwrap() {

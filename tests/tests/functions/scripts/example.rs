@@ -1,4 +1,4 @@
-//! The function of the example application in TypeScript, asked as its page asks it.
+//! The TypeScript function of the example application, called as its web page calls it.
 
 use std::time::{Duration, Instant};
 
@@ -13,7 +13,7 @@ const PEOPLE: &str = "CREATE TABLE people(id INTEGER PRIMARY KEY, email);
 
 pub async fn the_shopping_list_works(node: &Node) {
     let shop = node.tenant("lists").await;
-    let orama = Orama::of(&shop);
+    let orama = Orama::for_tenant(&shop);
     let migrations = orama.home().join("migrations");
     std::fs::create_dir(&migrations).unwrap();
     std::fs::write(migrations.join("001_all.sql"), [PEOPLE, TABLES].join("\n")).unwrap();

@@ -29,7 +29,7 @@ fn assert_has(reply: &Reply, words: &str) {
     assert!(reply.text().contains(words), "{}", reply.text());
 }
 
-pub async fn requests_are_concurrent_streams(node: &Node, tenant: &Tenant) {
+pub async fn fetch_requests_run_concurrently_and_stream(node: &Node, tenant: &Tenant) {
     let server = deploy(tenant).await;
     a_proxy_streams_tokens(tenant, &server).await;
     let parallel = run(tenant, "parallel").await;

@@ -67,8 +67,8 @@ impl App {
             assert_ne!(socket.read_buf(&mut head).await.unwrap(), 0);
         }
         let head = String::from_utf8(head).unwrap();
-        let asked = head.split(' ').nth(1).unwrap();
-        let rest = asked.strip_prefix(path).expect(asked);
+        let target = head.split(' ').nth(1).unwrap();
+        let rest = target.strip_prefix(path).expect(target);
         Held(socket, rest.to_owned())
     }
 
@@ -109,19 +109,19 @@ fn id_of(response: &Response) -> String {
     header(response, "x-request-id")
 }
 
-async fn until<T>(what: &str, check: impl AsyncFn() -> Option<T>) -> T {
+async fn until<T>(description: &str, check: impl AsyncFn() -> Option<T>) -> T {
     let began = Instant::now();
     loop {
         if let Some(found) = check().await {
             return found;
         }
-        assert!(began.elapsed() < PATIENCE, "{what}");
+        assert!(began.elapsed() < PATIENCE, "{description}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
-/// Each of the following returns the name of the node that ran the function.
-async fn the_response_goes_first(app: &App, then: &str, logged: &str) -> String {
+/// This scenario and the following return the name of the node that ran the function.
+async fn response_precedes_background_work(app: &App, then: &str, logged: &str) -> String {
     let response = app.get(&format!("background?{then}")).await;
     let (id, node) = (id_of(&response), header(&response, RAN_ON));
     assert_eq!(response.status(), 201);
@@ -255,9 +255,10 @@ async fn a_nested_call_waits_for_background_work(app: &App) {
 async fn background_work_outlives_the_response_the_client_and_a_drain() {
     let mut node = Node::builder().env(EGRESS.0, EGRESS.1).start().await;
     let app = App::deploy(node.tenant("shop").await).await;
-    the_response_goes_first(&app, "", "background done").await;
-    the_response_goes_first(&app, "reject", "was rejected: Error: background error").await;
-    the_response_goes_first(&app, "memory", "out of memory").await;
+    response_precedes_background_work(&app, "", "background done").await;
+    response_precedes_background_work(&app, "reject", "was rejected: Error: background error")
+        .await;
+    response_precedes_background_work(&app, "memory", "out of memory").await;
     tokens_stream(&app).await;
     a_broken_stream_aborts_the_connection(&app).await;
     leaving_a_stream_cancels_it(&app).await;
@@ -319,7 +320,7 @@ async fn forwarded_invocations_stream_and_outlive_their_response() {
     assert_eq!(plain.text().await.unwrap(), "plain");
     peers_are_free().await;
     assert_ne!(
-        the_response_goes_first(&app, "", "background done").await,
+        response_precedes_background_work(&app, "", "background done").await,
         origin
     );
     peers_are_free().await;
@@ -347,7 +348,7 @@ async fn forwarded_invocations_stream_and_outlive_their_response() {
 }
 
 pub async fn triggers_reach_their_handlers_or_are_reported(tenant: &Tenant) {
-    let orama = Orama::of(tenant);
+    let orama = Orama::for_tenant(tenant);
     orama
         .ok(&["function", "init", "job", "--language", "js"])
         .await;
@@ -356,9 +357,12 @@ pub async fn triggers_reach_their_handlers_or_are_reported(tenant: &Tenant) {
     assert!(settings.contains("\ncompatibility: workers"), "{settings}");
     let settings = settings.replace("count: 0", "count: 5") + "triggers:\n  - topic: orders\n";
     std::fs::write(dir.join("function.yaml"), settings).unwrap();
-    let said = orama.run_in(&dir, &["function", "deploy"]).await;
+    let output = orama.run_in(&dir, &["function", "deploy"]).await;
     let warning = "warning: function job is triggered by the topic \"orders\" but exports no handler `message`";
-    assert!(said.code == 0 && said.stderr.contains(warning), "{said:?}");
+    assert!(
+        output.code == 0 && output.stderr.contains(warning),
+        "{output:?}"
+    );
     let add = [
         "function",
         "triggers",
@@ -367,10 +371,10 @@ pub async fn triggers_reach_their_handlers_or_are_reported(tenant: &Tenant) {
         "--schedule",
         "0 0 1 1 *",
     ];
-    let said = orama.run_in(&dir, &add).await;
+    let output = orama.run_in(&dir, &add).await;
     assert!(
-        said.code == 0 && said.stderr.contains("no handler `scheduled`"),
-        "{said:?}"
+        output.code == 0 && output.stderr.contains("no handler `scheduled`"),
+        "{output:?}"
     );
 
     let source = "export default {
@@ -382,27 +386,27 @@ pub async fn triggers_reach_their_handlers_or_are_reported(tenant: &Tenant) {
         },
     }";
     std::fs::write(dir.join("function.js"), source).unwrap();
-    let said = orama.run_in(&dir, &["function", "deploy"]).await;
+    let output = orama.run_in(&dir, &["function", "deploy"]).await;
     assert!(
-        said.code == 0 && !said.stderr.contains("warning"),
-        "{said:?}"
+        output.code == 0 && !output.stderr.contains("warning"),
+        "{output:?}"
     );
     let trigger = json!({"cron_expression": "* * * * * *"});
     let added = tenant
         .json(Method::POST, "/v1/functions/job/triggers", &trigger)
         .await;
     assert_eq!(added.expect(201).json()["warnings"], Value::Null);
-    let letter = until("a dead letter", async || {
+    let dead_letter = until("a dead letter", async || {
         let list = tenant.get("/v1/functions/job/dead-letters").await;
         list.expect(200).json()["dead_letters"].get(0).cloned()
     })
     .await;
-    assert_eq!(letter["attempts"], 1, "{letter}");
+    assert_eq!(dead_letter["attempts"], 1, "{dead_letter}");
     assert!(
-        letter["error"]
+        dead_letter["error"]
             .as_str()
             .unwrap()
             .contains("Error: * * * * * * true"),
-        "{letter}"
+        "{dead_letter}"
     );
 }

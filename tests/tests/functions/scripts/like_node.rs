@@ -41,12 +41,12 @@ fn node(dir: &Path, args: &[&str]) -> String {
 struct Case {
     program: String,
     request: String,
-    answer: String,
+    expected: String,
 }
 
 /// The programs are bundled by a `build.command`.
-pub async fn programs_answer_alike(tenant: &Tenant) {
-    let orama = Orama::of(tenant).env("npm_config_offline", "true");
+pub async fn programs_give_the_same_results_as_in_node(tenant: &Tenant) {
+    let orama = Orama::for_tenant(tenant).env("npm_config_offline", "true");
     orama
         .ok(&["function", "init", "programs", "--language", "js"])
         .await;
@@ -65,36 +65,36 @@ pub async fn programs_answer_alike(tenant: &Tenant) {
     orama.ok_in(&dir, &["function", "deploy"]).await;
 
     let cases: Vec<Case> = serde_json::from_str(&node(&dir, &["in-node.mjs"])).unwrap();
-    let (mut values, mut wrong) = (BTreeMap::new(), Vec::new());
+    let (mut values, mut mismatches) = (BTreeMap::new(), Vec::new());
     for Case {
         program,
         request,
-        answer,
+        expected,
     } in &cases
     {
         let reply = tenant.invoke("programs", request.as_str()).await;
-        if reply.text() != answer {
-            wrong.push(format!(
-                "{request:.300}\n  here {:.600}\n  Node {answer:.600}",
+        if reply.text() != expected {
+            mismatches.push(format!(
+                "{request:.300}\n  here {:.600}\n  Node {expected:.600}",
                 reply.text()
             ));
         }
-        *values.entry(program).or_insert(0) += usize::from(answer.starts_with(r#"{"value""#));
+        *values.entry(program).or_insert(0) += usize::from(expected.starts_with(r#"{"value""#));
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
     assert!(values.len() >= 30 && cases.len() == 20 * values.len());
     // A program that fails everywhere would compare nothing.
     assert!(values.values().all(|count| *count >= 10), "{values:?}");
 
-    // The source map leads from the bundle to the author's line.
+    // The source map translates the bundle's position to the original line.
     let reply = tenant.invoke("programs", "null").await.expect(500);
     assert!(reply.text().contains("(function.js:10:"), "{reply:?}");
 }
 
 /// One file, whose imports are empty.
-struct Alone(String);
+struct SingleFile(String);
 
-impl Files for Alone {
+impl Files for SingleFile {
     fn has(&self, _: &str) -> bool {
         true
     }
@@ -109,7 +109,7 @@ impl Files for Alone {
 }
 
 #[test]
-fn blanks_leave_what_esbuild_makes_of_real_typescript() {
+fn type_stripping_matches_esbuild_on_real_typescript() {
     let mut files: Vec<Value> = Vec::new();
     for dir in ["core", "classic", "mini"] {
         for file in std::fs::read_dir(packages().join("zod/src/v4").join(dir)).unwrap() {
@@ -117,7 +117,7 @@ fn blanks_leave_what_esbuild_makes_of_real_typescript() {
             let Ok(typed) = std::fs::read_to_string(&path) else {
                 continue;
             };
-            match Script::read(&Alone(typed.clone()), "alone.ts") {
+            match Script::read(&SingleFile(typed.clone()), "alone.ts") {
                 Ok(script) => {
                     let (_, blanked) = script
                         .sources()

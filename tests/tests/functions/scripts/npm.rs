@@ -49,16 +49,16 @@ const MAPPED: &str = "export const call = (callback) => {
 //# sourceMappingURL=index.js.map";
 
 pub async fn a_worker_in_a_monorepo_is_bundled(tenant: &Tenant) {
-    let orama = Orama::of(tenant);
+    let orama = Orama::for_tenant(tenant);
     let (dir, modules) = (
         orama.home().join("apps/f"),
         orama.home().join("node_modules"),
     );
     let entry = |source: &str| write(dir.join("src/index.ts"), source);
     let fails = async |orama: &Orama, words: &[&str]| {
-        let said = orama.run_in(&dir, &["function", "build"]).await;
-        let has_words = words.iter().all(|words| said.stderr.contains(words));
-        assert!(said.code != 0 && has_words, "{words:?}: {said:?}");
+        let printed = orama.run_in(&dir, &["function", "build"]).await;
+        let has_words = words.iter().all(|words| printed.stderr.contains(words));
+        assert!(printed.code != 0 && has_words, "{words:?}: {printed:?}");
     };
     write(dir.join("function.yaml"), "name: f");
     entry("import 'node:crypto'");
@@ -126,8 +126,11 @@ pub async fn a_worker_in_a_monorepo_is_bundled(tenant: &Tenant) {
     write(dir.join("src/node-modules.mjs"), program);
     let settings = "name: f\ncompatibility: workers";
     write(dir.join("function.yaml"), settings);
-    let said = orama.run_in(&dir, &["function", "deploy"]).await;
-    assert!(said.code == 0 && !said.stderr.contains("lacks"), "{said:?}");
+    let printed = orama.run_in(&dir, &["function", "deploy"]).await;
+    assert!(
+        printed.code == 0 && !printed.stderr.contains("lacks"),
+        "{printed:?}"
+    );
     assert_eq!(
         fs::read_dir(&dir).unwrap().count(),
         5,
@@ -195,7 +198,7 @@ fn the_guide_lists_the_corpus() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "installs 700 MB of packages, and takes minutes"]
-async fn the_corpus_has_the_results_of_workerd() {
+async fn corpus_gives_the_same_results_as_in_workerd() {
     let (corpus, installed) = (
         repository("tests/guests/npm"),
         repository(".build/npm-corpus"),

@@ -1,4 +1,4 @@
-//! What scripts ask of the platform.
+//! The platform's APIs, called from scripts.
 
 use std::time::{Duration, Instant};
 
@@ -7,19 +7,19 @@ use orama_tests::{Deploy, Node, Orama, PATIENCE, Reply, Socket, Tenant, Upstream
 use reqwest::Method;
 use serde_json::{Value, json};
 
-async fn uses(tenant: &Tenant, what: &str, input: Value) -> Reply {
-    let path = format!("/v1/invoke/shop/uses/{what}");
+async fn call(tenant: &Tenant, case: &str, input: Value) -> Reply {
+    let path = format!("/v1/invoke/shop/uses/{case}");
     tenant.json(Method::POST, &path, &input).await.expect(201)
 }
 
-pub async fn all_of_it_is_reached(node: &Node, tenant: &Tenant) {
+pub async fn scripts_can_use_every_platform_service(node: &Node, tenant: &Tenant) {
     let module = guests::script(include_str!("../../../guests/scripts/platform.ts"));
     tenant.set_secret("KEY", "open").await;
     tenant
         .deploy(Deploy::new("uses", &module).env("PLACE", "here"))
         .await;
     assert_eq!(
-        uses(tenant, "database", json!({})).await.json(),
+        call(tenant, "database", json!({})).await.json(),
         json!({
             "first": [1, 1], "read": [{"n": 2}],
             "people": [{"name": "Ada", "more": "AQI="}, {"name": "Bob'); --", "more": "{\"a\":[1]}"}],
@@ -29,11 +29,11 @@ pub async fn all_of_it_is_reached(node: &Node, tenant: &Tenant) {
         })
     );
     assert_eq!(
-        uses(tenant, "shared", json!({})).await.json(),
+        call(tenant, "shared", json!({})).await.json(),
         json!({"set": [true, false], "read": [{"a": 1}, "é"], "counted": [1, 5], "file": [7, "te"], "gone": [null, null]})
     );
 
-    let people = uses(tenant, "people", json!({})).await.json();
+    let people = call(tenant, "people", json!({})).await.json();
     assert_eq!(
         (&people["checked"], &people["pushed"]),
         (&json!([true, false]), &json!([]))
@@ -41,7 +41,7 @@ pub async fn all_of_it_is_reached(node: &Node, tenant: &Tenant) {
     let ada = node
         .tenant_of(tenant)
         .with_credential(people["token"].as_str().unwrap());
-    let reply = uses(&ada, "context?q=a%20b", json!({})).await;
+    let reply = call(&ada, "context?q=a%20b", json!({})).await;
     assert_eq!(
         reply.json(),
         json!({
@@ -53,50 +53,54 @@ pub async fn all_of_it_is_reached(node: &Node, tenant: &Tenant) {
     assert_eq!(cookies, ["a=here", "b=open"]);
 
     let upstream =
-        Upstream::start(|asked| (404, format!("{} {}", asked.header("x-own"), asked.body))).await;
-    let fetched = uses(tenant, "outside", json!({"url": upstream.url})).await;
+        Upstream::start(|request| (404, format!("{} {}", request.header("x-own"), request.body)))
+            .await;
+    let fetched = call(tenant, "outside", json!({"url": upstream.url})).await;
     assert_eq!(fetched.json(), json!([404, "1 a=%C3%A9", "TypeError"]));
 
     let add = ["function", "triggers", "add", "uses", "--topic", "*"];
-    Orama::of(tenant).ok(&add).await;
-    let answer = uses(tenant, "messages", json!({})).await.json();
-    assert_eq!(answer["doubled"], 42);
-    assert_eq!(answer["missing"][0], "NOT_FOUND");
+    Orama::for_tenant(tenant).ok(&add).await;
+    let response = call(tenant, "messages", json!({})).await.json();
+    assert_eq!(response["doubled"], 42);
+    assert_eq!(response["missing"][0], "NOT_FOUND");
     let all = "SELECT group_concat(topic || data, ' ' ORDER BY topic) FROM heard";
-    let wanted = format!(
+    let expected = format!(
         r#"four{{"seq":{}}} later1 one{{"id":7}} three{{"0":255}} two"text""#,
-        answer["seq"]
+        response["seq"]
     );
     let deadline = Instant::now() + PATIENCE;
     loop {
-        let heard = Database::of(tenant).value(all, Vec::new()).await;
-        if heard == wanted.as_str() {
+        let received = Database::of(tenant).value(all, Vec::new()).await;
+        if received == expected.as_str() {
             break;
         }
-        assert!(Instant::now() < deadline, "{heard}, not {wanted}");
+        assert!(Instant::now() < deadline, "{received}, not {expected}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    Orama::of(tenant)
+    Orama::for_tenant(tenant)
         .ok(&["function", "delete", "uses", "--force"])
         .await;
 }
 
-pub async fn clients_have_an_instance_each(tenant: &Tenant) {
+pub async fn each_websocket_client_gets_its_own_instance(tenant: &Tenant) {
     let module = guests::script(include_str!("../../../guests/scripts/socket.js"));
     let persistent = |module| Deploy::new("socket", module).metadata("ws_persistent", json!(true));
     let plain = guests::script("export default () => 1");
-    let refused = tenant.try_deploy(persistent(&plain)).await.expect(400);
-    assert!(refused.text().contains("a handler `frame`"), "{refused:?}");
+    let rejected = tenant.try_deploy(persistent(&plain)).await.expect(400);
+    assert!(
+        rejected.text().contains("a handler `frame`"),
+        "{rejected:?}"
+    );
     tenant.deploy(persistent(&module)).await;
     for _ in 0..2 {
         let mut socket = Socket::open(tenant, "socket").await;
         assert_eq!(socket.json().await, json!({"isOwn": true}));
-        assert_eq!(socket.ask("é").await, "1: é");
+        assert_eq!(socket.exchange("é").await, "1: é");
         socket.send("fail").await;
-        assert_eq!(socket.ask("room").await, r#"[["typingyes"],[]]"#);
-        assert_eq!(socket.ask("on").await, "4: on");
-        let answer = socket.ask_binary(b"\xff\x01").await;
-        assert!(answer.is_binary() && *answer.into_data() == *b"\x01\xff");
+        assert_eq!(socket.exchange("room").await, r#"[["typingyes"],[]]"#);
+        assert_eq!(socket.exchange("on").await, "4: on");
+        let response = socket.exchange_binary(b"\xff\x01").await;
+        assert!(response.is_binary() && *response.into_data() == *b"\x01\xff");
         socket.send("bye").await;
         socket.next().await.unwrap_err();
     }
@@ -114,7 +118,7 @@ pub async fn clients_have_an_instance_each(tenant: &Tenant) {
     assert_eq!(reason().await, "handler_closed");
 }
 
-pub async fn an_answer_begins_before_it_ends(tenant: &Tenant) {
+pub async fn script_responses_can_stream(tenant: &Tenant) {
     let source = "import { cache } from 'orama';
         async function* lines() {
           yield 'first';

@@ -5,15 +5,15 @@ use std::path::PathBuf;
 use orama_tests::{Orama, Tenant};
 use serde_json::json;
 
-pub async fn new_ones_run_without_any_tool(tenant: &Tenant) {
-    let orama = Orama::of(tenant).env("PATH", "/nowhere");
+pub async fn new_projects_deploy_without_external_tools(tenant: &Tenant) {
+    let orama = Orama::for_tenant(tenant).env("PATH", "/nowhere");
     for language in ["js", "ts"] {
         orama
             .ok(&["function", "init", language, "--language", language])
             .await;
         orama.ok(&["function", "deploy", language]).await;
-        let said = orama.ok(&["function", "invoke", language]).await;
-        assert!(said.contains("Hello, World!"), "{said}");
+        let output = orama.ok(&["function", "invoke", language]).await;
+        assert!(output.contains("Hello, World!"), "{output}");
         let reply = tenant.invoke(language, r#"{"name":"Ada"}"#).await;
         assert_eq!(reply.expect(200).json(), json!({"message": "Hello, Ada!"}));
     }
@@ -37,8 +37,8 @@ fn project(orama: &Orama, files: &[(&str, &[u8])]) -> PathBuf {
     dir
 }
 
-pub async fn mistakes_are_shown_with_their_lines(tenant: &Tenant) {
-    let orama = Orama::of(tenant);
+pub async fn script_errors_name_the_source_line(tenant: &Tenant) {
+    let orama = Orama::for_tenant(tenant);
     for (command, source, words) in [
         ("build", "\nlet a = ;", "function.ts:2:9: Unexpected token"),
         ("build", "\n\nenum A {}", "function.ts:3:1: `enum`"),
@@ -54,15 +54,15 @@ pub async fn mistakes_are_shown_with_their_lines(tenant: &Tenant) {
         ("deploy", "export const a = 1", "the default export must be"),
     ] {
         let dir = project(&orama, &[("function.ts", source.as_bytes())]);
-        let said = orama.run_in(&dir, &["function", command]).await;
+        let output = orama.run_in(&dir, &["function", command]).await;
         assert!(
-            said.code != 0 && said.stderr.contains(words),
-            "{source}: {said:?}"
+            output.code != 0 && output.stderr.contains(words),
+            "{source}: {output:?}"
         );
     }
     assert!(tenant.functions().await.is_empty());
 
-    // As Windows writes files.
+    // The files use UTF-16 and CRLF, as on Windows.
     let text = "\u{feff}import { greet } from './lib/greet.ts';\r\nimport page from './page.html';\r\n\
                 import data from './data.json' with { type: 'json' };\r\n\
                 export default async (n: number) => [greet(n), page, data, (await import('./lib/late.js')).late];";

@@ -46,10 +46,10 @@ async fn discarded(node: &Node, reason: &str) -> f64 {
     node.metric(&name).await
 }
 
-async fn until(what: &str, holds: impl AsyncFn() -> bool) {
+async fn until(description: &str, condition: impl AsyncFn() -> bool) {
     let began = Instant::now();
-    while !holds().await {
-        assert!(began.elapsed() < Duration::from_secs(30), "{what}");
+    while !condition().await {
+        assert!(began.elapsed() < Duration::from_secs(30), "{description}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
@@ -92,14 +92,14 @@ async fn identities_never_carry_over(node: &Node, tenant: &Tenant, function: &st
     };
     // One page of logs has all records of a round.
     for round in 0..requests / (USERS * 20) {
-        let of_user = async |(user, name): (&Tenant, &String)| {
+        let send_round = async |(user, name): (&Tenant, &String)| {
             let mut sent = Vec::new();
             for number in 0..20 {
                 sent.push(send(user, name, round * 20 + number).await);
             }
             sent
         };
-        let sent = join_all(users.iter().zip(&names).map(|user| of_user(user)))
+        let sent = join_all(users.iter().zip(&names).map(|user| send_round(user)))
             .await
             .concat();
         until("the records of a round", async || {
@@ -272,7 +272,7 @@ async fn an_instance_is_reused_until_a_rule_discards_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn idle_instances_give_way_when_memory_or_slots_are_needed() {
+async fn idle_instances_are_evicted_when_memory_or_slots_are_needed() {
     let small = LARGE.replace("128", "1");
     for (setting, module, reason) in [
         (("ORAMA_MEMORY_LIMIT", "256MiB"), LARGE, "memory"),
@@ -280,7 +280,7 @@ async fn idle_instances_give_way_when_memory_or_slots_are_needed() {
     ] {
         let node = Node::builder().env(setting.0, setting.1).start().await;
         let (tenant, module) = (node.tenant("shop").await, guests::wat(module));
-        // The node has memory or slots for fewer of them.
+        // The node cannot keep an idle instance of each of these functions.
         let names: Vec<_> = (0..36).map(|number| format!("f{number}")).collect();
         for name in &names {
             // A snapshot's compiler would evict the idle instances at any moment.
@@ -312,15 +312,15 @@ async fn a_thousand_functions_that_reuse_instances_fit_into_2_gib() {
     let functions = setting("ORAMA_TEST_FUNCTIONS", 1_000);
     let tenants: Vec<_> = (0..10).map(|number| format!("shop{number}")).collect();
     let tenants = join_all(tenants.iter().map(|name| node.tenant(name))).await;
-    let of = |number: u64| (&tenants[number as usize % 10], format!("f{number}"));
+    let function_at = |number: u64| (&tenants[number as usize % 10], format!("f{number}"));
     for number in 0..functions {
-        let (tenant, name) = of(number);
+        let (tenant, name) = function_at(number);
         let module = guests::script(&format!("{SOURCE}globalThis.number = {number};"));
         tenant.deploy(reusing(&name, &module)).await;
     }
     let mut resident = 0;
     for number in (0..functions).chain(0..functions) {
-        let (tenant, name) = of(number);
+        let (tenant, name) = function_at(number);
         // Each instance really uses a few MiB.
         for _ in 0..3 {
             served(tenant, &format!("{name}/leak")).await;

@@ -1,4 +1,4 @@
-//! What the SQL calls of one invocation share, and what they do not.
+//! The connection state that the SQL calls of one invocation share.
 
 use orama_tests::sql::{Database, Op};
 use orama_tests::{Deploy, Rng, Tenant, guests};
@@ -52,7 +52,7 @@ fn expected(
     transaction.commit().map(|()| values)
 }
 
-pub async fn calls_share_what_one_connection_would(tenant: &Tenant) {
+pub async fn sql_calls_of_an_invocation_share_connection_state(tenant: &Tenant) {
     deploy(tenant).await;
     run(tenant, json!([SCHEMA])).await;
     let (dir, mut rng) = (tempfile::tempdir().unwrap(), Rng::new(57));
@@ -122,7 +122,7 @@ pub async fn foreign_keys_are_turned_off_or_the_pragma_is_rejected(tenant: &Tena
         ["INSERT INTO child VALUES (2)"],
         ["INSERT INTO child VALUES ('a')"],
         ["DELETE FROM child"],
-        // Not even here is a function's text taken for a dump's token list.
+        // Even with foreign keys off, a function's text must not be parsed as a dump's FTS token list.
         [
             "PRAGMA foreign_keys=OFF",
             "CREATE VIRTUAL TABLE words USING fts5(a, content='')",

@@ -3,7 +3,7 @@
 use orama_tests::{Deploy, Tenant, guests};
 use serde_json::{Value, json};
 
-pub async fn they_survive_the_snapshot_and_bad_input(tenant: &Tenant) {
+pub async fn web_apis_survive_snapshots_and_bad_input(tenant: &Tenant) {
     let module = guests::script(include_str!("../../../guests/scripts/web-apis.js"));
     tenant.deploy(Deploy::new("web", &module)).await;
     let run = async |case: &str| tenant.invoke("web", json!(case).to_string()).await;

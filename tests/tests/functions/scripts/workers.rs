@@ -45,7 +45,7 @@ pub async fn requests_and_responses_behave_as_on_cloudflare(tenant: &Tenant) {
         named.headers["content-disposition"],
         "attachment; filename=\"日本.pdf\"".as_bytes()
     );
-    // The client decodes what the header names.
+    // The client decodes the body according to Content-Encoding.
     for query in ["plain", "plain-stream", "gzip", "gzip-stream"] {
         assert_eq!(get(query).await.text(), "text", "{query}");
     }
@@ -58,7 +58,7 @@ pub async fn requests_and_responses_behave_as_on_cloudflare(tenant: &Tenant) {
 }
 
 pub async fn a_custom_bundle_runs_in_production_mode(tenant: &Tenant) {
-    let orama = Orama::of(tenant);
+    let orama = Orama::for_tenant(tenant);
     let bundle = "const mode = process.env['NODE_ENV']; export default () => [mode] // no line end";
     std::fs::write(orama.home().join("built.txt"), bundle).unwrap();
     for (env, expected) in [("", "production"), ("env: {NODE_ENV: test}", "test")] {

@@ -3,7 +3,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use orama_tests::console::{self, Console};
-use orama_tests::{Heard, Subscriber};
+use orama_tests::{Subscriber, SubscriberEvent};
 use reqwest::Method;
 use serde_json::json;
 
@@ -14,7 +14,7 @@ const GIF: &[u8] =
 const IMAGE: &str = "(({ naturalWidth, src }) => [naturalWidth, src.slice(0, 5)])(document.querySelector('main img'))";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn files_and_messages_are_only_text_and_images() {
+async fn files_and_messages_render_only_as_text_or_images() {
     let mut node = console::node().start().await;
     let shop = node.tenant("shop").await;
     let mut page = Console::start(&node).await;
@@ -78,7 +78,7 @@ async fn files_and_messages_are_only_text_and_images() {
     page.key("Enter", true).await;
     assert_eq!(
         client.next().await,
-        Heard::Message("<img src=x> שלום".into())
+        SubscriberEvent::Message("<img src=x> שלום".into())
     );
     client.send([0xff, 0]).await;
     client.send(&line[..900 << 10]).await;

@@ -134,11 +134,11 @@ async fn leaders_move_and_a_lost_node_gets_a_warning_with_its_command() {
         ..Options::default()
     };
     let mut cluster = Cluster::start(3, options).await;
-    let wanted = Convergence {
+    let expected = Convergence {
         members: 3,
         voters: 3,
     };
-    cluster.converged(wanted).await;
+    cluster.converged(expected).await;
     let mut page = Console::start(cluster.node(0)).await;
     page.sign_in(cluster.node(0).admin_token()).await;
     page.sees("3 of 3 nodes respond").await;

@@ -60,7 +60,7 @@ async fn dead_letters_are_inspected_retried_and_discarded() {
     page.sees(MARKUP_SHOWN).await;
     page.check().await;
 
-    // A bulk action covers the search, and spares what arrives while its dialog is open.
+    // A bulk action applies to the search results, but not to dead letters that arrive while its dialog is open.
     page.enter("error", "mailbox").await;
     page.press("Discard matching").await;
     page.sees("Discard dead letters of mailer?").await;
@@ -104,8 +104,8 @@ async fn secrets_and_sign_in_settings_are_changed_and_audited() {
     let keys = "/v1/admin/namespaces/shop/keys";
     let mut credentials = Vec::new();
     for key in [json!({"label": MARKUP}), json!({"scopes": ["read"]})] {
-        let made = node.admin(Method::POST, keys, Some(key)).await.expect(201);
-        credentials.push(made.json()["api_key"].as_str().unwrap().to_owned());
+        let created = node.admin(Method::POST, keys, Some(key)).await.expect(201);
+        credentials.push(created.json()["api_key"].as_str().unwrap().to_owned());
     }
     let mut page = Console::start(&node).await;
     page.sign_in(&credentials[0]).await;

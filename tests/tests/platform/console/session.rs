@@ -1,4 +1,4 @@
-//! What all pages share: sign-in, scopes, outages, the keyboard and the size limit.
+//! Behaviour that all pages share: sign-in, scopes, outages, the keyboard and the size limit.
 
 use std::path::Path;
 
@@ -78,7 +78,7 @@ async fn a_session_follows_its_scopes_and_survives_an_outage_until_it_is_revoked
     node.admin(Method::DELETE, &key, None).await.expect(200);
     page.sees("The API key was revoked").await;
     assert_eq!(page.value("sessionStorage.credentials").await, "{}");
-    // The logs were polled more often than this page, until they were left.
+    // The logs page polls more often than this page, and must have stopped when it was left.
     let polled = "performance.getEntriesByType('resource')\
         .filter(one => one.startTime > left).some(one => one.name.includes('/v1/logs'))";
     assert_eq!(page.value(polled).await, false);
@@ -93,7 +93,7 @@ async fn a_session_follows_its_scopes_and_survives_an_outage_until_it_is_revoked
     page.until("window.exact", json!(same)).await;
     page.check().await;
 
-    // The harness notices what it is meant to notice.
+    // Check that the harness detects deliberate problems.
     page.value(
         "document.querySelector('main').append(new Image(9, 9)); console.error('on purpose')",
     )
@@ -116,7 +116,7 @@ fn the_console_is_smaller_than_300_kb() {
     fn size(path: &Path) -> u64 {
         match (
             path.read_dir(),
-            path.extension().and_then(|one| one.to_str()),
+            path.extension().and_then(|item| item.to_str()),
         ) {
             (Ok(entries), _) => entries.map(|entry| size(&entry.unwrap().path())).sum(),
             (_, Some("html" | "css" | "js" | "svg")) => path.metadata().unwrap().len(),

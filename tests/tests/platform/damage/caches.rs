@@ -1,13 +1,13 @@
-//! Damage to what can be had again: blobs, compiled modules, the state directory.
+//! Damage to recoverable data: blobs, compiled modules and the state directory.
 
 use orama_proto::error::ErrorCode;
 use orama_tests::{Deploy, Node, Rng, expect_success, guests, seed};
 
-use super::{files_under, flip, populate, state};
+use super::{corrupt_bytes, files_under, populate, state};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_corrupt_blob_is_noticed_and_healed() {
-    // The first reader finds it corrupt and sets it aside; later ones find it missing.
+async fn corrupt_blob_is_detected_and_repaired_by_a_redeploy() {
+    // The first read quarantines the corrupt blob, and later reads find it missing.
     let mut node = Node::builder()
         .allow_error("corrupt")
         .allow_error("a module is not available")
@@ -37,12 +37,12 @@ async fn a_corrupt_blob_is_noticed_and_healed() {
     let reply = tenant.invoke("hurt", "").await;
     let error = reply.expect_error(ErrorCode::FunctionUnavailable, &[]);
     assert!(error.retryable);
-    // The node lives, and compiles the others again.
+    // The node keeps running, and recompiles the other modules.
     let after = state(&tenant).await;
-    assert_eq!(after.answers, before.answers);
+    assert_eq!(after.outputs, before.outputs);
     assert!(after.functions.iter().any(|f| f.name == "hurt"));
 
-    // The same bytes again heal every version that has them.
+    // Deploying the same bytes again repairs every version that uses them.
     let healed = tenant.deploy(Deploy::new("hurt", &bytes)).await;
     assert_eq!((healed.version, healed.wasm_cid), (2, info.wasm_cid));
     for name in ["hurt", "hurt@1"] {
@@ -52,7 +52,7 @@ async fn a_corrupt_blob_is_noticed_and_healed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_compiled_file_is_only_a_cache() {
+async fn corrupt_compiled_files_are_rebuilt() {
     let mut node = Node::builder()
         .own_compiler()
         .allow_error("compiled")
@@ -63,14 +63,14 @@ async fn a_compiled_file_is_only_a_cache() {
     let before = state(&tenant).await;
     node.stop().await;
     for file in files_under(&node.data_dir().join("compiled")) {
-        flip(&file, &mut rng, 3);
+        corrupt_bytes(&file, &mut rng, 3);
     }
     node.start_again().await;
     assert_eq!(state(&tenant).await, before);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_state_directory_is_only_a_view() {
+async fn damaged_state_directory_is_rebuilt_from_the_log() {
     let mut node = Node::builder()
         .allow_error("state")
         .allow_error("sled")
@@ -96,7 +96,7 @@ async fn the_state_directory_is_only_a_view() {
                 println!(
                     "flipped in {}: {:?}",
                     largest.display(),
-                    flip(&largest, &mut rng, 20)
+                    corrupt_bytes(&largest, &mut rng, 20)
                 );
             }
             2 => {

@@ -1,4 +1,4 @@
-//! A disk without room for a module, and one without room for anything.
+//! A disk that is too full for a module, and a completely full disk.
 
 use orama_proto::error::ErrorCode;
 use orama_tests::cluster::SmallDisk;
@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::{populate, state};
 
-/// A module of about this many bytes that do not compress, with this constant's answer.
+/// A module of about `mib` MiB of incompressible data, which returns `large SEED`.
 fn large(mib: usize, seed: u64) -> Vec<u8> {
     let mut rng = Rng::new(seed);
     let mut module = guests::constant(&format!("large {seed}"));
@@ -35,7 +35,7 @@ fn large(mib: usize, seed: u64) -> Vec<u8> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_disk_refuses_the_deploy_and_loses_nothing() {
+async fn a_full_disk_rejects_the_deploy_and_loses_nothing() {
     let mount = tempfile::tempdir().unwrap();
     let disk = SmallDisk::new(mount.path().join("disk"), 192);
     let mut node = Node::builder()
@@ -60,8 +60,8 @@ async fn a_full_disk_refuses_the_deploy_and_loses_nothing() {
         "the failed deploys left nothing behind"
     );
     disk.free();
-    let made = tenant.deploy(Deploy::new("big", &large(12, 1))).await;
-    assert_eq!(made.version, 1);
+    let created = tenant.deploy(Deploy::new("big", &large(12, 1))).await;
+    assert_eq!(created.version, 1);
     assert_eq!(tenant.invoke("big", "").await.json()["output"], "large 1");
     tenant
         .call(Method::DELETE, "/v1/functions/big", "")
@@ -69,7 +69,7 @@ async fn a_full_disk_refuses_the_deploy_and_loses_nothing() {
         .expect(200);
     let before = state(&tenant).await;
 
-    // There is room for nothing at all: every change is refused or made, none is lost.
+    // On a completely full disk, each change is either rejected or durable.
     disk.fill(0);
     let mut kept = Vec::new();
     for n in 0..40 {
@@ -95,8 +95,8 @@ async fn a_full_disk_refuses_the_deploy_and_loses_nothing() {
             other => panic!("{other}: {reply:?}"),
         }
     }
-    assert!(kept.len() < 40, "a full disk must refuse something");
-    // What was there still answers.
+    assert!(kept.len() < 40, "a full disk must reject something");
+    // Existing functions still run.
     assert_eq!(tenant.invoke("one", "").await.output(), b"11");
     disk.free();
     node.crash_and_restart().await;
@@ -106,8 +106,8 @@ async fn a_full_disk_refuses_the_deploy_and_loses_nothing() {
     }
     let after = state(&tenant).await;
     assert_eq!(
-        (after.functions, after.versions, after.answers),
-        (before.functions, before.versions, before.answers)
+        (after.functions, after.versions, after.outputs),
+        (before.functions, before.versions, before.outputs)
     );
     tenant.set_secret("AFTERWARDS", "works").await;
     tenant

@@ -1,4 +1,4 @@
-//! Damage to what is there once only: the log and its snapshots.
+//! Damage to data without a second copy: the Raft log and its snapshots.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use orama_tests::{Node, Rng, Tenant, seed};
 
-use super::{State, check_refusal, files_under, flip, populate, state};
+use super::{State, assert_clean_failure, corrupt_bytes, files_under, populate, state};
 
 fn copy_dir(from: &Path, to: &Path) {
     let status = Command::new("cp")
@@ -18,8 +18,8 @@ fn copy_dir(from: &Path, to: &Path) {
     assert!(status.success());
 }
 
-/// Starts nodes on damaged copies of a data directory: each refuses clearly, or serves everything.
-/// Answers how many refused.
+/// Starts the node on damaged copies of its data directory. It must either fail with a clear error or serve all data.
+/// Returns the number of failed starts.
 async fn try_damages(
     node: &mut Node,
     tenant: &Tenant,
@@ -29,52 +29,52 @@ async fn try_damages(
 ) -> usize {
     let pristine = node.scratch().join("pristine");
     copy_dir(node.data_dir(), &pristine);
-    let (mut refused, mut served) = (0, 0);
+    let (mut failed, mut served) = (0, 0);
     for damage in damages {
         std::fs::remove_dir_all(node.data_dir()).unwrap();
         copy_dir(&pristine, node.data_dir());
-        let what = damage(node.data_dir());
+        let description = damage(node.data_dir());
         match node.try_start_again().await {
             Ok(_) => {
                 served += 1;
                 assert_eq!(
                     &state(tenant).await,
                     before,
-                    "{what}: it must serve everything or refuse"
+                    "{description}: it must serve everything or fail to start"
                 );
-                // A node that serves also takes changes.
+                // A node that starts must also accept writes.
                 tenant.set_secret("AFTER", "damage").await;
                 node.kill();
             }
-            Err(refusal) => {
-                refused += 1;
-                println!("{what}: refused");
-                check_refusal(&refusal, words);
+            Err(failure) => {
+                failed += 1;
+                println!("{description}: failed to start");
+                assert_clean_failure(&failure, words);
             }
         }
     }
-    println!("damaged starts: {refused} refused, {served} served everything");
-    // The pristine copy starts: it was the damage.
+    println!("damaged starts: {failed} failed, {served} served everything");
+    // The undamaged copy starts, so the damage caused the failures.
     std::fs::remove_dir_all(node.data_dir()).unwrap();
     copy_dir(&pristine, node.data_dir());
     node.start_again().await;
     assert_eq!(&state(tenant).await, before);
-    refused
+    failed
 }
 
-/// Where the log is written at present.
+/// The log segment that is being written.
 fn newest_segment(dir: &Path) -> PathBuf {
     let segments = files_under(&dir.join("raft/log"));
     let written = segments.into_iter().filter(|path| {
         let bytes = std::fs::read(path).unwrap();
-        // The first sector is a head; a segment made ahead has nothing else.
+        // The first sector is the header. A preallocated segment has nothing else.
         bytes.len() > 512 && bytes[512..].iter().any(|byte| *byte != 0)
     });
     written.max().unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_corrupt_log_is_never_silently_less() {
+async fn corrupt_log_never_loses_data_silently() {
     let mut node = Node::builder()
         .allow_error("log")
         .allow_error("corrupt")
@@ -88,7 +88,7 @@ async fn a_corrupt_log_is_never_silently_less() {
         let mut rng = rng.fork();
         let damage: Box<dyn FnOnce(&Path) -> String> = Box::new(move |dir| {
             let file = newest_segment(dir);
-            // The view must not hide the log's loss: without it the log is all there is.
+            // Remove the state directory, which could otherwise mask lost log entries.
             if n % 2 == 0 {
                 std::fs::remove_dir_all(dir.join("state")).unwrap();
             }
@@ -106,7 +106,10 @@ async fn a_corrupt_log_is_never_silently_less() {
                     .unwrap();
                 return "a log cut to a third".into();
             }
-            format!("bytes {:?} of the log", flip(&file, &mut rng, 1 + n % 4))
+            format!(
+                "bytes {:?} of the log",
+                corrupt_bytes(&file, &mut rng, 1 + n % 4)
+            )
         });
         damage
     });
@@ -115,7 +118,7 @@ async fn a_corrupt_log_is_never_silently_less() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_corrupt_snapshot_is_never_silently_less() {
+async fn corrupt_snapshot_never_loses_data_silently() {
     let mut node = Node::builder()
         .env("ORAMA_SNAPSHOT_EVERY", "200")
         .allow_error("snapshot")
@@ -139,7 +142,7 @@ async fn a_corrupt_snapshot_is_never_silently_less() {
         changes += 64;
         assert!(changes < 20_000, "no two snapshots after {changes} changes");
     }
-    // Let the compaction that follows a snapshot come to its end.
+    // Wait for the compaction that follows a snapshot.
     tokio::time::sleep(Duration::from_millis(500)).await;
     println!(
         "two snapshots after {changes} changes: {:?}",
@@ -155,7 +158,7 @@ async fn a_corrupt_snapshot_is_never_silently_less() {
                 std::fs::remove_dir_all(dir.join("state")).unwrap();
             }
             let mut files = files_under(&dir.join("snapshots"));
-            // The newest alone, or all of them.
+            // Damage either the newest snapshot or all of them.
             if n < 4 {
                 files = files.split_off(files.len() - 1);
             }
@@ -163,16 +166,16 @@ async fn a_corrupt_snapshot_is_never_silently_less() {
                 match n {
                     2 | 6 => std::fs::write(file, "").unwrap(),
                     3 | 7 => std::fs::remove_file(file).unwrap(),
-                    _ => drop(flip(file, &mut rng, 1 + n)),
+                    _ => drop(corrupt_bytes(file, &mut rng, 1 + n)),
                 }
             }
             format!("damage {n} to {files:?}")
         });
         damage
     });
-    let refused = try_damages(&mut node, &tenant, &before, &["snapshot"], damages).await;
+    let failed = try_damages(&mut node, &tenant, &before, &["snapshot"], damages).await;
     assert!(
-        refused >= 4,
-        "without any snapshot a compacted log is not everything: {refused}"
+        failed >= 4,
+        "a compacted log needs an intact snapshot: {failed}"
     );
 }

@@ -1,5 +1,4 @@
-//! A damaged or full disk: a clear error, and never silently less than what
-//! was acknowledged.
+//! A damaged or full disk causes a clear error, and never a silent loss of acknowledged data.
 
 mod caches;
 mod full_disk;
@@ -8,19 +7,19 @@ mod log;
 use std::path::{Path, PathBuf};
 
 use orama_proto::function::FunctionInfo;
-use orama_tests::{Deploy, Node, Refusal, Rng, Tenant, guests};
+use orama_tests::{Deploy, Node, Rng, StartFailure, Tenant, guests};
 
-/// Everything a tenant was promised.
+/// A tenant's acknowledged data.
 #[derive(Debug, PartialEq)]
 struct State {
     functions: Vec<FunctionInfo>,
     versions: Vec<FunctionInfo>,
     secrets: Vec<String>,
-    answers: Vec<String>,
+    outputs: Vec<String>,
 }
 
 async fn state(tenant: &Tenant) -> State {
-    let mut answers = Vec::new();
+    let mut outputs = Vec::new();
     for (name, input) in [
         ("one", ""),
         ("one@1", ""),
@@ -28,11 +27,11 @@ async fn state(tenant: &Tenant) -> State {
         ("reader", "KEY"),
         ("reader", "OTHER"),
     ] {
-        answers
+        outputs
             .push(String::from_utf8_lossy(&tenant.invoke(name, input).await.output()).into_owned());
     }
-    // An output that is wrapped carries the request's id and duration; keep what the guest said.
-    let answers = answers
+    // Strip the request id and duration from wrapped outputs.
+    let outputs = outputs
         .into_iter()
         .map(
             |text| match serde_json::from_str::<serde_json::Value>(&text) {
@@ -45,7 +44,7 @@ async fn state(tenant: &Tenant) -> State {
         functions: tenant.functions().await,
         versions: tenant.versions("one").await,
         secrets: tenant.secrets().await,
-        answers,
+        outputs,
     }
 }
 
@@ -83,8 +82,8 @@ fn files_under(dir: &Path) -> Vec<PathBuf> {
     found
 }
 
-/// Turns `count` bytes around, all of them in places that hold something.
-fn flip(file: &Path, rng: &mut Rng, count: usize) -> Vec<usize> {
+/// Corrupts `count` random non-zero bytes, and returns their offsets.
+fn corrupt_bytes(file: &Path, rng: &mut Rng, count: usize) -> Vec<usize> {
     let mut bytes = std::fs::read(file).unwrap();
     let used: Vec<usize> = (0..bytes.len()).filter(|&i| bytes[i] != 0).collect();
     assert!(!used.is_empty(), "{} holds nothing", file.display());
@@ -98,34 +97,34 @@ fn flip(file: &Path, rng: &mut Rng, count: usize) -> Vec<usize> {
     at
 }
 
-/// A refusal must be one: exit code 1 and a sentence, no panic, no hanging.
-fn check_refusal(refusal: &Refusal, words: &[&str]) {
-    let status = refusal
+/// Asserts a clean startup failure: exit code 1 and one of `words`, without a panic or a hang.
+fn assert_clean_failure(failure: &StartFailure, words: &[&str]) {
+    let status = failure
         .status
-        .unwrap_or_else(|| panic!("it neither started nor ended: {}", refusal.stderr));
-    assert_eq!(status.code(), Some(1), "{refusal:?}");
-    assert!(!refusal.stderr.contains("panicked"), "{}", refusal.stderr);
-    let said = refusal.stderr.to_lowercase();
+        .unwrap_or_else(|| panic!("it neither started nor ended: {}", failure.stderr));
+    assert_eq!(status.code(), Some(1), "{failure:?}");
+    assert!(!failure.stderr.contains("panicked"), "{}", failure.stderr);
+    let stderr = failure.stderr.to_lowercase();
     assert!(
-        words.iter().any(|word| said.contains(word)),
-        "should say one of {words:?}: {}",
-        refusal.stderr
+        words.iter().any(|word| stderr.contains(word)),
+        "should contain one of {words:?}: {}",
+        failure.stderr
     );
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_second_process_is_turned_away() {
+async fn second_process_cannot_use_the_same_data_directory() {
     let node = Node::start().await;
     let tenant = populate(&node, "locked").await;
     let before = state(&tenant).await;
-    let rival = node.rival().await;
-    check_refusal(&rival, &["in use"]);
+    let start_second_process = node.start_second_process().await;
+    assert_clean_failure(&start_second_process, &["in use"]);
     assert!(
-        rival
+        start_second_process
             .stderr
             .contains(&node.data_dir().display().to_string()),
         "{}",
-        rival.stderr
+        start_second_process.stderr
     );
     assert_eq!(state(&tenant).await, before);
 }

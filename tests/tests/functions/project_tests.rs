@@ -2,27 +2,27 @@
 
 use std::path::Path;
 
-use orama_tests::{Heard, Node, Orama, Subscriber, Tenant, guests};
+use orama_tests::{Node, Orama, Subscriber, SubscriberEvent, Tenant, guests};
 use reqwest::Method;
 use serde_json::json;
 use tokio::process::Command;
 
-/// Runs the tests of a project, and answers whether they passed and what was printed.
-async fn tested(command: &mut Command, project: &Path, tenant: &Tenant) -> (bool, String) {
+/// Runs a project's tests. Returns whether they passed, and their output.
+async fn run_tests(command: &mut Command, project: &Path, tenant: &Tenant) -> (bool, String) {
     let command = command
         .current_dir(project)
         .env("ORAMA_API_URL", tenant.url())
         .env("ORAMA_TOKEN", &tenant.credential);
     let output = command.output().await.unwrap();
-    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    (output.status.success(), said)
+    let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    (output.status.success(), printed)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn tests_in_go_and_rust_use_database_cache_files_and_messages() {
     let node = Node::start().await;
     let shop = node.tenant("shop").await;
-    let orama = Orama::of(&shop);
+    let orama = Orama::for_tenant(&shop);
     orama
         .ok(&["db", "exec", "CREATE TABLE notes(text TEXT UNIQUE)"])
         .await;
@@ -54,25 +54,28 @@ async fn tests_in_go_and_rust_use_database_cache_files_and_messages() {
         (&mut go, &in_go, &["1", "2", "3"][..]),
         (&mut cargo, &in_rust, &["4"]),
     ] {
-        // This run compiles, which can take minutes. A subscriber that answers no ping for so long is closed.
-        let (passed, said) = tested(command, project, &shop.with_credential("wrong")).await;
-        assert!(!passed && said.contains("ORAMA_TOKEN: 401"), "{said}");
+        // Compile before subscribing. It can take minutes, and a subscriber that ignores pings for that long is closed.
+        let (passed, output) = run_tests(command, project, &shop.with_credential("wrong")).await;
+        assert!(!passed && output.contains("ORAMA_TOKEN: 401"), "{output}");
         let mut news = Subscriber::open(&shop, "news").await;
-        let (passed, said) = tested(command, project, &shop).await;
-        assert!(passed, "{said}");
+        let (passed, output) = run_tests(command, project, &shop).await;
+        assert!(passed, "{output}");
         for message in messages {
-            assert_eq!(news.next().await, Heard::Message(message.as_bytes().into()));
+            assert_eq!(
+                news.next().await,
+                SubscriberEvent::Message(message.as_bytes().into())
+            );
         }
     }
 
     shop.set_secret("KEY", "value").await;
     let secret = json!({"function": "get_secret", "bytes": ["S0VZ"]});
-    let answer = shop
+    let response = shop
         .json(Method::POST, "/v1/host-calls", &secret)
         .await
         .json();
     assert!(
-        answer["bytes"] == "" && answer["warning"].is_string(),
-        "{answer}"
+        response["bytes"] == "" && response["warning"].is_string(),
+        "{response}"
     );
 }

@@ -6,11 +6,11 @@ use std::path::Path;
 const GO: &str = "sdk/go/fn";
 const RUST: &str = "sdk/rust/orama-fn/src";
 
-/// What one package has as something else than a function of this name, and what that is in the other one.
-const ELSEWHERE: &[(&str, &str)] = &[
+/// Functions that only one SDK has under this name, with their equivalent in the other.
+const EQUIVALENTS: &[(&str, &str)] = &[
     ("db", "a module in Rust"),
     ("sql", "a text with `args![…]` in Rust"),
-    ("into", "Rust answers the rows"),
+    ("into", "Rust returns the rows"),
     ("code", "a field in Rust"),
     ("error", "`Display` in Rust"),
     ("unwrap", "`source` of errors in Rust"),
@@ -28,7 +28,7 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ("serve", "`Run` serves many invocations in Go"),
     ("serve_json", "`Handle` serves many invocations in Go"),
     ("do", "`Step::run` in Rust"),
-    ("subject", "a field of what `Caller` answers in Go"),
+    ("subject", "a field of the result of `Caller` in Go"),
 ];
 
 fn sources(dir: &str, ending: &str) -> Vec<(String, String)> {
@@ -50,8 +50,8 @@ fn name(text: &str) -> String {
     text.chars().take_while(is_name).collect()
 }
 
-/// `RequestID` as Rust writes it: `request_id`.
-fn in_rust(name: &str) -> String {
+/// Converts `RequestID` to `request_id`.
+fn snake_case(name: &str) -> String {
     let mut written = String::new();
     let mut before = '_';
     for c in name.chars() {
@@ -64,8 +64,8 @@ fn in_rust(name: &str) -> String {
     written
 }
 
-/// Functions and methods that others can call.
-fn of_go() -> BTreeSet<String> {
+/// The exported functions and methods of the Go SDK.
+fn go_functions() -> BTreeSet<String> {
     let sources = sources(GO, ".go");
     let lines = sources.iter().flat_map(|(_, text)| text.lines());
     let functions = lines.filter_map(|line| {
@@ -78,11 +78,11 @@ fn of_go() -> BTreeSet<String> {
             .starts_with(char::is_uppercase)
             .then(|| name(declared))
     });
-    functions.map(|name| in_rust(&name)).collect()
+    functions.map(|name| snake_case(&name)).collect()
 }
 
-/// Functions by their names: all that there are, methods included, and those that users import.
-fn of_rust() -> (BTreeSet<String>, BTreeSet<String>) {
+/// The Rust SDK's public functions and methods, and the subset that users can import.
+fn rust_functions() -> (BTreeSet<String>, BTreeSet<String>) {
     let (mut all, mut imported) = (BTreeSet::new(), BTreeSet::new());
     let sources = sources(RUST, ".rs");
     let (_, lib) = sources.iter().find(|(file, _)| file == "lib.rs").unwrap();
@@ -112,23 +112,29 @@ fn of_rust() -> (BTreeSet<String>, BTreeSet<String>) {
 }
 
 #[test]
-fn both_packages_offer_the_same() {
-    let (go, (rust, imported)) = (of_go(), of_rust());
+fn go_and_rust_sdks_have_the_same_functions() {
+    let (go, (rust, imported)) = (go_functions(), rust_functions());
     assert!(go.len() > 45 && imported.len() > 40, "{go:?} {imported:?}");
-    let elsewhere = |name: &String| ELSEWHERE.iter().any(|(known, _)| known == name);
-    let rust_lacks: Vec<_> = go.difference(&rust).filter(|n| !elsewhere(n)).collect();
-    let go_lacks: Vec<_> = imported.difference(&go).filter(|n| !elsewhere(n)).collect();
+    let has_equivalent = |name: &String| EQUIVALENTS.iter().any(|(known, _)| known == name);
+    let rust_lacks: Vec<_> = go
+        .difference(&rust)
+        .filter(|n| !has_equivalent(n))
+        .collect();
+    let go_lacks: Vec<_> = imported
+        .difference(&go)
+        .filter(|n| !has_equivalent(n))
+        .collect();
     assert!(
         rust_lacks.is_empty() && go_lacks.is_empty(),
-        "Rust lacks {rust_lacks:?}, Go lacks {go_lacks:?}: see ELSEWHERE for other names"
+        "Rust lacks {rust_lacks:?}, Go lacks {go_lacks:?}: see EQUIVALENTS for other names"
     );
     let both = |name: &&str| rust.contains(*name) && go.contains(*name);
-    let outdated: Vec<_> = ELSEWHERE.iter().map(|(n, _)| *n).filter(both).collect();
+    let outdated: Vec<_> = EQUIVALENTS.iter().map(|(n, _)| *n).filter(both).collect();
     assert!(outdated.is_empty(), "{outdated:?} are in both by now");
 }
 
-/// What Go has as a function and JavaScript in another way, and in which.
-const OTHERWISE_IN_JS: &[(&[&str], &str)] = &[
+/// Go functions that JavaScript offers in another form, with that form.
+const JS_EQUIVALENTS: &[(&[&str], &str)] = &[
     (
         &["handle", "run", "json", "parse_json"],
         "the default export",
@@ -159,15 +165,16 @@ const OTHERWISE_IN_JS: &[(&[&str], &str)] = &[
     (&["socket_protocol"], "a member of `Socket`"),
 ];
 
-/// What `orama.d.ts` declares: functions, and the methods of constants, alone and behind their constant's name.
-fn of_javascript() -> BTreeSet<String> {
+/// The functions and methods in `orama.d.ts`. Methods get their object's name as a prefix; those of `db` and `caller`
+/// also appear without it.
+fn javascript_functions() -> BTreeSet<String> {
     let (mut names, mut constant) = (BTreeSet::new(), String::new());
     for line in orama_js::DECLARATIONS.lines() {
         if let Some(declared) = line.strip_prefix("  export ") {
             constant = name(declared.split(' ').nth(1).unwrap());
-            names.insert(in_rust(&constant));
+            names.insert(snake_case(&constant));
         } else if let Some(member) = line.strip_prefix("    ").filter(|line| line.contains('(')) {
-            let member = in_rust(&name(member));
+            let member = snake_case(&name(member));
             names.insert(format!("{constant}_{member}"));
             if ["db", "caller"].contains(&&*constant) {
                 names.insert(member);
@@ -178,9 +185,9 @@ fn of_javascript() -> BTreeSet<String> {
 }
 
 #[test]
-fn javascript_offers_what_go_does() {
-    let (go, javascript) = (of_go(), of_javascript());
-    let otherwise = OTHERWISE_IN_JS.iter().flat_map(|(names, _)| *names);
+fn javascript_sdk_covers_the_go_sdk() {
+    let (go, javascript) = (go_functions(), javascript_functions());
+    let otherwise = JS_EQUIVALENTS.iter().flat_map(|(names, _)| *names);
     let otherwise: BTreeSet<String> = otherwise.map(|name| (*name).to_owned()).collect();
-    assert_eq!(&go - &javascript, otherwise, "see OTHERWISE_IN_JS");
+    assert_eq!(&go - &javascript, otherwise, "see JS_EQUIVALENTS");
 }

@@ -1,9 +1,11 @@
-//! What keeps tenants, their users and strangers apart, with the real binary.
+//! Isolation between tenants, their users and anonymous clients.
 
 use futures::{SinkExt, StreamExt};
 use orama_proto::error::ErrorCode;
 use orama_tests::cluster::{Cluster, Options};
-use orama_tests::{Asked, Deploy, Node, PATIENCE, Tenant, Upstream, guests, orama_binary};
+use orama_tests::{
+    Deploy, Node, PATIENCE, RecordedRequest, Tenant, Upstream, guests, orama_binary,
+};
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -13,14 +15,13 @@ use tokio_tungstenite::tungstenite::Message;
 
 const MIB: usize = 1 << 20;
 
-/// The header of a frame of a client, with a mask that changes nothing.
+/// A client's WebSocket frame header, with an all-zero mask.
 fn header(first: u8, length: u64) -> Vec<u8> {
     [&[first, 0xff], &length.to_be_bytes()[..], &[0; 4]].concat()
 }
 
-/// Opens a socket and sends these bytes, then `more` MiB while the node takes them. Answers the code
-/// with which it closes.
-async fn closed_after(node: &Node, path: &str, frames: &[u8], more: usize) -> Option<u16> {
+/// Opens a socket, sends `frames` and up to `more` MiB of data, and returns the node's close code.
+async fn close_code_after(node: &Node, path: &str, frames: &[u8], more: usize) -> Option<u16> {
     let stream = TcpStream::connect(node.addr()).await.unwrap();
     let url = format!("ws://{}{path}", node.addr());
     let (client, _) = client_async(url, stream).await.unwrap();
@@ -47,7 +48,7 @@ async fn closed_after(node: &Node, path: &str, frames: &[u8], more: usize) -> Op
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_frame_that_is_too_long_takes_no_memory() {
+async fn oversized_websocket_frames_are_rejected_without_buffering() {
     let node = Node::start().await;
     let shop = node.tenant("shop").await;
     let echo = guests::echo();
@@ -55,35 +56,35 @@ async fn a_frame_that_is_too_long_takes_no_memory() {
     let function = "/v1/functions/echo/ws?namespace=shop";
     let topic = format!("/v1/pubsub/ws?topic=t&api_key={}", shop.credential);
     let before = node.resident_bytes();
-    // A whole message in one frame, and one that goes on for ever.
+    // Try one oversized frame, and an oversized message made of many fragments.
     let endless = {
-        let piece = |first| [header(first, 1_000), vec![b'x'; 1_000]].concat();
-        [piece(0x02), piece(0x00).repeat(2_000)].concat()
+        let fragment = |first| [header(first, 1_000), vec![b'x'; 1_000]].concat();
+        [fragment(0x02), fragment(0x00).repeat(2_000)].concat()
     };
     for path in [function, &topic] {
         for frames in [header(0x82, 1 << 40), endless.clone()] {
-            let code = closed_after(&node, path, &frames, 100).await;
+            let code = close_code_after(&node, path, &frames, 100).await;
             assert_eq!(code, Some(1009), "{path}");
         }
     }
     let grown = node.resident_bytes().saturating_sub(before) / MIB as u64;
     assert!(grown < 60, "{grown} MiB more");
-    // A client that keeps to the limit is served as ever.
+    // A client within the limit is still served.
     let stream = TcpStream::connect(node.addr()).await.unwrap();
     let url = format!("ws://{}{function}", node.addr());
     let (mut client, _) = client_async(url, stream).await.unwrap();
     client.send(Message::text("5")).await.unwrap();
-    let answer = client.next().await.unwrap().unwrap().into_text().unwrap();
-    assert!(answer.contains(r#""output":5"#), "{answer}");
+    let response = client.next().await.unwrap().unwrap().into_text().unwrap();
+    assert!(response.contains(r#""output":5"#), "{response}");
 }
 
-/// What lets functions and push notifications reach the servers of a test.
-fn open() -> Vec<String> {
+/// The arguments that let functions and push notifications reach the test's servers.
+fn allow_loopback() -> Vec<String> {
     vec!["--egress-allow".into(), "127.0.0.1".into()]
 }
 
-async fn ntfy_of(shop: &Tenant) -> Upstream {
-    let ntfy = Upstream::start(|_: &Asked| (200, "{}".into())).await;
+async fn mock_ntfy(shop: &Tenant) -> Upstream {
+    let ntfy = Upstream::start(|_: &RecordedRequest| (200, "{}".into())).await;
     let config = json!({ "ntfy_base_url": ntfy.url });
     let config = shop.json(Method::PUT, "/v1/push/config", &config).await;
     config.expect(200);
@@ -96,56 +97,60 @@ async fn register(user: &Tenant, device: &str, token: &str) {
     registered.expect(200);
 }
 
-/// The phones that get a notification for a user.
-async fn told(ntfy: &Upstream, shop: &Tenant, user: &str) -> Vec<String> {
+/// Notifies a user, and returns the requests that ntfy received.
+async fn notify(ntfy: &Upstream, shop: &Tenant, user: &str) -> Vec<String> {
     let body = json!({"user_id": user, "title": "t"});
     let sent = shop.json(Method::POST, "/v1/push/send", &body).await;
     sent.expect(200);
-    let mut lines: Vec<_> = ntfy.take().into_iter().map(|asked| asked.line).collect();
+    let mut lines: Vec<_> = ntfy
+        .take()
+        .into_iter()
+        .map(|request| request.line)
+        .collect();
     lines.sort();
     lines
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_phone_that_changes_hands_hears_its_owner_only() {
-    let node = Node::builder().args(open()).start().await;
+async fn push_token_belongs_only_to_its_latest_user() {
+    let node = Node::builder().args(allow_loopback()).start().await;
     let shop = node.tenant("shop").await;
-    let ntfy = ntfy_of(&shop).await;
-    let told = async |user: &str| told(&ntfy, &shop, user).await;
+    let ntfy = mock_ntfy(&shop).await;
+    let notify = async |user: &str| notify(&ntfy, &shop, user).await;
     let ada = node.user(&shop, "ada", json!({})).await;
     let bob = node.user(&shop, "bob", json!({})).await;
     register(&ada, "phone", "phone").await;
     register(&ada, "watch", "watch").await;
-    assert_eq!(told("ada").await, ["POST /phone", "POST /watch"]);
+    assert_eq!(notify("ada").await, ["POST /phone", "POST /watch"]);
     register(&bob, "handed-down", "phone").await;
-    assert_eq!(told("ada").await, ["POST /watch"]);
-    assert_eq!(told("bob").await, ["POST /phone"]);
-    // An app that was installed anew has another name for the same phone.
+    assert_eq!(notify("ada").await, ["POST /watch"]);
+    assert_eq!(notify("bob").await, ["POST /phone"]);
+    // A reinstalled app registers the same token under a new device id.
     register(&bob, "installed-anew", "phone").await;
-    assert_eq!(told("bob").await, ["POST /phone"]);
+    assert_eq!(notify("bob").await, ["POST /phone"]);
     register(&ada, "phone", "phone").await;
-    assert_eq!(told("ada").await, ["POST /phone", "POST /watch"]);
-    assert!(told("bob").await.is_empty());
-    // Namespaces know nothing of each other.
+    assert_eq!(notify("ada").await, ["POST /phone", "POST /watch"]);
+    assert!(notify("bob").await.is_empty());
+    // A registration in another namespace has no effect.
     let other = node.tenant("other").await;
     let eve = node.user(&other, "eve", json!({})).await;
     register(&eve, "phone", "phone").await;
-    assert_eq!(told("ada").await, ["POST /phone", "POST /watch"]);
+    assert_eq!(notify("ada").await, ["POST /phone", "POST /watch"]);
 }
 
 /// Nodes of release 0.2.3 leave the former owner's device in the table.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs release 0.2.3; `./check --full` runs it"]
-async fn a_phone_that_an_older_node_registered_has_one_owner_too() {
+async fn push_token_has_one_user_during_a_rolling_upgrade() {
     let older = orama_tests::older_release("0.2.3");
     let options = Options {
-        args: open(),
+        args: allow_loopback(),
         program: Some(older),
         ..Options::default()
     };
     let mut cluster = Cluster::start(3, options).await;
     let shop = cluster.node(2).tenant("shop").await;
-    let ntfy = ntfy_of(&shop).await;
+    let ntfy = mock_ntfy(&shop).await;
     let ada = cluster.node(2).user(&shop, "ada", json!({})).await;
     let bob = cluster.node(2).user(&shop, "bob", json!({})).await;
     let upgrade = async |cluster: &mut Cluster, node: usize| {
@@ -159,52 +164,50 @@ async fn a_phone_that_an_older_node_registered_has_one_owner_too() {
     }
     register(&ada, "phone", "phone").await;
     register(&bob, "handed-down", "phone").await;
-    let through = |cluster: &Cluster, user: &Tenant| cluster.node(0).tenant_of(user);
-    let new = through(&cluster, &shop);
-    assert!(told(&ntfy, &new, "ada").await.is_empty());
-    assert_eq!(told(&ntfy, &new, "bob").await, ["POST /phone"]);
-    // Through a new node while an older one is a member: all replicas do the same.
-    register(&through(&cluster, &ada), "phone", "phone").await;
-    assert_eq!(told(&ntfy, &shop, "ada").await, ["POST /phone"]);
-    assert!(told(&ntfy, &shop, "bob").await.is_empty());
+    let via = |cluster: &Cluster, user: &Tenant| cluster.node(0).tenant_of(user);
+    let new = via(&cluster, &shop);
+    assert!(notify(&ntfy, &new, "ada").await.is_empty());
+    assert_eq!(notify(&ntfy, &new, "bob").await, ["POST /phone"]);
+    // A registration through an upgraded node has the same effect on the older replica.
+    register(&via(&cluster, &ada), "phone", "phone").await;
+    assert_eq!(notify(&ntfy, &shop, "ada").await, ["POST /phone"]);
+    assert!(notify(&ntfy, &shop, "bob").await.is_empty());
     register(&bob, "handed-down", "phone").await;
     upgrade(&mut cluster, 2).await;
-    // The last upgrade brings the index, with the next registration, and ends what older nodes left.
-    register(&through(&cluster, &bob), "watch", "watch").await;
-    let gone = through(&cluster, &bob).get("/v1/push/devices").await.json();
-    let phone = &gone["devices"][0];
-    assert_eq!(phone["device_id"], "handed-down", "{gone}");
+    // The first registration after the last upgrade creates the index, and removes the stale rows.
+    register(&via(&cluster, &bob), "watch", "watch").await;
+    let devices = via(&cluster, &bob).get("/v1/push/devices").await.json();
+    let phone = &devices["devices"][0];
+    assert_eq!(phone["device_id"], "handed-down", "{devices}");
     let path = format!("/v1/push/devices/{}", phone["id"].as_str().unwrap());
-    let deleted = through(&cluster, &bob)
-        .call(Method::DELETE, &path, "")
-        .await;
+    let deleted = via(&cluster, &bob).call(Method::DELETE, &path, "").await;
     deleted.expect(200);
-    assert!(told(&ntfy, &new, "ada").await.is_empty());
+    assert!(notify(&ntfy, &new, "ada").await.is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_namespaces_name_gives_a_user_no_rights() {
+async fn user_token_cannot_impersonate_its_namespace() {
     let node = Node::start().await;
     let shop = node.tenant("shop").await;
     let token = json!({ "subject": "shop" });
     let path = "/v1/admin/namespaces/shop/tokens";
-    let refused = node.admin(Method::POST, path, Some(token)).await;
-    refused.expect_error(ErrorCode::ValidationFailed, &["name of the namespace"]);
+    let rejected = node.admin(Method::POST, path, Some(token)).await;
+    rejected.expect_error(ErrorCode::ValidationFailed, &["name of the namespace"]);
     let ada = node.user(&shop, "ada", json!({})).await;
     let path = "/v1/auth/token";
-    let refused = ada.call(Method::POST, path, "").await;
-    refused.expect_error(ErrorCode::Forbidden, &[]);
-    // A token that stands for an API key has its rights.
+    let rejected = ada.call(Method::POST, path, "").await;
+    rejected.expect_error(ErrorCode::Forbidden, &[]);
+    // A token that was exchanged for an API key has the key's permissions.
     let issued = shop.call(Method::POST, path, "").await.expect(200).json();
-    let of_key = shop.with_credential(issued["access_token"].as_str().unwrap());
-    assert!(of_key.functions().await.is_empty());
-    assert_eq!(of_key.whoami().await.subject.as_deref(), Some("shop"));
+    let key_token = shop.with_credential(issued["access_token"].as_str().unwrap());
+    assert!(key_token.functions().await.is_empty());
+    assert_eq!(key_token.whoami().await.subject.as_deref(), Some("shop"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn functions_reach_a_members_site_and_not_its_inner_ports() {
+async fn functions_can_reach_the_gateway_but_not_internal_ports() {
     let options = Options {
-        args: open(),
+        args: allow_loopback(),
         ..Options::default()
     };
     let cluster = Cluster::start(2, options).await;
@@ -231,9 +234,9 @@ async fn functions_reach_a_members_site_and_not_its_inner_ports() {
     for url in mesh {
         let by_address = url.replace("localhost", "127.0.0.1");
         for url in [url, by_address] {
-            let answer = fetch(&url).await;
-            let error = answer["error"].as_str().unwrap_or_default();
-            assert!(error.contains("closed to functions"), "{url}: {answer}");
+            let response = fetch(&url).await;
+            let error = response["error"].as_str().unwrap_or_default();
+            assert!(error.contains("closed to functions"), "{url}: {response}");
         }
     }
     for node in 0..2 {

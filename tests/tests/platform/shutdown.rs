@@ -1,6 +1,5 @@
-//! A node that is told to stop serves on until balancers have noticed that it is not
-//! ready any more. The waits are long here and ended by a signal, so that nothing
-//! depends on how fast the machine is.
+//! After SIGTERM, a node keeps serving until load balancers have noticed that it is not ready. The tests use a long
+//! drain delay and end it with a signal, so they do not depend on the machine's speed.
 
 use std::io::ErrorKind;
 use std::time::{Duration, Instant};
@@ -13,16 +12,16 @@ const LONG: Duration = Duration::from_secs(30);
 /// Longer than any test takes.
 const NEVER: &str = "1h";
 
-/// One request on a connection that may be kept; answers head and body.
-async fn ask(stream: &mut TcpStream) -> String {
+/// Sends one request on a keep-alive connection, and returns the whole response.
+async fn get_version(stream: &mut TcpStream) -> String {
     let request = b"GET /v1/version HTTP/1.1\r\nHost: localhost\r\n\r\n";
     stream.write_all(request).await.unwrap();
     let mut bytes = Vec::new();
     loop {
         let mut buffer = [0; 4096];
         let read = tokio::time::timeout(LONG, stream.read(&mut buffer)).await;
-        let n = read.expect("an answer").unwrap();
-        assert!(n > 0, "closed before an answer was there");
+        let n = read.expect("a response").unwrap();
+        assert!(n > 0, "closed before the response");
         bytes.extend_from_slice(&buffer[..n]);
         let text = String::from_utf8_lossy(&bytes).to_lowercase();
         if let Some((head, body)) = text.split_once("\r\n\r\n") {
@@ -48,43 +47,43 @@ async fn until_refused(node: &Node) {
     loop {
         match TcpStream::connect(node.addr()).await {
             Err(error) if error.kind() == ErrorKind::ConnectionRefused => return,
-            _ => assert!(began.elapsed() < LONG, "connections are accepted still"),
+            _ => assert!(began.elapsed() < LONG, "connections are still accepted"),
         }
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_stops_accepts_clients_until_balancers_have_noticed() {
+async fn node_keeps_serving_during_the_drain_delay() {
     let mut node = Node::builder()
         .env("ORAMA_DRAIN_DELAY", NEVER)
         .start()
         .await;
-    let mut kept = TcpStream::connect(node.addr()).await.unwrap();
-    let before = ask(&mut kept).await;
+    let mut keep_alive = TcpStream::connect(node.addr()).await.unwrap();
+    let before = get_version(&mut keep_alive).await;
     assert!(before.starts_with("http/1.1 200 ") && !before.contains("connection: close"));
     node.terminate();
     until_not_ready(&node).await;
-    // New clients and old ones are served, and told to go elsewhere next time.
+    // New and existing connections are served, and then closed.
     let mut new = TcpStream::connect(node.addr()).await.unwrap();
-    for stream in [&mut new, &mut kept] {
-        let answer = ask(stream).await;
-        assert!(answer.starts_with("http/1.1 200 "), "{answer}");
-        assert!(answer.contains("\r\nconnection: close\r\n"), "{answer}");
+    for stream in [&mut new, &mut keep_alive] {
+        let response = get_version(stream).await;
+        assert!(response.starts_with("http/1.1 200 "), "{response}");
+        assert!(response.contains("\r\nconnection: close\r\n"), "{response}");
         let mut rest = Vec::new();
         stream.read_to_end(&mut rest).await.unwrap();
         assert!(rest.is_empty());
     }
-    // What it is asked to change it still changes.
+    // Writes still work.
     node.tenant("late").await;
-    // Whoever cannot wait says so once more, and it stops in order all the same.
+    // A second SIGTERM skips the delay, and the shutdown is still graceful.
     node.terminate();
     until_refused(&node).await;
     assert_eq!(node.wait(LONG).await.code(), Some(0));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_wait_of_a_stop_ends_by_itself() {
+async fn node_exits_after_the_drain_delay() {
     let mut node = Node::builder().env("ORAMA_DRAIN_DELAY", "1s").start().await;
     let began = Instant::now();
     node.terminate();

@@ -1,11 +1,11 @@
-//! Input that is wrong in every way.
+//! Invalid and forbidden database requests.
 
 use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn bodies_that_are_wrong() {
+async fn invalid_request_bodies_are_rejected() {
     let node = Node::start().await;
-    let tenant = steady(&node, "bodies").await;
+    let tenant = seeded_tenant(&node, "bodies").await;
     for endpoint in [
         "query",
         "exec",
@@ -39,10 +39,10 @@ async fn bodies_that_are_wrong() {
             .expect_error(TOO_LARGE, &["4 MiB"]);
         let method = tenant.get(&format!("/v1/rqlite/{endpoint}")).await;
         assert_eq!(method.status, 405);
-        let nobody = node
+        let anonymous = node
             .anonymous(Method::POST, &format!("/v1/rqlite/{endpoint}"), "{}")
             .await;
-        assert_eq!(nobody.status, 401);
+        assert_eq!(anonymous.status, 401);
     }
     let user = node.user(&tenant, "0xabc", json!({})).await;
     post(&user, "query", json!({"sql": "SELECT 1"}))
@@ -158,16 +158,16 @@ async fn bodies_that_are_wrong() {
             .await
             .expect_error(TOO_LARGE, &["262144"]);
     }
-    unharmed(&tenant).await;
+    assert_unchanged(&tenant).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn other_files_are_out_of_reach() {
+async fn sql_cannot_access_other_database_files() {
     let node = Node::start().await;
-    let tenant = steady(&node, "insider").await;
-    let other = steady(&node, "victim").await;
+    let tenant = seeded_tenant(&node, "insider").await;
+    let other = seeded_tenant(&node, "victim").await;
     exec(&other, "CREATE TABLE treasure(a)", json!([])).await;
-    // Every database of the node, wherever it lies.
+    // Find all database files of the node.
     let mut files = Vec::new();
     let mut directories = vec![node.data_dir().to_owned()];
     while let Some(directory) = directories.pop() {
@@ -201,6 +201,6 @@ async fn other_files_are_out_of_reach() {
             .await
             .expect_error(INVALID, &[]);
     }
-    unharmed(&tenant).await;
-    unharmed(&other).await;
+    assert_unchanged(&tenant).await;
+    assert_unchanged(&other).await;
 }

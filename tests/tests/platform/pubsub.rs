@@ -1,4 +1,4 @@
-//! Live messages as clients get them: over WebSockets on three nodes, and on the command line.
+//! Pub/sub delivery to WebSocket subscribers and to the CLI.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -7,18 +7,18 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use orama_tests::cluster::{Cluster, Convergence, Options};
 use orama_tests::{
-    Heard, Node, Orama, PATIENCE, Subscriber, Tenant, orama_binary, raise_open_files,
+    Node, Orama, PATIENCE, Subscriber, SubscriberEvent, Tenant, orama_binary, raise_open_files,
 };
 use reqwest::Method;
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::time::{sleep, timeout};
 
-/// What a publisher sends before it waits until everybody has it.
+/// The number of messages that are published before waiting for their delivery.
 const ROUND: u64 = 100;
 
-/// Subscribers on all nodes, and a publisher on each, who send this many messages together.
-/// Everybody gets each message once and in its publisher's order, or is told how many are missing.
+/// Publishes `messages` in total from three nodes. Every subscriber must get each message once and in its publisher's
+/// order, or a notice of how many were dropped.
 async fn deliver(subscribers: usize, messages: u64) {
     raise_open_files();
     let cluster = Cluster::start(3, Options::default()).await;
@@ -28,14 +28,14 @@ async fn deliver(subscribers: usize, messages: u64) {
     for i in 0..subscribers {
         sockets.push(Subscriber::open(&nodes[i % 3], "t").await);
     }
-    let (came, dropped) = (AtomicU64::new(0), AtomicU64::new(0));
-    let everybody = subscribers as u64;
+    let (delivered, dropped) = (AtomicU64::new(0), AtomicU64::new(0));
+    let subscriber_count = subscribers as u64;
     let read = async |mut socket: Subscriber| {
         let mut last: BTreeMap<u64, u64> = BTreeMap::new();
         let (mut own, mut missing) = (0, 0);
         while own + missing < messages {
             match socket.next().await {
-                Heard::Message(data) => {
+                SubscriberEvent::Message(data) => {
                     let text = String::from_utf8(data).unwrap();
                     let (publisher, n) = text.split_once(' ').unwrap();
                     let (publisher, n) = (publisher.parse().unwrap(), n.parse().unwrap());
@@ -43,9 +43,9 @@ async fn deliver(subscribers: usize, messages: u64) {
                     assert!(n >= next, "{publisher}: {n} after {next}");
                     assert!(n == next || missing > 0, "{publisher}: {next} is missing");
                     own += 1;
-                    came.fetch_add(1, Relaxed);
+                    delivered.fetch_add(1, Relaxed);
                 }
-                Heard::Dropped(count) => {
+                SubscriberEvent::Dropped(count) => {
                     missing += count;
                     dropped.fetch_add(count, Relaxed);
                 }
@@ -55,7 +55,7 @@ async fn deliver(subscribers: usize, messages: u64) {
         assert_eq!(own + missing, messages);
     };
     let publish = async {
-        // Subscribers themselves: they hear everything too, and are not counted.
+        // The publishers receive all messages too, but are not counted.
         let mut publishers = Vec::new();
         for tenant in &nodes {
             publishers.push(Subscriber::open(tenant, "t").await);
@@ -73,7 +73,7 @@ async fn deliver(subscribers: usize, messages: u64) {
                     publisher.next().await;
                 }
             }
-            while came.load(Relaxed) + dropped.load(Relaxed) < sent * everybody {
+            while delivered.load(Relaxed) + dropped.load(Relaxed) < sent * subscriber_count {
                 sleep(Duration::from_millis(1)).await;
             }
         }
@@ -81,10 +81,10 @@ async fn deliver(subscribers: usize, messages: u64) {
     let began = Instant::now();
     tokio::join!(publish, join_all(sockets.into_iter().map(read)));
     let took = began.elapsed();
-    let (came, dropped) = (came.load(Relaxed), dropped.load(Relaxed));
-    println!("{came} deliveries to {subscribers} subscribers in {took:?}, {dropped} dropped");
-    assert_eq!(came + dropped, messages * everybody);
-    // Nobody was slow, and what gossip loses is fetched.
+    let (delivered, dropped) = (delivered.load(Relaxed), dropped.load(Relaxed));
+    println!("{delivered} deliveries to {subscribers} subscribers in {took:?}, {dropped} dropped");
+    assert_eq!(delivered + dropped, messages * subscriber_count);
+    // No subscriber was slow, and messages lost by gossip are fetched again.
     assert_eq!(dropped, 0);
 }
 
@@ -100,62 +100,65 @@ async fn a_thousand_subscribers_get_a_million_messages() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_reads_too_slowly_is_told_what_is_missing() {
+async fn slow_subscriber_is_notified_of_dropped_messages() {
     const SENT: u64 = 20_000;
     let node = Node::start().await;
     let tenant = node.tenant("shop").await;
-    let mut asleep = Subscriber::open(&tenant, "t").await;
-    let mut awake = Subscriber::open(&tenant, "t").await;
+    let mut slow = Subscriber::open(&tenant, "t").await;
+    let mut fast = Subscriber::open(&tenant, "t").await;
     for n in 0..SENT {
-        awake.send(format!("{n} {}", "x".repeat(1_000))).await;
-        // The other one alone falls behind.
-        assert!(matches!(awake.next().await, Heard::Message(_)));
+        fast.send(format!("{n} {}", "x".repeat(1_000))).await;
+        // This subscriber keeps up, so only the other falls behind.
+        assert!(matches!(fast.next().await, SubscriberEvent::Message(_)));
     }
-    let (mut came, mut dropped, mut next) = (0, 0, 0);
-    while came + dropped < SENT {
-        match asleep.next().await {
-            Heard::Message(data) => {
+    let (mut delivered, mut dropped, mut next) = (0, 0, 0);
+    while delivered + dropped < SENT {
+        match slow.next().await {
+            SubscriberEvent::Message(data) => {
                 let text = String::from_utf8(data).unwrap();
                 let n: u64 = text.split(' ').next().unwrap().parse().unwrap();
                 assert_eq!(n, next);
-                came += 1;
+                delivered += 1;
                 next += 1;
             }
-            // The notice stands where they are missing.
-            Heard::Dropped(count) => {
+            // The notice appears at the position of the gap.
+            SubscriberEvent::Dropped(count) => {
                 dropped += count;
                 next += count;
             }
             other => panic!("{other:?}"),
         }
     }
-    assert!(came > 0 && dropped > 0, "{came} {dropped}");
+    assert!(delivered > 0 && dropped > 0, "{delivered} {dropped}");
     let counted = node.metric("orama_pubsub_dropped_total{reason=\"slow\"}");
     assert_eq!(counted.await as u64, dropped);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_sent_together_is_judged_message_by_message() {
+async fn batched_frames_are_handled_individually() {
     let node = Node::start().await;
     let tenant = node.tenant("shop").await;
     let mut client = Subscriber::open(&tenant, "t").await;
     let ping = r#"{"type":"ping"}"#;
     client.send_batch(&["a", ping, "b", "", "c"]).await;
-    // Nobody hears pings, and an empty message makes no frame.
+    // Pings and empty messages are not delivered.
     for text in ["a", "b", "c"] {
-        assert_eq!(client.next().await, Heard::Message(text.into()));
+        assert_eq!(client.next().await, SubscriberEvent::Message(text.into()));
     }
-    let mut refused = Subscriber::open(&tenant, "_orama/t").await;
-    refused.send_batch(&["a", "b", "c"]).await;
+    let mut rejected = Subscriber::open(&tenant, "_orama/t").await;
+    rejected.send_batch(&["a", "b", "c"]).await;
     for _ in 0..3 {
-        assert_eq!(refused.next().await, Heard::Refused("FORBIDDEN".into()));
+        assert_eq!(
+            rejected.next().await,
+            SubscriberEvent::Rejected("FORBIDDEN".into())
+        );
     }
 }
 
-/// Nodes before release 0.2.1 know neither gossip nor questions about messages.
+/// Nodes before release 0.2.1 support neither gossip nor the pub/sub RPCs.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs release 0.2.0; `./check --full` runs it"]
-async fn a_member_of_an_older_release_is_left_alone() {
+async fn older_member_gets_no_pubsub_traffic() {
     let older = orama_tests::older_release("0.2.0");
     let options = Options {
         program: Some(older),
@@ -169,24 +172,24 @@ async fn a_member_of_an_older_release_is_left_alone() {
         node.reconfigure(|builder| builder.binary(orama_binary()));
         cluster.start_node(i).await;
     }
-    let wanted = Convergence {
+    let expected = Convergence {
         members: 3,
         voters: 3,
     };
-    cluster.converged(wanted).await;
+    cluster.converged(expected).await;
     let tenant = cluster.node(0).tenant("shop").await;
     let ended = || cluster.node(old).metric("orama_mesh_links_ended_total");
     let before = ended().await;
     let began = Instant::now();
-    let mut here = Subscriber::open(&tenant, "t").await;
-    let mut there = Subscriber::open(&cluster.node(1).tenant_of(&tenant), "t").await;
-    // Nobody waits for a node that cannot answer.
+    let mut on_n1 = Subscriber::open(&tenant, "t").await;
+    let mut on_n2 = Subscriber::open(&cluster.node(1).tenant_of(&tenant), "t").await;
+    // Subscribing does not wait for the older node.
     assert!(began.elapsed() < Duration::from_secs(2));
     for n in 0..2_000 {
-        here.send(n.to_string()).await;
-        let heard = Heard::Message(n.to_string().into_bytes());
-        assert_eq!(here.next().await, heard);
-        assert_eq!(there.next().await, heard);
+        on_n1.send(n.to_string()).await;
+        let event = SubscriberEvent::Message(n.to_string().into_bytes());
+        assert_eq!(on_n1.next().await, event);
+        assert_eq!(on_n2.next().await, event);
     }
     let metrics = cluster.node(0).metrics_text().await;
     let mut calls = metrics
@@ -197,8 +200,8 @@ async fn a_member_of_an_older_release_is_left_alone() {
         "{metrics}"
     );
     assert_eq!(ended().await, before);
-    let through_it = cluster.node(old).tenant_of(&tenant);
-    through_it.get("/v1/functions").await.expect(200);
+    let via_old_node = cluster.node(old).tenant_of(&tenant);
+    via_old_node.get("/v1/functions").await.expect(200);
 }
 
 #[tokio::test]
@@ -214,10 +217,10 @@ async fn a_socket_needs_a_credential_and_a_topic() {
         (format!("topic={}&{key}", "t".repeat(10_000)), 400),
         (format!("topic=t&presence=true&{key}"), 400),
     ] {
-        let refused = Subscriber::try_open(&node.url(), &query).await.err();
-        assert_eq!(refused, Some(status), "{query:.60}");
+        let rejected = Subscriber::try_open(&node.url(), &query).await.err();
+        assert_eq!(rejected, Some(status), "{query:.60}");
     }
-    // A plain request is told what this is.
+    // A plain HTTP request gets an error that asks for a WebSocket.
     let plain = tenant.get("/v1/pubsub/ws?topic=t").await.expect(400);
     assert!(plain.text().contains("WebSocket"), "{plain:?}");
 
@@ -226,18 +229,21 @@ async fn a_socket_needs_a_credential_and_a_topic() {
     let mut socket = Subscriber::open(&tenant, "a+b%3Ac").await;
     let _other = Subscriber::open(&node.tenant("other").await, "t").await;
     assert_eq!(topics().await, json!({ "topics": ["a b:c"] }));
-    // What clients send to stay connected is no message, nor is anything empty.
+    // Empty frames, which clients send as keepalives, are not published.
     socket.send("").await;
     socket.send("1").await;
-    assert_eq!(socket.next().await, Heard::Message(b"1".to_vec()));
-    // What is published over HTTP comes on the same way.
+    assert_eq!(socket.next().await, SubscriberEvent::Message(b"1".to_vec()));
+    // Messages published over HTTP reach the socket too.
     let message = json!({ "topic": "a b:c", "data_base64": "Mg==" });
     let published = tenant.json(Method::POST, "/v1/pubsub/publish", &message);
     published.await.expect(200);
-    assert_eq!(socket.next().await, Heard::Message(b"2".to_vec()));
+    assert_eq!(socket.next().await, SubscriberEvent::Message(b"2".to_vec()));
     let mut reserved = Subscriber::open(&tenant, "_orama/x").await;
     reserved.send("1").await;
-    assert_eq!(reserved.next().await, Heard::Refused("FORBIDDEN".into()));
+    assert_eq!(
+        reserved.next().await,
+        SubscriberEvent::Rejected("FORBIDDEN".into())
+    );
     drop(socket);
     let deadline = Instant::now() + Duration::from_secs(20);
     while topics().await != json!({ "topics": ["_orama/x"] }) {
@@ -249,7 +255,7 @@ async fn a_socket_needs_a_credential_and_a_topic() {
 async fn the_command_line_prints_messages_until_it_is_interrupted() {
     let mut node = Node::start().await;
     let tenant = node.tenant("shop").await;
-    let cli = Orama::of(&tenant);
+    let cli = Orama::for_tenant(&tenant);
     let mut command = cli.command(cli.home(), &["pubsub", "subscribe", "t"]);
     let mut child = command.spawn().unwrap();
     let mut out = BufReader::new(child.stdout.take().unwrap()).lines();
@@ -261,8 +267,8 @@ async fn the_command_line_prints_messages_until_it_is_interrupted() {
     let mut publisher = Subscriber::open(&tenant, "t").await;
     for text in ["one", "zwei\n"] {
         publisher.send(text).await;
-        let heard = Heard::Message(text.as_bytes().to_vec());
-        assert_eq!(publisher.next().await, heard);
+        let event = SubscriberEvent::Message(text.as_bytes().to_vec());
+        assert_eq!(publisher.next().await, event);
         let line = timeout(limit, out.next_line()).await.unwrap().unwrap();
         assert_eq!(line.as_deref(), Some(text.trim_end()));
     }
@@ -272,7 +278,7 @@ async fn the_command_line_prints_messages_until_it_is_interrupted() {
     rustix::process::kill_process(pid.unwrap(), rustix::process::Signal::INT).unwrap();
     let ended = timeout(limit, child.wait()).await.unwrap().unwrap();
     assert!(ended.success(), "{ended}");
-    // A node that stops says so to its clients, and does not wait for them.
+    // A stopping node sends a close frame, and does not wait for its clients.
     node.stop().await;
-    assert_eq!(publisher.next().await, Heard::Closed(Some(1012)));
+    assert_eq!(publisher.next().await, SubscriberEvent::Closed(Some(1012)));
 }

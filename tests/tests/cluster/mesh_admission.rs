@@ -1,5 +1,4 @@
-//! Whoever does not belong to the cluster gets nothing out of it but a line in
-//! a log and a number in a counter.
+//! The mesh rejects connections from outside the cluster, and logs and counts them.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -9,17 +8,17 @@ use orama_tests::{Deploy, Node, Rng, guests, seed};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-const THREE: Convergence = Convergence {
+const THREE_NODES: Convergence = Convergence {
     members: 3,
     voters: 3,
 };
 
-/// Connections that came to nothing, whatever the reason.
-async fn refused(node: &Node) -> f64 {
+/// The number of rejected mesh connections, for any reason.
+async fn rejected_connections(node: &Node) -> f64 {
     node.metric("orama_mesh_refused_connections_total").await
 }
 
-/// Sends bytes and reads until the other side hangs up; it must do so in time.
+/// Sends bytes. Unless `hang_up` is set, asserts that the node closes the connection in time.
 async fn send(to: SocketAddr, bytes: &[u8], hang_up: bool) {
     let mut stream = TcpStream::connect(to).await.expect("the mesh port listens");
     let _ = stream.write_all(bytes).await;
@@ -27,11 +26,11 @@ async fn send(to: SocketAddr, bytes: &[u8], hang_up: bool) {
         return;
     }
     let mut rest = Vec::new();
-    let ended = tokio::time::timeout(Duration::from_secs(60), stream.read_to_end(&mut rest)).await;
-    assert!(ended.is_ok(), "a stranger is not kept for a minute");
+    let closed = tokio::time::timeout(Duration::from_secs(60), stream.read_to_end(&mut rest)).await;
+    assert!(closed.is_ok(), "the connection stayed open for a minute");
     assert!(
         rest.len() < 64 * 1024,
-        "a stranger got {} bytes",
+        "an unauthorized peer got {} bytes",
         rest.len()
     );
 }
@@ -43,17 +42,16 @@ fn with_length(text: &str) -> Vec<u8> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn garbage_on_the_mesh_port_does_nothing() {
+async fn garbage_on_the_mesh_port_is_rejected_and_counted() {
     let mut rng = Rng::new(seed());
     let cluster = Cluster::start(3, Options::default()).await;
-    cluster.converged(THREE).await;
+    cluster.converged(THREE_NODES).await;
     let tenant = cluster.node(0).tenant("strangers").await;
     tenant.deploy(Deploy::new("echo", &guests::echo())).await;
     let (node, to) = (cluster.node(0), cluster.mesh_socket(0));
-    let (before, resident) = (refused(node).await, node.resident_bytes());
+    let (before, resident) = (rejected_connections(node).await, node.resident_bytes());
 
-    // What a libp2p dialer says first, and then the announcement of a Noise
-    // message or a frame of the greatest length there is.
+    // A valid libp2p protocol negotiation. Some inputs follow it with a maximum-length Noise message or frame.
     let hello: Vec<u8> = [
         with_length("/multistream/1.0.0\n"),
         with_length("/orama/noise/1\n"),
@@ -89,22 +87,22 @@ async fn garbage_on_the_mesh_port_does_nothing() {
     }
     assert!(node.is_ready().await);
     let began = Instant::now();
-    while refused(node).await < before + 64.0 {
+    while rejected_connections(node).await < before + 64.0 {
         assert!(
             began.elapsed() < Duration::from_secs(10),
-            "the counter does not know all of them:\n{}",
+            "not all connections were counted:\n{}",
             node.metrics_text().await
         );
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     let grown = node.resident_bytes().saturating_sub(resident);
-    assert!(grown < 64 << 20, "{grown} bytes for nothing");
-    cluster.converged(THREE).await;
+    assert!(grown < 64 << 20, "memory grew by {grown} bytes");
+    cluster.converged(THREE_NODES).await;
     assert_eq!(tenant.invoke("echo", "[1]").await.output(), b"[1]");
 }
 
-/// A node that is started against the cluster with other settings; it must not get in.
-async fn kept_out(cluster: &Cluster, secret: &str, extra: &[&str]) {
+/// Starts a node with the given secret and arguments, and asserts that it cannot join.
+async fn assert_cannot_join(cluster: &Cluster, secret: &str, extra: &[&str]) {
     let mut builder = Node::builder()
         .env("ORAMA_CLUSTER_SECRET", secret)
         .env("ORAMA_NODE_NAME", "stranger")
@@ -116,11 +114,11 @@ async fn kept_out(cluster: &Cluster, secret: &str, extra: &[&str]) {
     for arg in extra {
         builder = builder.arg(*arg);
     }
-    let refusal = match builder.try_start().await {
-        Ok(_) => panic!("a stranger became ready"),
-        Err(refusal) => refusal,
+    let failure = match builder.try_start().await {
+        Ok(_) => panic!("an unauthorized peer became ready"),
+        Err(failure) => failure,
     };
-    assert!(!refusal.stderr.contains(SECRET), "a secret in the log");
+    assert!(!failure.stderr.contains(SECRET), "a secret in the log");
     for i in 0..cluster.len() {
         let status = cluster.status(i).await;
         assert_eq!(status.nodes.len(), cluster.len(), "{status:?}");
@@ -128,31 +126,38 @@ async fn kept_out(cluster: &Cluster, secret: &str, extra: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_wrong_secret_is_cut_off_and_logged() {
+async fn wrong_cluster_secret_is_rejected_and_logged() {
     let cluster = Cluster::start(3, Options::default()).await;
-    cluster.converged(THREE).await;
-    let before = refused(cluster.node(0)).await;
-    kept_out(&cluster, "another-secret-of-enough-length", &[]).await;
-    assert!(refused(cluster.node(0)).await > before, "a counter rose");
+    cluster.converged(THREE_NODES).await;
+    let before = rejected_connections(cluster.node(0)).await;
+    assert_cannot_join(&cluster, "another-secret-of-enough-length", &[]).await;
+    assert!(
+        rejected_connections(cluster.node(0)).await > before,
+        "a counter rose"
+    );
     let log = cluster.node(0).log();
-    let told = log
+    let is_logged = log
         .lines()
         .any(|line| line.contains("secret") && (line.contains("WARN") || line.contains("INFO")));
-    assert!(told, "no line says so:\n{}", cluster.node(0).log_tail());
+    assert!(
+        is_logged,
+        "the rejection was not logged:\n{}",
+        cluster.node(0).log_tail()
+    );
     for i in 0..3 {
         assert!(
             !cluster.node(i).log().contains(SECRET),
             "a secret in the log"
         );
     }
-    cluster.converged(THREE).await;
+    cluster.converged(THREE_NODES).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_of_another_cluster_stays_outside() {
-    // The same secret, but a cluster of its own: formed first, then shown to ours.
+async fn member_of_another_cluster_cannot_join() {
+    // The foreign node has the same secret, but has already formed its own cluster.
     let home = Cluster::start(3, Options::default()).await;
-    home.converged(THREE).await;
+    home.converged(THREE_NODES).await;
     let mut foreign = Cluster::founder(Options::default()).await;
     foreign.stop(0).await;
     let address = home.mesh_multiaddr(0);
@@ -160,8 +165,8 @@ async fn a_member_of_another_cluster_stays_outside() {
     foreign
         .node_mut(0)
         .reconfigure(|b| b.arg("--join").arg(&address).allow_error("cluster"));
-    foreign.node_mut(0).begin();
-    // It goes on as what it is, or refuses to start; it is never a member here.
+    foreign.node_mut(0).spawn();
+    // The node may keep running in its own cluster or fail to start, but must not join ours.
     let _ = foreign.node_mut(0).await_ready().await;
     let began = Instant::now();
     while began.elapsed() < Duration::from_secs(3) {

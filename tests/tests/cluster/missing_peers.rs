@@ -1,5 +1,4 @@
-//! A node that is to be part of a cluster and finds no peers: it is alive, says
-//! what it waits for, serves nothing, and stops when it is told to.
+//! A node that cannot find its peers is live but not ready. It reports why, and stops on a signal.
 
 use std::process::Stdio;
 use std::time::{Duration, Instant};
@@ -26,7 +25,7 @@ fn command(data: &std::path::Path, args: &[&str]) -> tokio::process::Command {
 }
 
 #[tokio::test]
-async fn a_node_without_its_peers_is_live_and_not_ready_and_stops_on_a_signal() {
+async fn node_without_peers_is_live_but_not_ready_and_stops_on_sigterm() {
     let dir = tempfile::tempdir().unwrap();
     let metrics = free_port().to_string();
     let node = command(
@@ -48,16 +47,16 @@ async fn a_node_without_its_peers_is_live_and_not_ready_and_stops_on_a_signal() 
     loop {
         assert!(began.elapsed() < Duration::from_secs(30), "never live");
         let live = client.get(format!("http://{metrics}/livez")).send().await;
-        if live.is_ok_and(|answer| answer.status() == 200) {
+        if live.is_ok_and(|response| response.status() == 200) {
             break;
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    // It says so soon, and goes on saying it.
+    // Soon `/readyz` reports that the node is waiting for its cluster.
     let readyz = || async {
-        let answer = client.get(format!("http://{metrics}/readyz")).send().await;
-        let answer = answer.unwrap();
-        (answer.status().as_u16(), answer.text().await.unwrap())
+        let response = client.get(format!("http://{metrics}/readyz")).send().await;
+        let response = response.unwrap();
+        (response.status().as_u16(), response.text().await.unwrap())
     };
     while !readyz().await.1.contains("its cluster") {
         assert!(
@@ -81,20 +80,20 @@ async fn a_node_without_its_peers_is_live_and_not_ready_and_stops_on_a_signal() 
         .await
         .expect("a signal stops the wait")
         .unwrap();
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{}: {said}", output.status);
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{}: {stderr}", output.status);
     assert!(
-        !said.contains("ERROR") && !said.contains("panicked"),
-        "{said}"
+        !stderr.contains("ERROR") && !stderr.contains("panicked"),
+        "{stderr}"
     );
-    assert!(!said.contains(SECRET), "{said}");
+    assert!(!stderr.contains(SECRET), "{stderr}");
     assert!(output.stdout.is_empty(), "it never announced itself");
 }
 
 #[tokio::test]
-async fn settings_of_a_mesh_without_its_secret_are_refused_by_name() {
+async fn invalid_mesh_settings_are_named_in_the_error() {
     let dir = tempfile::tempdir().unwrap();
-    for (args, names) in [
+    for (args, expected) in [
         (
             ["--join", "/ip4/127.0.0.1/tcp/1"],
             "--join: needs ORAMA_CLUSTER_SECRET",
@@ -105,9 +104,9 @@ async fn settings_of_a_mesh_without_its_secret_are_refused_by_name() {
         ),
         (["--join", "127.0.0.1:1"], "--join: "),
     ] {
-        let ended = command(dir.path(), &args).output().await.unwrap();
-        let said = String::from_utf8_lossy(&ended.stderr);
-        assert_eq!(ended.status.code(), Some(1), "{said}");
-        assert!(said.contains(names), "{said}");
+        let result = command(dir.path(), &args).output().await.unwrap();
+        let stderr = String::from_utf8_lossy(&result.stderr);
+        assert_eq!(result.status.code(), Some(1), "{stderr}");
+        assert!(stderr.contains(expected), "{stderr}");
     }
 }

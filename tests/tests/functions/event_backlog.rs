@@ -1,4 +1,4 @@
-//! Events whose function is disabled or keeps failing: they wait, and all of them arrive in the end.
+//! Events stay queued while their function is disabled or failing, and are all delivered later.
 
 use std::time::{Duration, Instant};
 
@@ -16,13 +16,13 @@ const BATCH: u64 = 100;
 
 /// Publishes messages with these numbers.
 async fn publish(tenant: &Tenant, topic: &str, numbers: std::ops::Range<u64>) {
-    let one = |n| {
+    let to_message = |n| {
         let data = STANDARD.encode(format!("{{\"n\":{n}}}"));
         json!({"topic": topic, "data_base64": data})
     };
     let numbers: Vec<u64> = numbers.collect();
     for batch in numbers.chunks(BATCH as usize) {
-        let messages: Vec<Value> = batch.iter().map(one).collect();
+        let messages: Vec<Value> = batch.iter().map(to_message).collect();
         let body = json!({"messages": messages});
         tenant
             .json(Method::POST, "/v1/pubsub/publish-batch", &body)
@@ -31,7 +31,7 @@ async fn publish(tenant: &Tenant, topic: &str, numbers: std::ops::Range<u64>) {
     }
 }
 
-/// A function that notes its events in the table `seen`, and fails while that is missing.
+/// Deploys a function that records its events in the table `delivered`, and fails while the table is missing.
 async fn deploy(tenant: &Tenant, name: &str, topic: &str, retries: u32) {
     let retries = json!(retries);
     let function = Deploy::new(name, &guests::c("event")).metadata("retry_count", retries);
@@ -47,46 +47,46 @@ async fn make_table(tenant: &Tenant) {
     database.exec(table, Vec::new()).await.done();
 }
 
-async fn seen(tenant: &Tenant) -> u64 {
+async fn delivered(tenant: &Tenant) -> u64 {
     let count = "SELECT count(DISTINCT n) FROM seen";
     let found = Database::of(tenant).value(count, Vec::new()).await;
     found.as_u64().unwrap()
 }
 
-async fn until(what: &str, limit: Duration, mut is_so: impl AsyncFnMut() -> bool) {
+async fn until(description: &str, limit: Duration, mut condition: impl AsyncFnMut() -> bool) {
     let deadline = Instant::now() + limit;
-    while !is_so().await {
-        assert!(Instant::now() < deadline, "{what}");
+    while !condition().await {
+        assert!(Instant::now() < deadline, "{description}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
 
 #[tokio::test]
-async fn events_of_a_disabled_function_wait_also_while_a_node_dies() {
+async fn events_of_a_disabled_function_stay_queued_through_failovers() {
     let mut cluster = Cluster::start(3, Options::default().several_data_groups()).await;
     let tenant = cluster.node(0).tenant("shop").await;
     make_table(&tenant).await;
     deploy(&tenant, "mailer", "orders:*", 0).await;
     deploy(&tenant, "other", "other", 0).await;
-    let orama = Orama::of(&tenant);
-    let said = orama.ok(&["function", "disable", "mailer"]).await;
+    let orama = Orama::for_tenant(&tenant);
+    let output = orama.ok(&["function", "disable", "mailer"]).await;
     assert!(
-        said.contains("mailer is disabled") && said.contains(": 0 now"),
-        "{said}"
+        output.contains("mailer is disabled") && output.contains(": 0 now"),
+        "{output}"
     );
     publish(&tenant, "orders:new", 0..200).await;
     // The events wait whichever node leads their database.
     for node in [1, 2] {
         cluster.kill(node);
-        let through = cluster.node(3 - node).tenant_of(&tenant);
+        let via = cluster.node(3 - node).tenant_of(&tenant);
         let first = node as u64 * 200;
         let more = async || {
             let body = json!({"topic": "orders:new", "data_base64": STANDARD.encode(format!("{{\"n\":{first}}}"))});
-            let sent = through.json(Method::POST, "/v1/pubsub/publish", &body);
+            let sent = via.json(Method::POST, "/v1/pubsub/publish", &body);
             sent.await.status == 200
         };
         until("a leader is missing", PATIENCE, more).await;
-        publish(&through, "orders:new", first..first + 200).await;
+        publish(&via, "orders:new", first..first + 200).await;
         cluster.start_node(node).await;
     }
     let three = Convergence {
@@ -95,28 +95,30 @@ async fn events_of_a_disabled_function_wait_also_while_a_node_dies() {
     };
     cluster.converged(three).await;
 
-    // Others do not wait behind them.
+    // They do not block the events of other functions.
     publish(&tenant, "other", 1_000..1_010).await;
-    until("others wait", Duration::from_secs(20), async || {
-        seen(&tenant).await == 10
-    })
+    until(
+        "other events are blocked",
+        Duration::from_secs(20),
+        async || delivered(&tenant).await == 10,
+    )
     .await;
     let again = orama.json(&["function", "disable", "mailer"]).await;
     assert!(again["waiting"].as_u64().unwrap() >= 600, "{again}");
     let enabled = orama.ok(&["function", "enable", "mailer"]).await;
     assert!(enabled.contains("events were queued"), "{enabled}");
     until("events were lost", PATIENCE, async || {
-        seen(&tenant).await == 610
+        delivered(&tenant).await == 610
     })
     .await;
 }
 
 #[tokio::test]
-async fn an_outage_costs_no_event_and_holds_up_no_other() {
+async fn failing_function_loses_no_events_and_blocks_no_other_function() {
     let events = setting("ORAMA_OUTAGE_EVENTS", size(1_000, 3_000));
     let node = NodeBuilder::default().start().await;
     let tenant = node.tenant("shop").await;
-    // The service that the function needs is the table `seen`, which is missing.
+    // The service that the function needs is the table `delivered`, which is missing.
     deploy(&tenant, "mailer", "orders", 3).await;
     tenant.deploy(Deploy::new("echo", &guests::echo())).await;
     let source = json!({"topic": "other"});
@@ -133,9 +135,11 @@ async fn an_outage_costs_no_event_and_holds_up_no_other() {
     })
     .await;
     publish(&tenant, "other", 0..20).await;
-    until("others wait", Duration::from_secs(10), async || {
-        tenant.logs("echo").await.invocations.len() == 20
-    })
+    until(
+        "other events are blocked",
+        Duration::from_secs(10),
+        async || tenant.logs("echo").await.invocations.len() == 20,
+    )
     .await;
     let attempts = node.metric(r#"orama_events_total{result="failed"}"#).await;
     assert!(attempts < 50.0, "{attempts} tries while nothing works");
@@ -148,7 +152,7 @@ async fn an_outage_costs_no_event_and_holds_up_no_other() {
     let began = Instant::now();
     let limit = PATIENCE + Duration::from_secs(events / 100);
     until("events were lost", limit, async || {
-        seen(&tenant).await == events
+        delivered(&tenant).await == events
     })
     .await;
     let grown = node.resident_bytes().saturating_sub(resident) >> 20;
@@ -160,17 +164,17 @@ async fn an_outage_costs_no_event_and_holds_up_no_other() {
     assert!(grown < 100, "the node's memory grew by {grown} MiB");
 }
 
-/// Events that wait, dead letters, and those that were dropped.
+/// The numbers of queued events, dead letters and dropped dead letters.
 async fn counts(node: &Node, tenant: &Tenant) -> (u64, u64, u64) {
-    let letters = tenant.get("/v1/functions/mailer/dead-letters").await;
-    let letters = letters.expect(200).json();
+    let dead_letters = tenant.get("/v1/functions/mailer/dead-letters").await;
+    let dead_letters = dead_letters.expect(200).json();
     let waiting = node.metric("orama_events_waiting").await as u64;
-    let of = |name: &str| letters[name].as_u64().unwrap_or_default();
-    (waiting, of("total"), of("dropped"))
+    let count = |name: &str| dead_letters[name].as_u64().unwrap_or_default();
+    (waiting, count("total"), count("dropped"))
 }
 
 #[tokio::test]
-async fn a_function_that_was_forgotten_does_not_stop_publishing() {
+async fn backlog_of_a_disabled_function_does_not_block_publishing() {
     // A function has a share of 16 MiB.
     let small = NodeBuilder::default().env("ORAMA_DATABASE_MAX_BYTES", "128000000");
     let node = small.start().await;
@@ -182,20 +186,28 @@ async fn a_function_that_was_forgotten_does_not_stop_publishing() {
     let body = json!({"topic": "orders", "data_base64": data});
     let sent = 60;
     for _ in 0..sent {
-        until("it is refused", Duration::from_secs(30), async || {
-            let published = tenant.json(Method::POST, "/v1/pubsub/publish", &body);
-            let status = published.await.status;
-            // Large writes may have to wait for their turn.
-            assert!([200, 503].contains(&status), "{status}");
-            status == 200
-        })
+        until(
+            "publishing is rejected",
+            Duration::from_secs(30),
+            async || {
+                let published = tenant.json(Method::POST, "/v1/pubsub/publish", &body);
+                let status = published.await.status;
+                // Large writes may have to wait for their turn.
+                assert!([200, 503].contains(&status), "{status}");
+                status == 200
+            },
+        )
         .await;
     }
-    until("not all is counted", Duration::from_secs(30), async || {
-        let (waiting, dead, dropped) = counts(&node, &tenant).await;
-        let is_within = waiting <= 18 && dead <= 18;
-        is_within && waiting + dead + dropped == sent
-    })
+    until(
+        "the counts do not add up",
+        Duration::from_secs(30),
+        async || {
+            let (waiting, dead, dropped) = counts(&node, &tenant).await;
+            let is_within = waiting <= 18 && dead <= 18;
+            is_within && waiting + dead + dropped == sent
+        },
+    )
     .await;
     let (_, _, dropped) = counts(&node, &tenant).await;
     assert_eq!(
@@ -211,36 +223,38 @@ async fn a_function_that_was_forgotten_does_not_stop_publishing() {
 }
 
 #[tokio::test]
-async fn dead_letters_are_listed_whole_and_moved_by_choice() {
+async fn dead_letters_are_listed_retried_and_discarded_by_filter() {
     let node = NodeBuilder::default().start().await;
     let tenant = node.tenant("shop").await;
     deploy(&tenant, "mailer", "orders", 0).await;
     let path = "/v1/functions/mailer";
     let total = async || {
-        let letters = tenant.get(&format!("{path}/dead-letters")).await;
-        letters.expect(200).json()["total"].as_u64().unwrap_or(0)
+        let dead_letters = tenant.get(&format!("{path}/dead-letters")).await;
+        dead_letters.expect(200).json()["total"]
+            .as_u64()
+            .unwrap_or(0)
     };
     publish(&tenant, "orders", 0..1).await;
-    until("it works", Duration::from_secs(20), async || {
+    until("no dead letter", Duration::from_secs(20), async || {
         total().await == 1
     })
     .await;
-    // What waits for a function whose events are thrown away becomes dead letters; what comes then is gone.
-    let orama = Orama::of(&tenant);
+    // `--discard` turns queued events into dead letters, and drops later events.
+    let orama = Orama::for_tenant(&tenant);
     orama.ok(&["function", "disable", "mailer"]).await;
     publish(&tenant, "orders", 1..251).await;
-    let said = orama
+    let output = orama
         .ok(&["function", "disable", "mailer", "--discard"])
         .await;
-    assert!(said.contains("discarded"), "{said}");
+    assert!(output.contains("discarded"), "{output}");
     publish(&tenant, "orders", 251..260).await;
     until("some are missing", Duration::from_secs(30), async || {
         total().await == 251
     })
     .await;
 
-    let letters = ["function", "dead-letters"];
-    let run = async |args: &[&str]| orama.ok(&[&letters[..], args].concat()).await;
+    let dead_letters = ["function", "dead-letters"];
+    let run = async |args: &[&str]| orama.ok(&[&dead_letters[..], args].concat()).await;
     let listed = run(&["list", "mailer"]).await;
     assert!(
         listed.contains("--all") && listed.lines().count() == 102,
@@ -253,8 +267,9 @@ async fn dead_letters_are_listed_whole_and_moved_by_choice() {
         .collect();
     let mut numbers: Vec<u64> = all
         .iter()
-        .map(|letter| {
-            let input: Value = serde_json::from_str(letter["input"].as_str().unwrap()).unwrap();
+        .map(|dead_letter| {
+            let input: Value =
+                serde_json::from_str(dead_letter["input"].as_str().unwrap()).unwrap();
             input["data"]["n"].as_u64().unwrap()
         })
         .collect();
@@ -283,16 +298,18 @@ async fn dead_letters_are_listed_whole_and_moved_by_choice() {
     orama.ok(&["function", "enable", "mailer"]).await;
     let sent = run(&["retry", "mailer", "--error", "is disabled", "--since", "1h"]).await;
     assert_eq!(sent.trim(), "250 dead letter(s) sent again");
-    until("they do not come", Duration::from_secs(30), async || {
-        seen(&tenant).await == 250
-    })
+    until(
+        "the retries never ran",
+        Duration::from_secs(30),
+        async || delivered(&tenant).await == 250,
+    )
     .await;
-    let gone = run(&["discard", "mailer", "--error", "code 1", "--force"]).await;
-    assert_eq!(gone.trim(), "1 dead letter(s) discarded");
+    let discarded = run(&["discard", "mailer", "--error", "code 1", "--force"]).await;
+    assert_eq!(discarded.trim(), "1 dead letter(s) discarded");
     assert_eq!(total().await, 0);
 }
 
-/// Nodes of release 0.2.5 throw the events of a disabled function away. So all do, until the last one is upgraded.
+/// Release 0.2.5 drops the events of a disabled function, so all nodes do until the last is upgraded.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs release 0.2.5; `./check --full` runs it"]
 async fn events_wait_once_all_older_nodes_are_upgraded() {
@@ -312,33 +329,38 @@ async fn events_wait_once_all_older_nodes_are_upgraded() {
         let node = cluster.node_mut(upgraded);
         node.reconfigure(|builder| builder.binary(orama_binary()));
         cluster.start_node(upgraded).await;
-        let through = cluster.node(upgraded).tenant_of(&tenant);
-        // Events go their way between nodes of two releases.
-        publish(&through, "orders", next..next + 100).await;
+        let via = cluster.node(upgraded).tenant_of(&tenant);
+        // Events are delivered in a mixed cluster.
+        publish(&via, "orders", next..next + 100).await;
         next += 100;
         until("events were lost", PATIENCE, async || {
-            seen(&through).await == next
+            delivered(&via).await == next
         })
         .await;
         if upgraded < 2 {
-            let state = through.call(Method::POST, disable, "").await.expect(200);
+            let state = via.call(Method::POST, disable, "").await.expect(200);
             assert_eq!(state.json().get("waiting"), None);
-            publish(&through, "orders", 10_000..10_010).await;
+            publish(&via, "orders", 10_000..10_010).await;
             let enable = "/v1/functions/mailer/enable";
-            through.call(Method::POST, enable, "").await.expect(200);
+            via.call(Method::POST, enable, "").await.expect(200);
         }
     }
     let waits = async || {
         let state = tenant.call(Method::POST, disable, "").await.expect(200);
         state.json().get("waiting").is_some()
     };
-    until("the last one is not known", Duration::from_secs(30), waits).await;
+    until(
+        "the last upgrade was not noticed",
+        Duration::from_secs(30),
+        waits,
+    )
+    .await;
     publish(&tenant, "orders", next..next + 100).await;
-    assert_eq!(seen(&tenant).await, next);
+    assert_eq!(delivered(&tenant).await, next);
     let enable = "/v1/functions/mailer/enable";
     tenant.call(Method::POST, enable, "").await.expect(200);
     until("events were lost", PATIENCE, async || {
-        seen(&tenant).await == next + 100
+        delivered(&tenant).await == next + 100
     })
     .await;
 }

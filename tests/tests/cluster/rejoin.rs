@@ -1,23 +1,22 @@
-//! Nodes that come back: at another address, and under their old name with
-//! nothing on their disk.
+//! Nodes that rejoin at a new address, or under their old name with an empty disk.
 
 use orama_tests::cluster::{Cluster, Convergence, Options};
 use orama_tests::{Deploy, guests};
 
-const THREE: Convergence = Convergence {
+const THREE_NODES: Convergence = Convergence {
     members: 3,
     voters: 3,
 };
 
 async fn three_with_a_function() -> (Cluster, orama_tests::Tenant) {
     let cluster = Cluster::start(3, Options::default()).await;
-    cluster.converged(THREE).await;
+    cluster.converged(THREE_NODES).await;
     let tenant = cluster.node(0).tenant("return").await;
     tenant.deploy(Deploy::new("echo", &guests::echo())).await;
     (cluster, tenant)
 }
 
-async fn serves(cluster: &Cluster, i: usize, tenant: &orama_tests::Tenant) {
+async fn assert_serves(cluster: &Cluster, i: usize, tenant: &orama_tests::Tenant) {
     let reply = cluster
         .node(i)
         .tenant_of(tenant)
@@ -32,34 +31,34 @@ async fn a_node_returns_at_another_address() {
     for i in [1, 0, 2] {
         let id = cluster.id_of(i).await;
         cluster.kill(i);
-        cluster.move_away(i);
+        cluster.change_address(i);
         cluster.start_node(i).await;
         assert_eq!(
             cluster.id_of(i).await,
             id,
             "identity is a key, not an address"
         );
-        cluster.converged(THREE).await;
+        cluster.converged(THREE_NODES).await;
         let (other, address) = ((i + 1) % 3, cluster.mesh_multiaddr(i));
         let name = cluster.name(i);
         cluster
             .wait_until(other, |status| {
                 let node = status.nodes.iter().find(|n| n.name == name)?;
-                let told = node.addresses.contains(&address);
-                (!told).then(|| format!("{name} is known at {:?}", node.addresses))
+                let is_known = node.addresses.contains(&address);
+                (!is_known).then(|| format!("{name} is known at {:?}", node.addresses))
             })
             .await;
-        serves(&cluster, i, &tenant).await;
+        assert_serves(&cluster, i, &tenant).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn all_nodes_return_at_other_addresses_at_once() {
     let (mut cluster, tenant) = three_with_a_function().await;
-    cluster.restart_all_elsewhere().await;
-    cluster.converged(THREE).await;
+    cluster.restart_all_at_new_addresses().await;
+    cluster.converged(THREE_NODES).await;
     for i in 0..3 {
-        serves(&cluster, i, &tenant).await;
+        assert_serves(&cluster, i, &tenant).await;
     }
 }
 
@@ -70,7 +69,7 @@ async fn a_node_returns_under_its_old_name_with_an_empty_disk() {
     cluster.kill(2);
     cluster.wipe(2);
     cluster.start_node(2).await;
-    cluster.converged(THREE).await;
+    cluster.converged(THREE_NODES).await;
     let new = cluster.id_of(2).await;
     assert_ne!(old, new, "its key was on the disk");
     for i in 0..3 {
@@ -83,8 +82,8 @@ async fn a_node_returns_under_its_old_name_with_an_empty_disk() {
             );
         }
     }
-    serves(&cluster, 2, &tenant).await;
-    // It holds everything: with it and one other, the cluster goes on.
+    assert_serves(&cluster, 2, &tenant).await;
+    // The wiped node has caught up, so it can form a quorum with one other node.
     cluster.kill(0);
     cluster
         .node(2)

@@ -1,5 +1,4 @@
-//! The packages that functions are written with: Go's own tests, and projects that
-//! `orama function init` made, on a real node.
+//! The Go and Rust SDKs: their unit tests, and projects from `orama function init` on a real node.
 
 use std::path::Path;
 use std::process::Command;
@@ -20,55 +19,55 @@ fn go(dir: &Path, target: &[(&str, &str)], args: &[&str]) -> String {
         .envs(target.iter().copied())
         .output()
         .unwrap();
-    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    assert!(output.status.success(), "go {args:?}: {said}");
-    said
+    let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    assert!(output.status.success(), "go {args:?}: {printed}");
+    printed
 }
 
 #[test]
-fn the_go_package_passes_its_tests() {
-    let package = Path::new(env!("CARGO_MANIFEST_DIR")).join("../sdk/go/fn");
-    go(&package, &[], &["vet", "./..."]);
+fn go_sdk_passes_its_tests() {
+    let sdk = Path::new(env!("CARGO_MANIFEST_DIR")).join("../sdk/go/fn");
+    go(&sdk, &[], &["vet", "./..."]);
     let wasm = [("GOOS", "wasip1"), ("GOARCH", "wasm")];
-    go(&package, &wasm, &["vet", "-trimpath", "./..."]);
-    let said = go(&package, &[], &["test", "-count=1", "./..."]);
-    assert!(said.starts_with("ok"), "{said}");
+    go(&sdk, &wasm, &["vet", "-trimpath", "./..."]);
+    let output = go(&sdk, &[], &["test", "-count=1", "./..."]);
+    assert!(output.starts_with("ok"), "{output}");
     let gofmt = guests::go_toolchain().with_file_name("gofmt");
     let unformatted = Command::new(gofmt)
         .args(["-l", "."])
-        .current_dir(&package)
+        .current_dir(&sdk)
         .output();
     assert_eq!(unformatted.unwrap().stdout, b"");
 }
 
 #[test]
-fn the_rust_package_passes_its_tests_with_serde() {
-    let package = Path::new(env!("CARGO_MANIFEST_DIR")).join("../sdk/rust/orama-fn");
+fn rust_sdk_passes_its_tests_with_serde() {
+    let sdk = Path::new(env!("CARGO_MANIFEST_DIR")).join("../sdk/rust/orama-fn");
     let target = Path::new(env!("CARGO_TARGET_TMPDIR")).join("orama-fn");
     let output = Command::new("cargo")
         .args(["test", "--locked", "--lib", "--features", "serde"])
-        .current_dir(&package)
+        .current_dir(&sdk)
         .env("CARGO_TARGET_DIR", target)
         .output()
         .unwrap();
-    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     assert!(
-        output.status.success() && said.contains("typed::"),
-        "{said}"
+        output.status.success() && printed.contains("typed::"),
+        "{printed}"
     );
 }
 
-/// How `init` is asked for a language, and the file that has the handler.
+/// The arguments that select a language in `init`, and the file with the handler.
 type Language = (&'static [&'static str], &'static str);
 const GO: Language = (&[], "function.go");
 const RUST: Language = (&["--language", "rust"], "src/main.rs");
 
 /// A command line that finds every compiler.
-fn author(tenant: &Tenant) -> Orama {
-    Orama::of(tenant).with_rust()
+fn cli_with_compilers(tenant: &Tenant) -> Orama {
+    Orama::for_tenant(tenant).with_rust()
 }
 
-/// Deploys a new project as it was made, and then with this handler.
+/// Deploys a new project unchanged, and then with `code` as its handler.
 async fn deploy(tenant: &Tenant, orama: &Orama, (init, file): Language, code: &str) {
     orama
         .ok(&[&["function", "init", "uses"], init].concat())
@@ -77,7 +76,7 @@ async fn deploy(tenant: &Tenant, orama: &Orama, (init, file): Language, code: &s
     orama.ok_in(&dir, &["function", "deploy"]).await;
     let greeting = tenant.invoke("uses", r#"{"name":"Ada"}"#).await.expect(200);
     assert_eq!(greeting.json(), json!({"message": "Hello, Ada!"}));
-    logged(tenant, &greeting, "greeting Ada").await;
+    assert_logged(tenant, &greeting, "greeting Ada").await;
     let wrong = tenant.invoke("uses", "name=Ada").await;
     wrong.expect_error(ErrorCode::ValidationFailed, &["input"]);
 
@@ -87,38 +86,39 @@ async fn deploy(tenant: &Tenant, orama: &Orama, (init, file): Language, code: &s
     orama.ok_in(&dir, &["function", "deploy"]).await;
 }
 
-async fn logged(tenant: &Tenant, reply: &Reply, words: &str) {
+async fn assert_logged(tenant: &Tenant, reply: &Reply, words: &str) {
     let record = await_record(tenant, "uses", &reply.request_id()).await;
     let mut lines = record.wasm_logs.iter();
     assert!(lines.any(|line| line.message == words), "{record:?}");
 }
 
-/// What the database, the secrets and the caller are to a function.
-async fn platform(language: Language, code: &str, input: &str) -> (Value, String) {
+/// Runs a function that uses the database, secrets and caller. Returns its output and request id.
+async fn run_platform_sample(language: Language, code: &str, input: &str) -> (Value, String) {
     let node = Node::builder().env("ORAMA_EGRESS_ALLOW", "127.0.0.1/32");
     let node = node.start().await;
     let tenant = node.tenant("platform").await;
     tenant.set_secret("KEY", "sésame").await;
-    deploy(&tenant, &author(&tenant), language, code).await;
+    deploy(&tenant, &cli_with_compilers(&tenant), language, code).await;
     let reply = tenant.invoke("uses", input).await.expect(200);
-    logged(&tenant, &reply, "seen 2 people").await;
+    assert_logged(&tenant, &reply, "seen 2 people").await;
     (reply.json(), reply.request_id())
 }
 
-const UNDONE: &str = "transaction, statement 2: near \"nonsense\": syntax error (INVALID_ARGUMENT)";
-const UNKNOWN: &str =
+const ROLLBACK_ERROR: &str =
+    "transaction, statement 2: near \"nonsense\": syntax error (INVALID_ARGUMENT)";
+const MISSING_SECRET_ERROR: &str =
     "secret: there is no NOT_THERE; `orama function secrets set NOT_THERE` sets it";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_go_function_reaches_the_platform() {
+async fn go_sdk_calls_host_functions() {
     let code = include_str!("../../guests/packages/platform.go");
-    let (answer, request) = platform(GO, code, "KEY").await;
+    let (response, request) = run_platform_sample(GO, code, "KEY").await;
     assert_eq!(
-        answer,
+        response,
         json!({
             "first": [1, 1], "second": 2, "count": 2, "names": ["Ada", "Bob"], "bytes": 2,
-            "taken": "CONSTRAINT_VIOLATION", "undone": UNDONE, "missing": true,
-            "secret": "sésame", "unknown": UNKNOWN, "lost": 0,
+            "taken": "CONSTRAINT_VIOLATION", "undone": ROLLBACK_ERROR, "missing": true,
+            "secret": "sésame", "unknown": MISSING_SECRET_ERROR, "lost": 0,
             "caller": "platform", "env": "here", "request": request,
             "counted": [5, 6], "set": [true, false],
         })
@@ -126,13 +126,13 @@ async fn a_go_function_reaches_the_platform() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_rust_function_reaches_the_platform() {
+async fn rust_sdk_calls_host_functions() {
     let code = include_str!("../../guests/packages/platform.rs");
     let server = StreamingServer::start().await;
     let input = json!({"secret": "KEY", "upstream": server.url});
-    let (answer, request) = platform(RUST, code, &input.to_string()).await;
+    let (response, request) = run_platform_sample(RUST, code, &input.to_string()).await;
     assert_eq!(
-        answer,
+        response,
         json!({
             "streamed": {"type": "text/event-stream", "tokens": TOKENS.concat(), "cut": true},
             "first": 1, "count": 2,
@@ -140,8 +140,8 @@ async fn a_rust_function_reaches_the_platform() {
                 {"name": "Ada", "photo": 2, "boss": null},
                 {"name": "Bob \"č\"", "photo": null, "boss": 1},
             ],
-            "taken": "CONSTRAINT_VIOLATION", "undone": UNDONE,
-            "secret": "sésame", "unknown": UNKNOWN,
+            "taken": "CONSTRAINT_VIOLATION", "undone": ROLLBACK_ERROR,
+            "secret": "sésame", "unknown": MISSING_SECRET_ERROR,
             "caller": "platform", "env": "here", "request": request,
             "counted": [5, 6], "set": [true, false],
         })
@@ -152,7 +152,7 @@ async fn a_rust_function_reaches_the_platform() {
 async fn reused((init, file): Language, code: &str, special: &str, status: u16) -> Value {
     let node = Node::start().await;
     let tenant = node.tenant("shop").await;
-    let orama = author(&tenant);
+    let orama = cli_with_compilers(&tenant);
     orama
         .ok(&[&["function", "init", "uses"], init].concat())
         .await;
@@ -186,13 +186,13 @@ async fn a_go_instance_is_reused_until_it_leaves_a_goroutine() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_socket_in_rust_that_the_page_shows_counts_frames() {
+async fn rust_websocket_example_from_the_guide_counts_frames() {
     let page = include_str!("../../../docs/guides/websockets.md");
     let (_, code) = page.split_once("```rust\n").unwrap();
     let (code, _) = code.split_once("```").unwrap();
     let node = Node::start().await;
     let tenant = node.tenant("counting").await;
-    let orama = author(&tenant);
+    let orama = cli_with_compilers(&tenant);
     orama
         .ok(&["function", "init", "counter", "--language", "rust"])
         .await;
@@ -206,10 +206,10 @@ async fn the_socket_in_rust_that_the_page_shows_counts_frames() {
     std::fs::write(dir.join("function.yaml"), yaml).unwrap();
     orama.ok_in(&dir, &["function", "deploy"]).await;
     let mut socket = Socket::open(&tenant, "counter").await;
-    assert_eq!(socket.ask("hello").await, "1: hello");
-    // It is no text, which the log says; the connection goes on.
+    assert_eq!(socket.exchange("hello").await, "1: hello");
+    // Invalid UTF-8 is logged, and the connection stays open.
     socket.send_binary(b"\xff").await;
-    assert_eq!(socket.ask("world").await, "3: world");
+    assert_eq!(socket.exchange("world").await, "3: world");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -224,18 +224,18 @@ async fn functions_publish_and_call_each_other() {
         ),
     ] {
         let tenant = node.tenant(namespace).await;
-        let orama = author(&tenant);
+        let orama = cli_with_compilers(&tenant);
         deploy(&tenant, &orama, language, code).await;
         let add = ["function", "triggers", "add", "uses", "--topic", "*"];
         orama.ok(&add).await;
-        let answer = tenant.invoke("uses", "{}").await.expect(200).json();
-        let sequence = answer["seq"].as_i64().unwrap();
-        assert_eq!(answer["doubled"], 42);
-        let missing = answer["missing"].as_str().unwrap();
+        let response = tenant.invoke("uses", "{}").await.expect(200).json();
+        let sequence = response["seq"].as_i64().unwrap();
+        assert_eq!(response["doubled"], 42);
+        let missing = response["missing"].as_str().unwrap();
         let expected = "invoke: nobody failed; the log has the reason (NOT_FOUND)";
         assert_eq!(missing, expected);
 
-        // Each message and the later call, as the function saw them.
+        // The messages and the asynchronous invocation that the function received.
         let all = "SELECT group_concat(topic || data || bytes, ' ' ORDER BY topic) FROM heard";
         let wanted = format!(
             r#"four[{{"seq":{sequence}}}]0 later[3]0 one[{{"id":7}}]0 three[null]2 two["text"]0"#
@@ -245,15 +245,15 @@ async fn functions_publish_and_call_each_other() {
     }
 }
 
-async fn await_value(tenant: &Tenant, sql: &str, wanted: &str) {
+async fn await_value(tenant: &Tenant, sql: &str, expected: &str) {
     let database = Database::of(tenant);
     let deadline = Instant::now() + PATIENCE;
     loop {
         let value = database.value(sql, Vec::new()).await;
-        if value == wanted {
+        if value == expected {
             break;
         }
-        assert!(Instant::now() < deadline, "{value}, not {wanted}");
+        assert!(Instant::now() < deadline, "{value}, not {expected}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }

@@ -1,4 +1,4 @@
-//! What operators and owners ask of databases: what takes the disk, what is slow, and a copy for tests.
+//! Database maintenance: disk usage, slow statements, and copies between environments.
 
 use std::time::{Duration, Instant};
 
@@ -9,16 +9,16 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 /// The entry of a namespace in a list.
-fn of<'a>(list: &'a Value, name: &str) -> &'a Value {
+fn namespace_entry<'a>(list: &'a Value, name: &str) -> &'a Value {
     let mut all = list["namespaces"].as_array().unwrap().iter();
-    all.find(|one| one["name"] == name).unwrap()
+    all.find(|item| item["name"] == name).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_disk_is_shown_by_namespace_and_space_comes_back() {
+async fn disk_usage_is_reported_per_namespace_and_space_is_reclaimed() {
     let node = Node::start().await;
     let (large, _small) = (node.tenant("large").await, node.tenant("small").await);
-    let orama = Orama::of(&large);
+    let orama = Orama::for_tenant(&large);
     let secret = "SECRET-SECRET-SECRET";
     for sql in [
         "CREATE TABLE kept(id INTEGER PRIMARY KEY, a)",
@@ -34,12 +34,16 @@ async fn the_disk_is_shown_by_namespace_and_space_comes_back() {
         .env("ORAMA_ADMIN_TOKEN", node.admin_token());
     let usage = ["namespace", "usage"];
     let before = operator.json(&usage).await;
-    let bytes = |list: &Value| of(list, "large")["database_bytes"].as_u64().unwrap();
+    let bytes = |list: &Value| {
+        namespace_entry(list, "large")["database_bytes"]
+            .as_u64()
+            .unwrap()
+    };
     assert!(bytes(&before) > 30 << 20, "{before}");
     assert_eq!(before["namespaces"][0]["name"], "large");
     assert!(operator.ok(&usage).await.contains("small"));
     orama.ok(&["db", "exec", "DROP TABLE gone"]).await;
-    // An export has none of it, whether the space came back or not.
+    // An export contains no deleted data, even before the space is reclaimed.
     orama.ok(&["db", "export", "copy.db"]).await;
     let copy = std::fs::read(orama.home().join("copy.db")).unwrap();
     assert!(copy.len() < 1 << 20);
@@ -62,7 +66,7 @@ async fn the_disk_is_shown_by_namespace_and_space_comes_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn replicas_are_equal_after_space_came_back() {
+async fn replicas_stay_equal_after_space_is_reclaimed() {
     let cluster = Cluster::start(3, Options::default()).await;
     let three = Convergence {
         members: 3,
@@ -101,7 +105,7 @@ async fn replicas_are_equal_after_space_came_back() {
 async fn slow_statements_are_listed_without_values() {
     let node = Node::start().await;
     let tenant = node.tenant("slow").await;
-    let orama = Orama::of(&tenant);
+    let orama = Orama::for_tenant(&tenant);
     for sql in [
         "CREATE TABLE t(id INTEGER PRIMARY KEY, mail)",
         "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT 50000) \
@@ -110,8 +114,8 @@ async fn slow_statements_are_listed_without_values() {
         orama.ok(&["db", "exec", sql]).await;
     }
     for mail in ["user7", "user8"] {
-        let written_out = format!("SELECT id FROM t WHERE mail = '{mail}'");
-        orama.ok(&["db", "query", &written_out]).await;
+        let with_literal = format!("SELECT id FROM t WHERE mail = '{mail}'");
+        orama.ok(&["db", "query", &with_literal]).await;
         orama
             .ok(&[
                 "db",
@@ -128,7 +132,7 @@ async fn slow_statements_are_listed_without_values() {
         .expect(200)
         .json();
     let statements = list["statements"].as_array().unwrap();
-    let found = |sql: &str| statements.iter().find(|one| one["sql"] == sql).unwrap();
+    let found = |sql: &str| statements.iter().find(|item| item["sql"] == sql).unwrap();
     let scans = found("SELECT id FROM t WHERE mail = ?");
     assert_eq!(scans["runs"], 2, "{list}");
     assert!(scans["scanned_rows"].as_u64().unwrap() >= 49_999, "{list}");
@@ -152,13 +156,13 @@ async fn a_database_is_copied_into_another_environment() {
         "INSERT INTO customer VALUES (1, 'ada@'), (2, 'bob@')",
         "INSERT INTO bill VALUES (2)",
     ] {
-        Orama::of(&from).ok(&["db", "exec", sql]).await;
+        Orama::for_tenant(&from).ok(&["db", "exec", sql]).await;
     }
     for sql in [
         "CREATE TABLE customer(old)",
         "CREATE VIEW v AS SELECT old FROM customer",
     ] {
-        Orama::of(&to).ok(&["db", "exec", sql]).await;
+        Orama::for_tenant(&to).ok(&["db", "exec", sql]).await;
     }
     let orama = Orama::new();
     for (name, tenant) in [("production", &from), ("staging", &to)] {
@@ -174,13 +178,13 @@ async fn a_database_is_copied_into_another_environment() {
         orama.ok(&login).await;
     }
     let copy = ["db", "copy", "--from", "production", "--to", "staging"];
-    let asked = orama.run(&copy).await.expect_code(2);
-    assert!(asked.stderr.contains("--force"), "{asked:?}");
-    // A second time it replaces what the first one brought.
+    let unconfirmed = orama.run(&copy).await.expect_code(2);
+    assert!(unconfirmed.stderr.contains("--force"), "{unconfirmed:?}");
+    // A second copy replaces the first.
     for _ in 0..2 {
         orama.ok(&[&copy[..], &["--force"]].concat()).await;
         let query = "SELECT mail FROM customer JOIN bill ON bill.customer = customer.id";
-        let rows = Orama::of(&to).json(&["db", "query", query]).await;
+        let rows = Orama::for_tenant(&to).json(&["db", "query", query]).await;
         assert_eq!(rows["items"], json!([{"mail": "bob@"}]));
     }
     let same = ["db", "copy", "--from", "production", "--to", "production"];

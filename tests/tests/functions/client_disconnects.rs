@@ -1,5 +1,4 @@
-//! A client that goes away takes its function with it: over real sockets, on the
-//! node that it asked and on the one that the function was handed to.
+//! A client's disconnect cancels its invocation, even if the invocation was forwarded to another node.
 
 use std::time::{Duration, Instant};
 
@@ -11,8 +10,8 @@ use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// How long a guest may go on after its caller. They would run for a minute.
-const SOON: Duration = Duration::from_secs(10);
+/// How long a guest may outlive its caller. Without cancellation, it would run for a minute.
+const CANCEL_TIMEOUT: Duration = Duration::from_secs(10);
 const MINUTE: u64 = 60_000;
 
 /// Writes a row and a line of its log, then waits for a minute.
@@ -38,8 +37,8 @@ fn writes_and_waits() -> Vec<u8> {
     ))
 }
 
-/// Sends an invocation without waiting for its answer.
-async fn ask(node: &Node, tenant: &Tenant, function: &str) -> TcpStream {
+/// Sends an invocation without waiting for the response.
+async fn start_invocation(node: &Node, tenant: &Tenant, function: &str) -> TcpStream {
     let path = format!("/v1/functions/{function}/invoke");
     let request = raw::head("POST", &path, &tenant.credential, "application/json", 0);
     let mut stream = TcpStream::connect(node.addr()).await.unwrap();
@@ -47,23 +46,23 @@ async fn ask(node: &Node, tenant: &Tenant, function: &str) -> TcpStream {
     stream
 }
 
-async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+async fn until(description: &str, mut condition: impl AsyncFnMut() -> bool) {
     let began = Instant::now();
-    while !holds().await {
-        assert!(began.elapsed() < SOON, "{what}");
+    while !condition().await {
+        assert!(began.elapsed() < CANCEL_TIMEOUT, "{description}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
-async fn runs(node: &Node, guests: f64) {
+async fn await_running(node: &Node, guests: f64) {
     until(&format!("{guests} guests run"), async || {
         node.metric("orama_invocations_running").await == guests
     })
     .await;
 }
 
-/// The only record of a function, which says that the caller left.
-async fn left(tenant: &Tenant, function: &str) -> InvocationRecord {
+/// Asserts that a function's only record reports a disconnect, and returns it.
+async fn disconnect_record(tenant: &Tenant, function: &str) -> InvocationRecord {
     let mut records = tenant.logs(function).await.invocations;
     assert_eq!(records.len(), 1, "{records:?}");
     let record = records.remove(0);
@@ -77,12 +76,12 @@ async fn left(tenant: &Tenant, function: &str) -> InvocationRecord {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_guest_ends_with_its_caller() {
+async fn client_disconnect_cancels_the_invocation() {
     let node = Node::builder().arg("--max-running").arg("1").start().await;
     let tenant = node.tenant("leavers").await;
     let table = json!({ "sql": "CREATE TABLE visits (page TEXT)" });
-    let made = tenant.json(Method::POST, "/v1/rqlite/exec", &table).await;
-    made.expect(200);
+    let created = tenant.json(Method::POST, "/v1/rqlite/exec", &table).await;
+    created.expect(200);
     for (name, wasm) in [
         ("waits", guests::sleeper(MINUTE)),
         ("computes", guests::endless()),
@@ -93,25 +92,25 @@ async fn a_guest_ends_with_its_caller() {
     tenant.deploy(Deploy::new("echo", &guests::echo())).await;
 
     for name in ["waits", "computes", "writes"] {
-        let stream = ask(&node, &tenant, name).await;
-        runs(&node, 1.0).await;
+        let stream = start_invocation(&node, &tenant, name).await;
+        await_running(&node, 1.0).await;
         if name == "writes" {
             until("the row is there", async || rows(&tenant).await == 2).await;
         }
         drop(stream);
-        runs(&node, 0.0).await;
-        // The only place of the node is free again.
+        await_running(&node, 0.0).await;
+        // The node's only concurrency slot is free again.
         assert_eq!(tenant.invoke("echo", "7").await.output(), b"7");
-        let record = left(&tenant, name).await;
+        let record = disconnect_record(&tenant, name).await;
         let lines: Vec<_> = record.wasm_logs.iter().map(|l| &*l.message).collect();
-        let said = if name == "writes" {
+        let expected = if name == "writes" {
             vec!["written"]
         } else {
             vec![]
         };
-        assert_eq!(lines, said, "its log is kept");
+        assert_eq!(lines, expected, "its log is kept");
     }
-    assert_eq!(rows(&tenant).await, 2, "what was written stays, and whole");
+    assert_eq!(rows(&tenant).await, 2, "the committed write is kept");
     assert_eq!(node.metric("orama_invocations_cancelled_total").await, 3.0);
     let abandoned = node.metric("orama_http_requests_abandoned_total").await;
     assert_eq!(abandoned, 3.0);
@@ -124,18 +123,18 @@ async fn rows(tenant: &Tenant) -> u64 {
     reply.expect(200).json()["items"][0]["n"].as_u64().unwrap()
 }
 
-/// Nodes with one place each: the second guest that one of them is asked for runs elsewhere.
+/// Each node has one concurrency slot, so the second invocation is forwarded.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_guest_on_another_node_ends_with_its_caller() {
-    let cluster = Cluster::with_one_place_each().await;
+async fn client_disconnect_cancels_a_forwarded_invocation() {
+    let cluster = Cluster::with_one_slot_each().await;
     let tenant = cluster.node(0).tenant("leavers").await;
     let wasm = guests::sleeper(MINUTE);
     tenant.deploy(Deploy::new("waits", &wasm).timeout(90)).await;
-    // A node takes an invocation of others only when it has loaded the module.
+    // A node accepts forwarded invocations only for modules that it has loaded.
     tenant.deploy(Deploy::new("loads", &wasm).timeout(1)).await;
     for i in 0..3 {
-        let through = cluster.node(i).tenant_of(&tenant);
-        assert_eq!(through.invoke("loads", "").await.status, 504);
+        let via = cluster.node(i).tenant_of(&tenant);
+        assert_eq!(via.invoke("loads", "").await.status, 504);
     }
     let guests = async || {
         let mut running = [0.0; 3];
@@ -144,12 +143,12 @@ async fn a_guest_on_another_node_ends_with_its_caller() {
         }
         running
     };
-    let here = ask(cluster.node(0), &tenant, "waits").await;
-    until("it runs where it was asked for", async || {
+    let local = start_invocation(cluster.node(0), &tenant, "waits").await;
+    until("the first invocation runs locally", async || {
         guests().await == [1.0, 0.0, 0.0]
     })
     .await;
-    // Its load is told four times a second.
+    // Nodes report their load four times a second.
     until("the others are known to be idle", async || {
         let status = cluster.status(0).await;
         let load = |i| {
@@ -160,43 +159,47 @@ async fn a_guest_on_another_node_ends_with_its_caller() {
         (load(1), load(2)) == (Some(0), Some(0))
     })
     .await;
-    let elsewhere = ask(cluster.node(0), &tenant, "waits").await;
+    let forwarded = start_invocation(cluster.node(0), &tenant, "waits").await;
     until("the second one runs elsewhere", async || {
         guests().await.iter().sum::<f64>() == 2.0
     })
     .await;
-    drop(elsewhere);
+    drop(forwarded);
     until("only the first one is left", async || {
         guests().await == [1.0, 0.0, 0.0]
     })
     .await;
-    left(&tenant, "waits").await;
-    drop(here);
+    disconnect_record(&tenant, "waits").await;
+    drop(local);
     until("none is left", async || guests().await == [0.0; 3]).await;
 }
 
-/// What `printf … | nc -N` does: it says that it sends no more, which looks like
-/// leaving. Only what needs no waiting is answered.
+/// `printf … | nc -N` closes its sending side, which looks like a disconnect. Only a response that is ready at once is
+/// still sent.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_client_that_closes_its_half_has_left() {
+async fn half_closed_connection_counts_as_a_disconnect() {
     let node = Node::start().await;
     let tenant = node.tenant("halves").await;
     let wasm = guests::sleeper(MINUTE);
     tenant.deploy(Deploy::new("waits", &wasm).timeout(90)).await;
 
-    let mut stream = ask(&node, &tenant, "waits").await;
-    runs(&node, 1.0).await;
+    let mut stream = start_invocation(&node, &tenant, "waits").await;
+    await_running(&node, 1.0).await;
     stream.shutdown().await.unwrap();
-    let mut answer = Vec::new();
-    stream.read_to_end(&mut answer).await.unwrap();
-    assert!(answer.is_empty(), "{}", String::from_utf8_lossy(&answer));
-    runs(&node, 0.0).await;
-    left(&tenant, "waits").await;
+    let mut response = Vec::new();
+    stream.read_to_end(&mut response).await.unwrap();
+    assert!(
+        response.is_empty(),
+        "{}",
+        String::from_utf8_lossy(&response)
+    );
+    await_running(&node, 0.0).await;
+    disconnect_record(&tenant, "waits").await;
 
     let mut stream = TcpStream::connect(node.addr()).await.unwrap();
     let request = b"GET /v1/version HTTP/1.1\r\nHost: x\r\n\r\n";
     stream.write_all(request).await.unwrap();
     stream.shutdown().await.unwrap();
-    stream.read_to_end(&mut answer).await.unwrap();
-    assert!(answer.starts_with(b"HTTP/1.1 200 OK\r\n"));
+    stream.read_to_end(&mut response).await.unwrap();
+    assert!(response.starts_with(b"HTTP/1.1 200 OK\r\n"));
 }

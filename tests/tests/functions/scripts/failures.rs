@@ -1,4 +1,4 @@
-//! How scripts end that do not simply answer.
+//! Script failures, at the top level and in handlers.
 
 use std::time::SystemTime;
 
@@ -6,7 +6,7 @@ use orama_proto::ErrorCode;
 use orama_tests::{Deploy, Tenant, await_record, guests};
 use serde_json::json;
 
-pub async fn the_top_level_is_no_call(tenant: &Tenant) {
+pub async fn top_level_errors_and_io_fail_the_deploy(tenant: &Tenant) {
     for (statement, words) in [
         (
             "crypto.randomUUID()",
@@ -26,23 +26,23 @@ pub async fn the_top_level_is_no_call(tenant: &Tenant) {
     ] {
         let source =
             format!("import {{ secret }} from 'orama';\n{statement};\nexport default () => 1");
-        let refused = tenant
+        let rejected = tenant
             .try_deploy(Deploy::new("top", &guests::script(&source)))
             .await;
-        refused.expect_error(ErrorCode::ValidationFailed, &[words, "function.ts:2:"]);
+        rejected.expect_error(ErrorCode::ValidationFailed, &[words, "function.ts:2:"]);
     }
     for (source, words) in [
         ("await new Promise(() => {})", "nothing is left to settle"),
         ("new Uint8Array(200e6)", "memory limit exceeded (128 MB)"),
     ] {
-        let refused = tenant
+        let rejected = tenant
             .try_deploy(Deploy::new("top", &guests::script(source)))
             .await;
-        refused.expect_error(ErrorCode::ValidationFailed, &[words]);
+        rejected.expect_error(ErrorCode::ValidationFailed, &[words]);
     }
 }
 
-pub async fn each_has_a_clear_answer(tenant: &Tenant) {
+pub async fn handler_failures_have_clear_errors(tenant: &Tenant) {
     let module = guests::script(include_str!("../../../guests/scripts/endings.js"));
     tenant.deploy(Deploy::new("ends", &module)).await;
     let end = async |ending: &str| {

@@ -1,4 +1,4 @@
-//! `orama db import FILE.csv --table NAME`: spreadsheets come in whole or not at all, and go out the same.
+//! `orama db import FILE.csv --table NAME` is atomic, and round-trips CSV exports.
 
 use std::fmt::Write as _;
 
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 async fn tenant(node: &Node, namespace: &str) -> (Tenant, Orama) {
     let tenant = node.tenant(namespace).await;
-    let orama = Orama::of(&tenant);
+    let orama = Orama::for_tenant(&tenant);
     (tenant, orama)
 }
 
@@ -19,7 +19,7 @@ async fn query(orama: &Orama, sql: &str) -> Value {
     orama.json(&["db", "query", sql]).await["items"].clone()
 }
 
-/// Tables, but for those that every database has.
+/// The names of all tables except internal tables.
 async fn tables(orama: &Orama) -> Value {
     let sql = "SELECT group_concat(name, ' ') AS names FROM (SELECT name FROM sqlite_master \
                WHERE type = 'table' AND name NOT LIKE '\\_orama\\_%' ESCAPE '\\' ORDER BY name)";
@@ -27,10 +27,10 @@ async fn tables(orama: &Orama) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_spreadsheet_becomes_a_table() {
+async fn csv_import_creates_a_table_with_inferred_types() {
     let node = Node::start().await;
     let (_tenant, orama) = tenant(&node, "made").await;
-    // As a spreadsheet saves it where a comma is in numbers, and the same without its ways.
+    // The same data as Excel saves it in a locale with decimal commas, and as plain CSV.
     let excel = "\u{feff}id;name;zip;price;weight\r\n1;\"Ada; \"\"the\r\nfirst\"\"\";01234;1,50;1.5\r\n2;;99999;;2\r\n";
     write(&orama, "excel.csv", excel);
     let plain =
@@ -43,12 +43,12 @@ async fn a_spreadsheet_becomes_a_table() {
     write(&orama, "typed.csv", plain.replace(',', ", "));
     for file in ["excel", "plain", "typed"] {
         let csv = format!("{file}.csv");
-        let said = orama.ok(&["db", "import", &csv, "--table", file]).await;
+        let output = orama.ok(&["db", "import", &csv, "--table", file]).await;
         let table = format!(
             "Created table \"{file}\"(\"id\" INTEGER, \"name\" TEXT, \"zip\" TEXT, \"price\" REAL, \"weight\" REAL)."
         );
-        assert!(said.contains(&table), "{said}");
-        assert!(said.contains("Imported 2 row(s)."), "{said}");
+        assert!(output.contains(&table), "{output}");
+        assert!(output.contains("Imported 2 row(s)."), "{output}");
         let all = format!("SELECT * FROM {file} ORDER BY id");
         assert_eq!(query(&orama, &all).await, rows, "{file}");
     }
@@ -56,7 +56,7 @@ async fn a_spreadsheet_becomes_a_table() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn exports_come_back_whole() {
+async fn csv_export_and_import_round_trip() {
     let node = Node::start().await;
     let (_tenant, orama) = tenant(&node, "back").await;
     for sql in [
@@ -76,7 +76,7 @@ async fn exports_come_back_whole() {
         let file = format!("{table}.csv");
         write(&orama, &file, &csv);
         let copy = format!("copy_of_{table}");
-        // Into the same columns, and into those that are made of the cells.
+        // Import into an existing table, and into a new table with inferred column types.
         let new = format!("new_{table}");
         for into in [&copy, &new] {
             orama.ok(&["db", "import", &file, "--table", into]).await;
@@ -90,7 +90,7 @@ async fn exports_come_back_whole() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_row_that_does_not_fit_is_named_and_nothing_is_half_done() {
+async fn invalid_row_is_reported_and_nothing_is_imported() {
     let node = Node::start().await;
     let (_tenant, orama) = tenant(&node, "unfit").await;
     for sql in [
@@ -102,19 +102,19 @@ async fn a_row_that_does_not_fit_is_named_and_nothing_is_half_done() {
     ] {
         orama.ok(&["db", "exec", sql]).await;
     }
-    // Columns in another order, more rows than a transaction takes at once.
-    let file = |wrong: &str| {
+    // The columns are in a different order, and the rows need several transactions.
+    let file = |bad_row: &str| {
         let mut text = "id,name,email,age,city\n".to_owned();
         for id in 2..20_000 {
             match id {
-                15_000 => writeln!(text, "{wrong}").unwrap(),
+                15_000 => writeln!(text, "{bad_row}").unwrap(),
                 _ => writeln!(text, "{id},\"N\nN\",{id}@,,2").unwrap(),
             }
         }
         text
     };
     let count = "SELECT count(*) AS n FROM people";
-    for (wrong, words) in [
+    for (bad_row, words) in [
         ("15000,x,ada@,,", "UNIQUE constraint failed: people.email"),
         ("15000,,x@,,", "NOT NULL constraint failed: people.name"),
         ("15000,x,x@,200,", "CHECK constraint failed"),
@@ -122,16 +122,16 @@ async fn a_row_that_does_not_fit_is_named_and_nothing_is_half_done() {
         ("15000,x,x@,old,", "\"old\" is not a whole number"),
         ("15000,x,x@", "it has 3 cells"),
     ] {
-        write(&orama, "people.csv", file(wrong));
-        let said = orama
+        write(&orama, "people.csv", file(bad_row));
+        let output = orama
             .run(&["db", "import", "people.csv", "--table", "people"])
             .await
             .expect_code(1);
         // A row takes two lines here.
-        assert!(said.stderr.contains("line 29998: "), "{said:?}");
-        assert!(said.stderr.contains(words), "{said:?}");
-        assert!(said.stderr.contains("nothing was imported"), "{said:?}");
-        assert_eq!(query(&orama, count).await, json!([{"n": 1}]), "{wrong}");
+        assert!(output.stderr.contains("line 29998: "), "{output:?}");
+        assert!(output.stderr.contains(words), "{output:?}");
+        assert!(output.stderr.contains("nothing was imported"), "{output:?}");
+        assert_eq!(query(&orama, count).await, json!([{"n": 1}]), "{bad_row}");
         assert_eq!(tables(&orama).await, json!("city people"));
     }
     write(&orama, "people.csv", file("15000,x,x@,199,1"));
@@ -147,12 +147,15 @@ async fn a_row_that_does_not_fit_is_named_and_nothing_is_half_done() {
         "trip.csv",
         format!("city\n{}9\n1\n", "2\n".repeat(500)),
     );
-    let said = orama
+    let output = orama
         .run(&["db", "import", "trip.csv", "--table", "trip"])
         .await
         .expect_code(1);
-    assert!(said.stderr.contains("line 502: FOREIGN KEY"), "{said:?}");
-    // Rows may refer to later ones of the same file.
+    assert!(
+        output.stderr.contains("line 502: FOREIGN KEY"),
+        "{output:?}"
+    );
+    // Rows may refer to later rows of the same file.
     write(
         &orama,
         "more.csv",

@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
-use super::{Cluster, Entry, Options, SECRET, Slot, SmallDisk};
-use crate::node::{Node, Refusal};
+use super::{Cluster, JoinMode, Options, SECRET, Slot, SmallDisk};
+use crate::node::{Node, StartFailure};
 
 impl Cluster {
-    /// A cluster of one that others can join.
+    /// Starts a single-node cluster that other nodes can join.
     pub async fn founder(options: Options) -> Self {
         Self::start(1, options).await
     }
 
-    /// Makes a node that is not started yet; answers its place.
-    pub(super) fn prepare(&mut self, entry: Entry) -> usize {
+    /// Creates a node without starting it, and returns its index.
+    pub(super) fn prepare(&mut self, join_mode: JoinMode) -> usize {
         let i = self.len();
         self.links.add();
         let disk = self
@@ -47,19 +47,19 @@ impl Cluster {
         self.slots.push(Slot {
             proxy,
             node: builder.prepare(),
-            entry,
+            join_mode,
             disk,
         });
         i
     }
 
-    /// The arguments of a node as things are now.
+    /// A node's command-line arguments, with the current addresses of its peers.
     fn arguments(&self, i: usize) -> Vec<String> {
         let mut args = vec!["--mesh-listen".into(), self.links.multiaddr(i)];
-        if let Entry::Bootstrap(count) = self.slots[i].entry {
+        if let JoinMode::Bootstrap(count) = self.slots[i].join_mode {
             args.extend(["--bootstrap-expect".into(), count.to_string()]);
         }
-        if self.slots[i].entry == Entry::Work {
+        if self.slots[i].join_mode == JoinMode::Worker {
             args.push("--worker".into());
         }
         for other in (0..self.len()).filter(|other| *other != i) {
@@ -76,74 +76,74 @@ impl Cluster {
         args
     }
 
-    /// Starts a node that does not run and does not wait for it.
-    pub fn begin(&mut self, i: usize) {
+    /// Starts a stopped node without waiting for it.
+    pub fn spawn(&mut self, i: usize) {
         let args = self.arguments(i);
         let (mut wrapper, host) = (self.links.wrapper(i), self.links.host(i));
         wrapper.extend(self.options.wrappers.get(i).into_iter().flatten().cloned());
         let node = &mut self.slots[i].node;
         node.reconfigure(|builder| builder.args(args).wrapper(wrapper).host(&host));
-        node.begin();
+        node.spawn();
     }
-    /// Waits until a node that was begun is ready; fails the test when it does not get there.
+    /// Waits until a starting node is ready. Fails the test if it exits or times out.
     pub async fn await_ready(&mut self, i: usize) -> Duration {
         let name = self.name(i);
         match self.slots[i].node.await_ready().await {
             Ok(took) => took,
-            Err(refusal) => panic!(
+            Err(failure) => panic!(
                 "{name} did not become ready ({:?}); its log:\n{}",
-                refusal.status, refusal.stderr
+                failure.status, failure.stderr
             ),
         }
     }
-    /// Waits until a node that was begun gives up.
-    pub async fn await_refusal(&mut self, i: usize) -> Refusal {
-        let ended = self.slots[i].node.await_ready().await;
-        ended.expect_err("the node became ready")
+    /// Waits until a starting node fails.
+    pub async fn await_start_failure(&mut self, i: usize) -> StartFailure {
+        let result = self.slots[i].node.await_ready().await;
+        result.expect_err("the node became ready")
     }
-    /// Starts a node that does not run and waits until it is ready.
+    /// Starts a stopped node and waits until it is ready.
     pub async fn start_node(&mut self, i: usize) -> Duration {
-        self.begin(i);
+        self.spawn(i);
         self.await_ready(i).await
     }
-    /// Starts a node; answers why when it ends before it is ready.
-    pub async fn try_start_node(&mut self, i: usize) -> Result<Duration, Refusal> {
-        self.begin(i);
+    /// Starts a node. Returns an error if it exits before it is ready.
+    pub async fn try_start_node(&mut self, i: usize) -> Result<Duration, StartFailure> {
+        self.spawn(i);
         self.slots[i].node.await_ready().await
     }
 
-    /// Adds a node that joins; ready. Answers its place.
+    /// Adds a member, waits until it is ready, and returns its index.
     pub async fn add(&mut self) -> usize {
-        let i = self.prepare(Entry::Join);
+        let i = self.prepare(JoinMode::Join);
         self.start_node(i).await;
         i
     }
-    /// Adds a worker; ready. Answers its place.
+    /// Adds a worker, waits until it is ready, and returns its index.
     pub async fn add_worker(&mut self) -> usize {
-        let i = self.begin_worker();
+        let i = self.spawn_worker();
         self.await_ready(i).await;
         i
     }
     /// Adds a worker and does not wait for it.
-    pub fn begin_worker(&mut self) -> usize {
-        let i = self.prepare(Entry::Work);
-        self.begin(i);
+    pub fn spawn_worker(&mut self) -> usize {
+        let i = self.prepare(JoinMode::Worker);
+        self.spawn(i);
         i
     }
-    /// Adds a node that joins and is not started yet.
+    /// Prepares a node that joins the cluster once it is started.
     pub fn add_later(&mut self) -> usize {
-        self.prepare(Entry::Join)
+        self.prepare(JoinMode::Join)
     }
 
-    /// SIGKILL.
+    /// Sends SIGKILL.
     pub fn kill(&mut self, i: usize) {
         self.slots[i].node.kill();
     }
-    /// SIGTERM; it must end with exit code 0.
+    /// Sends SIGTERM, and asserts exit code 0.
     pub async fn stop(&mut self, i: usize) {
         self.slots[i].node.stop().await;
     }
-    /// SIGKILL to all that run.
+    /// Sends SIGKILL to all running nodes.
     pub fn kill_all(&mut self) {
         for i in self.running() {
             self.kill(i);
@@ -151,29 +151,28 @@ impl Cluster {
     }
 
     /// Gives a stopped node another mesh address for its next start.
-    pub fn move_away(&mut self, i: usize) {
+    pub fn change_address(&mut self, i: usize) {
         assert!(!self.node(i).is_running(), "only a stopped node can move");
-        self.links.move_away(i);
+        self.links.change_address(i);
         self.apply_faults();
     }
-    /// SIGKILL to all, new addresses for all, and a new start of all.
-    pub async fn restart_all_elsewhere(&mut self) {
+    /// Kills all nodes and restarts them at new addresses.
+    pub async fn restart_all_at_new_addresses(&mut self) {
         self.kill_all();
         for i in 0..self.len() {
-            self.move_away(i);
+            self.change_address(i);
         }
         for i in 0..self.len() {
-            self.begin(i);
+            self.spawn(i);
         }
         for i in 0..self.len() {
             self.await_ready(i).await;
         }
     }
-    /// Empties the data directory of a stopped node: it comes back under its old
-    /// name as somebody new, and joins.
+    /// Deletes the data directory of a stopped node. On its next start, it joins with its old name and a new identity.
     pub fn wipe(&mut self, i: usize) {
         assert!(!self.node(i).is_running(), "only a stopped node is wiped");
         std::fs::remove_dir_all(self.node(i).data_dir()).expect("emptying the data directory");
-        self.slots[i].entry = Entry::Join;
+        self.slots[i].join_mode = JoinMode::Join;
     }
 }

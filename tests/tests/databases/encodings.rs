@@ -1,10 +1,10 @@
-//! Files as editors, shells and spreadsheets save them do what the same text does in UTF-8.
+//! Input files work with a byte order mark, in UTF-16 and with CRLF line ends.
 
 use orama_tests::{Node, Orama, guests, master_key};
 use serde_json::json;
 
-/// The ways in which a text is saved that mark themselves.
-fn saved(text: &str) -> Vec<(&'static str, Vec<u8>)> {
+/// Encodes a text in each way that can be detected automatically.
+fn encodings(text: &str) -> Vec<(&'static str, Vec<u8>)> {
     let marked = format!("\u{feff}{text}");
     let units = || marked.encode_utf16();
     vec![
@@ -17,38 +17,38 @@ fn saved(text: &str) -> Vec<(&'static str, Vec<u8>)> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn sql_is_read_however_it_was_saved() {
+async fn sql_files_are_read_in_every_supported_encoding() {
     let node = Node::start().await;
     let script = "PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\nCREATE TABLE t(a TEXT);\n\
                   INSERT INTO t VALUES('é 日本 🦀');\nCOMMIT;\n";
-    for (how, bytes) in saved(script) {
-        let tenant = node.tenant(how).await;
-        let orama = Orama::of(&tenant);
+    for (encoding, bytes) in encodings(script) {
+        let tenant = node.tenant(encoding).await;
+        let orama = Orama::for_tenant(&tenant);
         std::fs::write(orama.home().join("app.sql"), &bytes).unwrap();
         orama.ok(&["db", "import", "app.sql"]).await;
-        // The same through a pipe, without what only an import leaves out.
+        // The shell accepts the same encodings on stdin. Only an import can skip BEGIN and COMMIT, so they are omitted.
         let insert = "INSERT INTO t VALUES('é 日本 🦀');\n";
-        let (_, piped) = saved(insert)
+        let (_, piped) = encodings(insert)
             .into_iter()
-            .find(|(same, _)| *same == how)
+            .find(|(name, _)| *name == encoding)
             .unwrap();
         std::fs::write(orama.home().join("more.sql"), &piped).unwrap();
         let mut shell = orama.command(orama.home(), &["db", "shell"]);
         shell.stdin(std::fs::File::open(orama.home().join("more.sql")).unwrap());
-        let said = shell.output().await.unwrap();
-        assert!(said.status.success(), "{how}: {said:?}");
+        let output = shell.output().await.unwrap();
+        assert!(output.status.success(), "{encoding}: {output:?}");
         let rows = orama.json(&["db", "query", "SELECT a FROM t"]).await;
-        let one = json!({"a": "é 日本 🦀"});
-        assert_eq!(rows["items"], json!([one, one]), "{how}");
+        let row = json!({"a": "é 日本 🦀"});
+        assert_eq!(rows["items"], json!([row, row]), "{encoding}");
     }
-    // Nothing in a file says its code page: it is asked for.
+    // A legacy code page cannot be detected, so it needs `--encoding`.
     let tenant = node.tenant("old").await;
-    let orama = Orama::of(&tenant);
+    let orama = Orama::for_tenant(&tenant);
     let script = b"CREATE TABLE t(a);\nINSERT INTO t VALUES('caf\xe9 \x80');\n";
     std::fs::write(orama.home().join("old.sql"), script).unwrap();
-    let refused = orama.run(&["db", "import", "old.sql"]).await.expect_code(1);
+    let rejected = orama.run(&["db", "import", "old.sql"]).await.expect_code(1);
     for words in ["line 2", "--encoding windows-1252", "nothing was imported"] {
-        assert!(refused.stderr.contains(words), "{refused:?}");
+        assert!(rejected.stderr.contains(words), "{rejected:?}");
     }
     let import = ["db", "import", "old.sql", "--encoding", "windows-1252"];
     orama.ok(&import).await;
@@ -57,43 +57,43 @@ async fn sql_is_read_however_it_was_saved() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn projects_inputs_tokens_and_settings_are_read_however_they_were_saved() {
+async fn manifests_inputs_tokens_and_settings_are_read_in_every_supported_encoding() {
     let settings = "# Zürich\nlog: info\n";
     let key = format!("{}\n", master_key("k1"));
-    for (how, bytes) in saved(settings) {
+    for (encoding, bytes) in encodings(settings) {
         let dir = tempfile::tempdir().unwrap();
         let file = |name: &str, bytes: &[u8]| {
             let path = dir.path().join(name);
             std::fs::write(&path, bytes).unwrap();
             path.display().to_string()
         };
-        let as_saved = |text: &str| {
-            let mut all = saved(text).into_iter();
-            all.find(|(same, _)| *same == how).unwrap().1
+        let encode = |text: &str| {
+            let mut all = encodings(text).into_iter();
+            all.find(|(name, _)| *name == encoding).unwrap().1
         };
         let node = Node::builder()
             .env("ORAMA_CONFIG", file("orama.yaml", &bytes))
             .without_env("ORAMA_MASTER_KEY")
-            .env("ORAMA_MASTER_KEY_FILE", file("key", &as_saved(&key)))
+            .env("ORAMA_MASTER_KEY_FILE", file("key", &encode(&key)))
             .start()
             .await;
         let tenant = node.tenant("saved").await;
-        let token = file("token", &as_saved(&format!("{}\n", tenant.credential)));
+        let token = file("token", &encode(&format!("{}\n", tenant.credential)));
         let orama = Orama::new()
             .env("ORAMA_API_URL", tenant.url())
             .env("ORAMA_TOKEN_FILE", token);
         file("function.wasm", &guests::echo());
         file(
             "function.yaml",
-            &as_saved("name: echo\nenv:\n  CITY: Zürich\n"),
+            &encode("name: echo\nenv:\n  CITY: Zürich\n"),
         );
         orama
             .ok_in(dir.path(), &["function", "deploy", "--no-build"])
             .await;
-        let input = format!("@{}", file("in.json", &as_saved("{\"city\": \"Zürich\"}")));
-        let answer = orama
+        let input = format!("@{}", file("in.json", &encode("{\"city\": \"Zürich\"}")));
+        let response = orama
             .json(&["function", "invoke", "echo", "--data", &input])
             .await;
-        assert_eq!(answer, json!({"city": "Zürich"}), "{how}");
+        assert_eq!(response, json!({"city": "Zürich"}), "{encoding}");
     }
 }
