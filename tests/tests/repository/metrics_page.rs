@@ -43,7 +43,7 @@ fn families(text: &str) -> BTreeMap<&str, Family<'_>> {
     families
 }
 
-/// The names in the sources that a sentence follows as the next argument, which is how metrics are made.
+/// Collects the metrics that the sources below `dir` declare.
 fn registered(dir: &Path, names: &mut BTreeSet<String>) {
     for entry in std::fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
@@ -51,18 +51,42 @@ fn registered(dir: &Path, names: &mut BTreeSet<String>) {
             registered(&path, names);
         } else if path.extension().is_some_and(|ending| ending == "rs") {
             let text = std::fs::read_to_string(path).unwrap();
-            for rest in text.split("\"orama_").skip(1) {
-                let mut parts = rest.split('"');
-                if let (Some(name), Some(gap), Some(help)) =
-                    (parts.next(), parts.next(), parts.next())
-                    && gap.trim() == ","
-                    && help.ends_with('.')
-                {
-                    names.insert(format!("orama_{name}"));
-                }
-            }
+            names.extend(declared(&text).map(str::to_owned));
         }
     }
+}
+
+/// The metrics that a source text declares: as a field of `metrics!`, or in a call with the help text as the next
+/// argument.
+fn declared(text: &str) -> impl Iterator<Item = &str> {
+    text.match_indices("\"orama_").filter_map(|(at, _)| {
+        let mut parts = text[at + 1..].split('"');
+        let name = parts.next()?;
+        let has_help_argument = parts.next().is_some_and(|gap| gap.trim() == ",")
+            && parts.next().is_some_and(|help| help.ends_with('.'));
+        let mut before = text[..at].trim_end().lines().rev().map(str::trim);
+        let is_field =
+            |line: &str| line.contains(": ") && line.ends_with('(') && !line.contains(['=', '/']);
+        let is_documented_field = before.next().is_some_and(is_field)
+            && before.next().is_some_and(|line| line.starts_with("///"));
+        (has_help_argument || is_documented_field).then_some(name)
+    })
+}
+
+#[test]
+fn both_forms_of_metric_declaration_are_found() {
+    let source = r#"
+        /// Help.
+        pub a: IntGauge("orama_a"),
+        /// Help.
+        b: Histogram(
+            "orama_b",
+            &[1.0],
+        ),
+        IntGauge::register(registry, "orama_c", "Help.", ());
+        table: Some("orama_table"),
+    "#;
+    assert!(declared(source).eq(["orama_a", "orama_b", "orama_c"]));
 }
 
 #[tokio::test(flavor = "multi_thread")]
